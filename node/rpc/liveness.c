@@ -1,12 +1,16 @@
 /* Liveness probes. One round of pings runs at a time. A probe that starts during a round waits for the next
  * one, because a peer may have responded in this round and exited since. */
 #include "node/rpc/internal.h"
+#include "proto/node_id.h"
 #include "proto/util/units.h"
 
 /* A running peer responds within one loop iteration. A frozen one must not delay the callers for long. */
 enum { ROUND_TIMEOUT_MS = 50 };
 /* Clients cause probes, so a large cluster limits its rounds to 4,000 pings per second. */
 enum { UNLIMITED_PINGS_MAX = 6, PING_COST_NS = 250000 };
+/* With more peers, that limit would delay clients for up to half a second. The cores of a host exit together,
+ * so the first stands for all. */
+enum { ALL_CORES_PEERS_MAX = 128 };
 
 static void schedule_round(struct rpc *rpc);
 
@@ -47,7 +51,8 @@ static void on_start(struct env_task *task)
     l->awaited_peers = 0;
     LIST_FOR_EACH (node, &rpc->peers) {
         struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
-        bool is_sent = !p->is_silent && peer_send(p, &ping) == 0;
+        bool is_probed = rpc->peer_count <= ALL_CORES_PEERS_MAX || core_of_node(p->id) == 0;
+        bool is_sent = is_probed && !p->is_silent && peer_send(p, &ping) == 0;
         p->probe_round = is_sent ? l->round : 0;
         l->awaited_peers += is_sent;
     }

@@ -441,9 +441,12 @@ void rpc_refresh_status(struct rpc *rpc)
     if (now_ns < rpc->next_refresh_ns)
         return;
     rpc->next_refresh_ns = now_ns + REFRESH_INTERVAL_MS * NS_PER_MS;
-    LIST_FOR_EACH (node, &rpc->peers)
-        peer_send(LIST_ITEM(node, struct rpc_peer, node),
-                  &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
+        if (!p->is_idle) /* It shares no partition with this node. */
+            peer_send(p,
+                      &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
+    }
 }
 
 void peer_leave_tunnel(struct rpc_peer *p)

@@ -304,6 +304,10 @@ void peer_send_addresses(struct rpc_peer *p)
 {
     const struct rpc *rpc = p->rpc;
     Flotilla__PeerAddresses message = FLOTILLA__PEER_ADDRESSES__INIT;
+    /* Between all cores, the lists would grow with the cube of their number. The first cores exchange them,
+     * and pass them on within their hosts. */
+    if (core_of_node(rpc->options.node_id) != 0 || (core_of_node(p->id) != 0 && !is_sibling(rpc, p->id)))
+        return;
     Flotilla__PeerAddress *records = memory_alloc(rpc->peer_count * sizeof *records);
     message.nodes = memory_alloc(rpc->peer_count * sizeof(Flotilla__PeerAddress *));
     for (unsigned i = 0; i < rpc->peer_count; i++) {

@@ -15,6 +15,7 @@
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
     TICK_MS = 500,
@@ -23,6 +24,7 @@ enum {
     /* After its start, a node needs this long to connect to the others and to receive their reports. */
     STARTUP_MS = 5000,
     HISTORY_BYTES_MAX = HISTORY_SAMPLES * 256,
+    ALL_REPORTS_NODES_MAX = 128, /* A larger cluster omits the reports that repeat the previous one. */
 };
 
 /* A node of the cluster, which may be this one. */
@@ -252,12 +254,40 @@ static void on_report_sent(struct rpc_request *req, int status, const struct rpc
     container_of(req, struct member, request)->is_sending = false;
 }
 
-static void update_own_report(struct monitor *m)
+static bool conditions_equal(const Flotilla__Monitor__Condition *a, const Flotilla__Monitor__Condition *b)
+{
+    return strcmp(a->code, b->code) == 0 && strcmp(a->vhost, b->vhost) == 0 && strcmp(a->name, b->name) == 0;
+}
+
+/* Ignores the figures and the messages, which can wait for the next sample. */
+static bool reports_equal(const Flotilla__Monitor__Report *a, const Flotilla__Monitor__Report *b)
+{
+    bool is_equal = a->sample->time_ms == b->sample->time_ms && a->n_conditions == b->n_conditions &&
+                    (a->under_replicated == 0) == (b->under_replicated == 0);
+    for (size_t i = 0; is_equal && i < a->n_conditions; i++)
+        is_equal = conditions_equal(a->conditions[i], b->conditions[i]);
+    return is_equal;
+}
+
+/* Returns true if the other nodes need the new report. While any host is down, every node checks its health
+ * each second, which would multiply the traffic of a large cluster by five just when it has work to do. */
+static bool update_own_report(struct monitor *m)
 {
     size_t size;
+    struct member *self = member_of(m, m->service->config->node_id);
+    Flotilla__Monitor__Report *previous = self->report;
     void *packed = observer_pack_report(&m->observer, &size);
-    (void)accept_report(m, m->service->config->node_id, packed, size);
+    self->report = NULL;
+    int status = accept_report(m, self->id, packed, size);
     free(packed);
+    if (status != 0) {
+        self->report = previous;
+        return true;
+    }
+    bool is_needed = previous == NULL || cluster_peer_count(m->service->cluster) <= ALL_REPORTS_NODES_MAX ||
+                     !reports_equal(previous, self->report);
+    flotilla__monitor__report__free_unpacked(previous, NULL);
+    return is_needed;
 }
 
 static void send_reports(struct monitor *m, bool has_changed)
@@ -367,10 +397,7 @@ static void on_tick(struct env_timer *timer)
     struct monitor *m = container_of(timer, struct monitor, tick);
     const struct service *s = m->service;
     series_table_advance(&m->series, cluster_time_ms(s->cluster));
-    bool has_changed = observer_update(&m->observer);
-    if (has_changed)
-        update_own_report(m);
-    send_reports(m, has_changed);
+    send_reports(m, observer_update(&m->observer) && update_own_report(m));
     request_history(m);
     evaluate_alerts(m);
     event_writer_update(m->events, uptime_ms(m) >= STARTUP_MS && view_is_loaded(s));
@@ -426,7 +453,7 @@ struct monitor *monitor_create(struct service *s)
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m};
     m->events = event_writer_create(s, &m->alerts);
     observer_start(&m->observer, s, &m->alerts);
-    update_own_report(m);
+    (void)update_own_report(m);
     for (int is_error = 0; is_error < 2; is_error++)
         metrics_add_gauge(s->metrics, &m->firing_metrics[is_error], "flotilla_alerts_firing",
                           "Built-in alerts of the whole cluster that fire, by severity.",
