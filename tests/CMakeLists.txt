@@ -400,9 +400,11 @@ test(bench/scaling LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster scaling --
 test(bench/trace LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster trace --fill 16MiB --rounds 0)
 
 add_executable(bench_large_cluster bench/bench_large_cluster.c)
-target_link_libraries(bench_large_cluster PRIVATE app sim_env)
+target_link_libraries(bench_large_cluster PRIVATE test_support)
 set_target_properties(bench_large_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 test(bench/large_cluster SIMULATED COMMAND bench_large_cluster 20 300)
+test(bench/most_hosts LONG SIMULATED COMMAND bench_large_cluster 128 128)
+test(bench/many_cores LONG SIMULATED COMMAND bench_large_cluster 17 136 8)
 
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)
