@@ -310,7 +310,8 @@ static bool select_member(struct route *r, struct interest *const *candidates, s
  * first, so it selects another node. */
 static void return_to_origin(struct route *r, const char *group)
 {
-    if (is_at_origin(r) || r->envelope.hops == SUBJECT_HOPS_MAX) {
+    if (is_at_origin(r) || r->envelope.hops == SUBJECT_HOPS_MAX ||
+        env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_MESSAGE_DROPPED)) {
         r->subjects->abandoned++;
         return;
     }

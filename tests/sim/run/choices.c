@@ -125,8 +125,9 @@ bool run_has_checked_queues(const struct run_options *o)
 /* Returns true if the run has subjects, as two fifths of those without a deliberate bug do. */
 bool run_has_subjects(const struct run_options *o)
 {
-    const bool is_own =
-        o->sabotage == SABOTAGE_INTEREST_NOT_RESENT || o->sabotage == SABOTAGE_GROUP_SERVED_TWICE;
+    const bool is_own = o->sabotage == SABOTAGE_INTEREST_NOT_RESENT ||
+                        o->sabotage == SABOTAGE_GROUP_SERVED_TWICE ||
+                        o->sabotage == SABOTAGE_GROUP_MESSAGE_DROPPED;
     if (o->protocols == RUN_PROTOCOLS_ON || run_is_disaster(o)) /* Subjects store nothing. */
         return false;
     return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 >= 3;
@@ -272,7 +273,8 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
     unsigned choice = FIRST_OTHER_CHOICE + 8; /* Beyond those of choose_for_disaster. */
     bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses;
     cluster->cores = o->cores;
-    if (o->cores == 0 && (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
+    if (o->cores == 0 && (needs_cores(o->sabotage) || o->sabotage == SABOTAGE_GROUP_MESSAGE_DROPPED ||
+                          (is_plain && one_run_in(o, 8, choice)))) {
         cluster->mixes_cores = one_run_in(o, 2, choice + 1);
         cluster->cores = cluster->mixes_cores ? CLUSTER_MAX_CORES : 2;
     }
