@@ -124,6 +124,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     set_defaults(&c->options);
     c->rpc = options->rpc;
     list_init(&c->groups);
+    append_window_init(&c->append_window, options->env, proposals_on_due);
     list_init(&c->waiting);
     elections_init(&c->elections);
     raft_clock_init(c);
@@ -165,6 +166,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     c->closed_data = data;
     env_timer_stop(c->options.env, &c->tick);
     env_timer_stop(c->options.env, &c->hold_timer);
+    append_window_close(&c->append_window);
     elections_stop(c);
     dispatch_unregister(c);
     leaders_close(c);

@@ -10,6 +10,7 @@
 #include "node/consensus/consensus.h"
 #include "node/consensus/election/election.h"
 #include "node/consensus/election/raft_clock.h"
+#include "node/consensus/leader/append_window.h"
 #include "node/consensus/leader/learner_rate.h"
 #include "node/consensus/quiescence/presence.h"
 #include "node/consensus/raft_group.h"
@@ -56,6 +57,7 @@ struct consensus {
     struct presence presence;
     struct raft_clock clock;
     struct elections elections;
+    struct append_window append_window;
     struct env_timer hold_timer; /* Runs while proposals are held (image.h). */
     uint64_t hold_began_ms;
     int (*gate)(void *data, uint64_t raft_group_id); /* See consensus_set_gate. */

@@ -65,6 +65,7 @@ void raft_group_free(struct raft_group *g)
     election_close(g);
     env_task_cancel(c->options.env, &g->life.fail_task);
     env_task_cancel(c->options.env, &g->proposals.append_task);
+    append_ticket_cancel(&g->proposals.ticket);
     env_task_cancel(c->options.env, &g->reads.start_task);
     env_task_cancel(c->options.env, &g->transfer.start_task);
     env_timer_stop(c->options.env, &g->transfer.timer);
@@ -99,6 +100,7 @@ void raft_group_close_now(struct raft_group *g)
     raft_group_stop(g);
     raft_group_advance(g);
     env_task_cancel(raft_group_env(g), &g->proposals.append_task);
+    append_ticket_cancel(&g->proposals.ticket);
     if (g->log)
         log_close(g->log, g->life.close_clean && g->life.failed_status == 0, on_log_closed, g);
     else

@@ -12,6 +12,7 @@ void proposals_init(struct proposals *proposals)
     list_init(&proposals->batched);
     list_init(&proposals->unstored);
     list_init(&proposals->stored);
+    append_ticket_init(&proposals->ticket);
 }
 
 static struct proposal *first_of(const struct list *queue)
@@ -44,6 +45,7 @@ static void fail_batched(struct raft_group *g)
     struct list failed;
     list_move(&g->proposals.batched, &failed);
     g->proposals.batched_count = 0;
+    append_ticket_cancel(&g->proposals.ticket);
     while (!list_empty(&failed)) {
         struct proposal *p = first_of(&failed);
         slice_unref(&p->batch);
@@ -78,6 +80,7 @@ static void on_iteration_end(struct env_task *task)
         g->callbacks->before_append(g->data);
     while (g->proposals.batched_count > 0 && may_append(g))
         append_batched(g);
+    append_ticket_cancel(&g->proposals.ticket);
     raft_group_advance(g);
 }
 
@@ -135,7 +138,8 @@ static void add_to_batch(struct raft_group *g, struct proposal *p, struct slice 
     g->proposals.batched_count++;
     g->proposals.next_offset += offsets;
     g->proposals.inflight_bytes += p->size;
-    env_defer(raft_group_env(g), &g->proposals.append_task, on_iteration_end);
+    if (!append_window_delays(&g->consensus->append_window, &g->proposals.ticket, batch.size))
+        env_defer(raft_group_env(g), &g->proposals.append_task, on_iteration_end);
 }
 
 int raft_group_propose(struct raft_group *g, struct proposal *p, const struct slice *batch,
@@ -233,8 +237,14 @@ static void settle_committed(struct raft_group *g)
 
 void proposals_resume(struct raft_group *g)
 {
-    if (g->running && g->proposals.batched_count > 0 && may_append(g))
+    if (g->running && g->proposals.batched_count > 0 && may_append(g) &&
+        !append_ticket_is_waiting(&g->proposals.ticket))
         env_defer(raft_group_env(g), &g->proposals.append_task, on_iteration_end);
+}
+
+void proposals_on_due(struct append_ticket *ticket)
+{
+    proposals_resume(container_of(ticket, struct raft_group, proposals.ticket));
 }
 
 void proposals_settle(struct raft_group *g)

@@ -1,5 +1,5 @@
-/* The proposals of a leader, from raft_group_propose to their callbacks. All proposals of one loop iteration
- * become one append and one message per follower.
+/* The proposals of a leader, from raft_group_propose to their callbacks. All proposals of one loop iteration,
+ * or of one window (append_window.h), become one append and one message per follower.
  *
  *   batched -> unstored -> stored -> applied (callback)
  *
@@ -11,6 +11,7 @@
 #ifndef CONSENSUS_LEADER_PROPOSALS_H
 #define CONSENSUS_LEADER_PROPOSALS_H
 
+#include "node/consensus/leader/append_window.h"
 #include "node/consensus/raft_group.h"
 
 struct proposals {
@@ -21,6 +22,7 @@ struct proposals {
     int64_t next_offset;   /* Base offset of the next proposal; valid while batched_count > 0. */
     size_t inflight_bytes; /* Total size of the proposals in all three queues, except state entries. */
     struct env_task append_task;
+    struct append_ticket ticket;
 };
 
 void proposals_init(struct proposals *proposals);
@@ -28,6 +30,7 @@ void proposals_init(struct proposals *proposals);
 void proposals_settle(struct raft_group *g);
 /* Schedules the append of the proposals that have had to wait, if it is possible now. */
 void proposals_resume(struct raft_group *g);
+void proposals_on_due(struct append_ticket *ticket); /* The callback of the node's append_window. */
 /* Completes all proposals after leadership was lost. Proposals that are already applied succeed. */
 void proposals_fail(struct raft_group *g);
 
