@@ -34,7 +34,9 @@
  *                                      last batch begins below it expire. Both are at most nextOffset.
  *                                      EXPIRE_KEYS: like EXPIRE_PRODUCERS, for idempotency keys.
  *                                      RECLAIM: an offset (8), below which replicas free removed records.
- *                                      STATE: a state entry of the queue engine, or a removal.
+ *                                      EVICT: an offset (8), below which only the bucket keeps records.
+ *                                      STATE: a state entry of the queue engine, a removal, or a change
+ *                                      of the remote log.
  *                                      COMPACT: the first four numbers (8 each) of struct batch_compact.
  *
  * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
@@ -84,6 +86,7 @@ enum batch_control_type {
     BATCH_CONTROL_COMPACT = 7,
     BATCH_CONTROL_EXPIRE_KEYS = 8,
     BATCH_CONTROL_RECLAIM = 9,
+    BATCH_CONTROL_EVICT = 10,
 };
 
 struct batch_header {
@@ -209,7 +212,7 @@ struct batch_control {
     int64_t next_offset;
     const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
-    int64_t offset;               /* Of START, EXPIRE_* or RECLAIM; set by batch_control_decode. */
+    int64_t offset;               /* Of START, EXPIRE_*, RECLAIM or EVICT; set by batch_control_decode. */
     struct batch_compact compact; /* The arguments of COMPACT; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
@@ -218,7 +221,7 @@ static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
            type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE ||
-           type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM;
+           type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM || type == BATCH_CONTROL_EVICT;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);

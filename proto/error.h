@@ -138,7 +138,8 @@ enum error_class {
       "the owner of the topic or queue has reached its storage quota")                                       \
     X(NOT_PRIMARY, -114, BAD_ARGUMENT, "this cluster accepts no writes, because it is not the primary")      \
     X(WRONG_KEY, -115, BAD_ARGUMENT, "the archive is encrypted with another key")                            \
-    X(MIGRATING, -116, BAD_ARGUMENT, "the topic accepts no records until its migration is cut over")
+    X(MIGRATING, -116, BAD_ARGUMENT, "the topic accepts no records until its migration is cut over")         \
+    X(REMOTE_UNAVAILABLE, -117, RETRIABLE, "the records are in the bucket, which cannot deliver them now")
 
 enum error_code {
     ERROR_OK = 0,

@@ -159,7 +159,7 @@ add_library(test_support STATIC ${SUPPORT_SOURCES})
 set_source_files_properties(unit/support/permissions/rights.c PROPERTIES
                             COMPILE_DEFINITIONS PERMISSIONS_PAGE="${CMAKE_SOURCE_DIR}/docs/reference/permissions.md")
 target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA_LIBRARY})
-foreach(layer net config archive service frontend app)
+foreach(layer net config bucket remote archive service frontend app)
   unit_tests(${layer} test_support)
 endforeach()
 add_library(login_attempt OBJECT unit/service/login/attempt.c)

@@ -4,7 +4,7 @@
 #ifndef ARCHIVE_VERIFY_H
 #define ARCHIVE_VERIFY_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 
 enum { VERIFY_DAMAGE_MAX = 20 };
 

@@ -25,7 +25,7 @@ enum {
     /* Increase it if the previous build would misread a file or a stored entry; the new build must still read
      * the earlier formats. A node records its version in the identity file before it writes anything else,
      * and rejects a directory with a higher one without changing it (storage/data_dir.c). */
-    DATA_FORMAT_VERSION = 9,
+    DATA_FORMAT_VERSION = 10,
 
     /* The feature levels that this binary supports. A new cluster starts at the lowest. */
     FEATURE_LEVEL_MIN = 10,

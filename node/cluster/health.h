@@ -69,6 +69,10 @@ enum problem_severity {
     X(BACKUP_BEHIND, "backup_behind", WARNING,                                                               \
       "Remove the cause that flotilla backup status shows. Until then, the loss of this site costs the "     \
       "recent writes.")                                                                                      \
+    X(REMOTE_FAILING, "remote_storage_failing", WARNING,                                                     \
+      "Repair the access to the bucket. Until then, old records are unreadable and the disks fill.")         \
+    X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
+      "Restore the named object in the bucket. See docs/how-to/back-up.md.")                                 \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \
       "This cluster has no backup. Give it its own archive; see docs/how-to/back-up.md.")                    \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \

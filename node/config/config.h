@@ -204,6 +204,7 @@ struct node_config {
     uint64_t queue_publish_bytes;      /* Published messages that are not confirmed yet. */
     uint64_t queue_delivery_bytes;     /* Leased messages that wait for their consumers. */
     uint64_t decoding_bytes;           /* Batches that workers decompress, and values that they parse. */
+    uint64_t remote_cache_bytes;       /* Records that were read from the bucket. */
     uint64_t schema_cache_bytes;       /* Compiled schemas. */
     uint64_t subscriptions_bytes;      /* Subscriptions, consumers and channels of connections. */
     uint64_t fetch_sessions_bytes;

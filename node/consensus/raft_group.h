@@ -217,9 +217,9 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
 int raft_group_check_proposal(const struct raft_group *g, size_t size);
 /* Returns the base offset that the next proposal would get. */
 int64_t raft_group_next_offset(const struct raft_group *g);
-/* Proposes a START, EXPIRE_* or RECLAIM command for the state machines of all replicas. A command is an entry
- * that consumes no offset. `offset` is its argument, and must not exceed the committed end offset. The errors
- * and the callback are those of raft_group_propose. */
+/* Proposes a START, EXPIRE_*, RECLAIM or EVICT command for the state machines of all replicas. A command is
+ * an entry that consumes no offset. `offset` is its argument, and must not exceed the committed end offset.
+ * The errors and the callback are those of raft_group_propose. */
 int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,
                                int64_t offset, void (*cb)(struct proposal *p, int status));
 /* Proposes a COMPACT command, like raft_group_propose_command. Every replica rolls its active segment if that

@@ -24,6 +24,7 @@
     X(KEY_MAP, "key_maps_full")                                                                              \
     X(TRACE_BLOCK, "trace_blocks_filled")                                                                    \
     X(ARCHIVE, "archive_objects_filled")                                                                     \
+    X(REMOTE, "remote_chunks_filled")                                                                        \
     X(APPEND_WINDOW, "appends_delayed")                                                                      \
     X(DECODE_JOB, "large_decode_jobs")
 

@@ -172,6 +172,21 @@
     X(HOST_VOTES_TWICE, "two cores of one host both count towards a commit")                                 \
     X(CORE_VOTES, "a core other than the first can vote in the metadata log")                                \
     X(SURPLUS_CORE_KEPT, "a core stays after the setting cores was lowered")                                 \
+    X(CHUNK_UNVERIFIED, "a chunk is committed without being read back")                                      \
+    X(EVICTED_EARLY, "segments are evicted before the remote log has them")                                  \
+    X(EVICTION_DELETES, "eviction advances the log start offset")                                            \
+    X(REMOTE_BYTES_TWICE, "retention counts twice what is both local and remote")                            \
+    X(REMOTE_START_STALE, "the remote log serves offsets below the log start offset")                        \
+    X(REMOTE_TRIM_SKIPPED, "retention does not trim inside a page of the remote log")                        \
+    X(REMOTE_ABORTS_LOST, "a chunk lacks the aborts whose markers follow it")                                \
+    X(REMOTE_CHUNK_OVERLAPS, "a new leader uploads a chunk that does not continue the remote log")           \
+    X(REMOTE_NAME_REUSED, "a repeated upload reuses the name of a chunk")                                    \
+    X(REMOTE_HOLE_FAILS, "a remote read at a compacted hole fails")                                          \
+    X(REMOTE_ERROR_RESETS, "a bucket error is reported as an offset out of range")                           \
+    X(REMOTE_CORRUPTION_SERVED, "the bytes of a corrupt chunk are served")                                   \
+    X(REMOTE_READ_BLOCKS, "a fetch of local partitions waits for the bucket")                                \
+    X(REMOTE_ORPHANS_KEPT, "the sweep keeps chunks that were never committed")                               \
+    X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a moment of the window needs")                      \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

@@ -13,6 +13,7 @@
 #include "node/partition/producer_state.h"
 #include "node/partition/removal/replica.h"
 #include "node/partition/scrub.h"
+#include "node/partition/tiering/replica.h"
 #include "node/partition/transactions/verification.h"
 #include "node/partition/validation.h"
 
@@ -85,6 +86,7 @@ struct partition {
     uint64_t trim_delayed_until_ms; /* For an internal topic; see trim_delay.h. */
     struct cleaner_replica cleaner;
     struct removals removals;
+    struct tiering tiering;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */
     int64_t leader_start_offset;

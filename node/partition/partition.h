@@ -19,6 +19,7 @@
 #include "node/storage/throttle.h"
 
 struct partition;
+struct remote_store;
 struct broker;
 
 /* A state machine that every replica of an internal topic drives with its committed records, such as the
@@ -42,7 +43,8 @@ struct broker_options {
     struct logger *logger;
     struct metrics *metrics;
     struct consensus *consensus;
-    struct throttle *throttle; /* Limits scrubbing and fetches that read from disk. */
+    struct throttle *throttle;   /* Limits scrubbing and fetches that read from disk. */
+    struct remote_store *remote; /* May be NULL if no partition has a remote log. */
     struct data_dir *data_dir;
     struct journal *journal; /* Used to remove the journal record of an erased replica. */
     uint64_t cache_bytes;    /* Size of each partition's tail cache. */

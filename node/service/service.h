@@ -76,6 +76,7 @@ struct service {
     struct queue_host *queue_host;             /* See node/queue/host.h. */
     struct transaction_host *transaction_host; /* See node/transaction/host.h. */
     struct bucket *bucket;                     /* That of the setting `archive`, or NULL. */
+    struct remote_store *remote;               /* See node/remote/store.h. */
     struct backup *backup;                     /* See node/archive/backup/backup.h. */
     struct restore *restore;                   /* See node/archive/restore/restore.h. */
     struct copy_runner *copy_runner;           /* See node/archive/copy/runner.h. */

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base selector env net storage config security rpc consensus cluster partition coordinator transaction queue archive service api frontend app)
+layers=(base selector env net storage config security bucket remote rpc consensus cluster partition coordinator transaction queue archive service api frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/archive/restore/restore_view.h

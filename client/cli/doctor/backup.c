@@ -1,6 +1,6 @@
 /* Checks the settings of the backup by opening its bucket as the node does. */
 #include "client/cli/doctor/doctor.h"
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 
 #include <errno.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 #include "node/env/host_shared.h"
 #include "node/storage/disk_probe.h"
 #include "node/storage/journal/stagger.h"

@@ -134,6 +134,7 @@ static int create_broker(struct module_start *s)
                                            .metrics = &n->metrics,
                                            .consensus = n->consensus,
                                            .throttle = &n->throttle,
+                                           .remote = n->service.remote,
                                            .data_dir = n->data_dir,
                                            .journal = n->journal,
                                            .cache_bytes = n->config.cache_bytes,

@@ -14,7 +14,7 @@
 #ifndef ARCHIVE_BACKUP_BACKUP_H
 #define ARCHIVE_BACKUP_BACKUP_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 #include "proto/schema/archive.pb-c.h"
 
 struct backup;

@@ -7,9 +7,10 @@
 #ifndef ARCHIVE_CATALOG_CATALOG_H
 #define ARCHIVE_CATALOG_CATALOG_H
 
-#include "node/archive/bucket/bucket.h"
 #include "node/base/id_map.h"
 #include "node/base/list.h"
+#include "node/bucket/bucket.h"
+#include "node/remote/remote_log.h"
 #include "node/storage/log/log.h"
 #include "proto/schema/archive.pb-c.h"
 
@@ -30,6 +31,9 @@ struct catalog_group {
     Flotilla__Archive__Extent snapshot; /* Its size and its last_index are 0 if there is none. */
     Flotilla__Archive__Extent *extents;
     size_t extent_count;
+    /* As the leader of `leader_term` had applied it. The entries up to `last_index` may change it further. */
+    struct remote_log remote;
+    uint64_t leader_term;
 };
 
 struct catalog {

@@ -9,7 +9,7 @@
 #ifndef ARCHIVE_COPY_RUNNER_H
 #define ARCHIVE_COPY_RUNNER_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 #include "node/cluster/metadata/archive/copy_job.h"
 
 struct cluster;

@@ -35,6 +35,9 @@ struct archive_meta {
     uint64_t lineage;
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
+    /* A packed flotilla.remote.Location, which only node/archive interprets. It is empty while no partition
+     * can have records in a bucket. */
+    ProtobufCBinaryData remote;
 };
 
 /* The result is valid until the next apply or restore. */

@@ -64,8 +64,14 @@ struct topic_config {
     enum contract_level value_validation;
     bool checks_key_ids; /* Confluent's settings, which raise the level to CONTRACT_ID. */
     bool checks_value_ids;
-    /* These have no effect. */
+    /* Remote storage. The local limits are -2 if they equal the other retention limits, and -1 for no limit.
+     */
     bool wants_remote_storage;
+    bool stops_remote_copy;         /* remote.log.copy.disable */
+    bool deletes_remote_on_disable; /* remote.log.delete.on.disable */
+    int64_t local_retention_ms;
+    int64_t local_retention_bytes;
+    /* This has no effect. */
     bool wants_unclean_election;
 };
 
@@ -81,6 +87,13 @@ static inline bool topic_config_compacts(const struct topic_config *config)
 
 /* Returns true if each replica keeps an index by subject, and the leader enforces all limits exactly. */
 bool topic_config_is_indexed(const struct topic_config *config);
+
+/* Returns true if the leaders move old records to the bucket. */
+static inline bool topic_config_is_tiered(const struct topic_config *config)
+{
+    return config->wants_remote_storage && !config->stops_remote_copy && !topic_config_compacts(config) &&
+           !topic_config_is_indexed(config);
+}
 
 enum topic_config_type {
     TOPIC_CONFIG_BOOLEAN,

@@ -2,7 +2,7 @@
 #ifndef SERVICE_BACKUP_INTERNAL_H
 #define SERVICE_BACKUP_INTERNAL_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 #include "node/service/backup/inspector.h"
 #include "proto/security/acl.h"
 

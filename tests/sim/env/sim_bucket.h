@@ -37,7 +37,7 @@ struct sim_bucket_counts {
 };
 struct sim_bucket_counts sim_bucket_counts(const struct sim_bucket *b);
 
-/* Names are relative to the URL, as in node/archive/bucket/bucket.h. */
+/* Names are relative to the URL, as in node/bucket/bucket.h. */
 /* Calls `each` for the objects in name order, with their stored bytes. */
 void sim_bucket_each(const struct sim_bucket *b,
                      void (*each)(void *data, const char *name, const void *bytes, size_t size), void *data);

@@ -2,8 +2,8 @@
  *
  * A system call on a network file system can hang, and cannot be interrupted. A job therefore owns all that
  * it uses, and is abandoned when its call is canceled or times out. */
-#include "node/archive/bucket/store.h"
 #include "node/base/assert.h"
+#include "node/bucket/store.h"
 #include "node/env/shared_dir.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

@@ -1,9 +1,9 @@
 /* The place that holds a bucket's objects: a directory or an S3 server. A call is a single attempt, and
  * transfers the bytes as they are. All functions and callbacks run on the event loop. */
-#ifndef ARCHIVE_BUCKET_STORE_H
-#define ARCHIVE_BUCKET_STORE_H
+#ifndef BUCKET_STORE_H
+#define BUCKET_STORE_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 
 enum store_verb { STORE_PUT, STORE_CREATE, STORE_GET, STORE_LIST, STORE_DELETE, STORE_VERBS };
 enum { STORE_REASON_SIZE = 304 };

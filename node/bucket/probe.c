@@ -1,6 +1,6 @@
 /* The races run concurrently and have two writers each, because some servers make every further writer of an
  * object wait for a second. */
-#include "node/archive/bucket/probe.h"
+#include "node/bucket/probe.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

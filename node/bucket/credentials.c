@@ -1,7 +1,7 @@
 /* A search is a chain of steps, each of which reads a file or sends a request, and ends in succeed or fail.
  */
-#include "node/archive/bucket/credentials.h"
-#include "node/archive/bucket/aws.h"
+#include "node/bucket/credentials.h"
+#include "node/bucket/aws.h"
 #include "node/env/compute.h"
 #include "node/env/http/http_client.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Runs a bucket on the simulator's S3 server and on a simulated directory. */
-#include "node/archive/bucket/bucket.h"
-#include "node/archive/bucket/envelope.h"
+#include "node/bucket/bucket.h"
+#include "node/bucket/envelope.h"
 #include "node/env/env_ops.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"

@@ -1,6 +1,6 @@
 /* The conventions that the services of AWS share: variables, URL encoding and XML responses. */
-#ifndef ARCHIVE_BUCKET_AWS_H
-#define ARCHIVE_BUCKET_AWS_H
+#ifndef BUCKET_AWS_H
+#define BUCKET_AWS_H
 
 #include "node/base/buf.h"
 #include "node/config/config.h"

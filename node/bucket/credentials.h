@@ -1,10 +1,10 @@
 /* Finds the credentials for a bucket in the places that the AWS tools use, and renews them before they
  * expire. docs/reference/archive.md lists the places in order. All functions and callbacks run on the event
  * loop. No log line or message contains a secret. */
-#ifndef ARCHIVE_BUCKET_CREDENTIALS_H
-#define ARCHIVE_BUCKET_CREDENTIALS_H
+#ifndef BUCKET_CREDENTIALS_H
+#define BUCKET_CREDENTIALS_H
 
-#include "node/archive/bucket/store.h"
+#include "node/bucket/store.h"
 #include "node/security/sigv4.h"
 
 enum { CREDENTIALS_TOKEN_SIZE = 16 * 1024 };

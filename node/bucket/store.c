@@ -1,4 +1,4 @@
-#include "node/archive/bucket/store.h"
+#include "node/bucket/store.h"
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>

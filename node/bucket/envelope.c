@@ -5,7 +5,7 @@
  * The header's own checksum distinguishes a key that this node lacks from a corrupt key id. The nonce is the
  * frame's number and the header is authenticated, as in the STREAM construction of Hoang, Reyhanitabar,
  * Rogaway and Vizar. */
-#include "node/archive/bucket/envelope.h"
+#include "node/bucket/envelope.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"

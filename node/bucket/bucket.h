@@ -17,8 +17,8 @@
  *   ERR_UNREACHABLE  Any other failure. A write or a deletion may have taken effect, or may do so later.
  *
  * All functions and callbacks run on the event loop. */
-#ifndef ARCHIVE_BUCKET_BUCKET_H
-#define ARCHIVE_BUCKET_BUCKET_H
+#ifndef BUCKET_BUCKET_H
+#define BUCKET_BUCKET_H
 
 #include "node/base/buf.h"
 #include "node/base/logger.h"

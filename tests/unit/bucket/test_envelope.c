@@ -1,4 +1,4 @@
-#include "node/archive/bucket/envelope.h"
+#include "node/bucket/envelope.h"
 #include "tests/unit/run_until.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* An operation seals its content, calls the store until that succeeds or the patience ends, and opens what it
  * has read. It waits for one thing at a time: a job, a call, a timer or a probe. */
-#include "node/archive/bucket/bucket.h"
-#include "node/archive/bucket/envelope.h"
-#include "node/archive/bucket/probe.h"
-#include "node/archive/bucket/store.h"
+#include "node/bucket/bucket.h"
 #include "node/base/assert.h"
+#include "node/bucket/envelope.h"
+#include "node/bucket/probe.h"
+#include "node/bucket/store.h"
 #include "node/env/compute.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"

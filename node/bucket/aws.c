@@ -1,4 +1,4 @@
-#include "node/archive/bucket/aws.h"
+#include "node/bucket/aws.h"
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>

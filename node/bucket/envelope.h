@@ -1,7 +1,7 @@
 /* The stored form of an object: a series of frames, each of which can be verified and decrypted by itself.
  * docs/reference/archive.md specifies the format. All functions may run on any thread. */
-#ifndef ARCHIVE_BUCKET_ENVELOPE_H
-#define ARCHIVE_BUCKET_ENVELOPE_H
+#ifndef BUCKET_ENVELOPE_H
+#define BUCKET_ENVELOPE_H
 
 #include "node/security/secret_keys.h"
 

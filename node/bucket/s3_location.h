@@ -1,6 +1,6 @@
 /* Turns BUCKET/PREFIX?endpoint=URL&region=REGION, and the AWS variables, into the address of requests. */
-#ifndef ARCHIVE_BUCKET_S3_LOCATION_H
-#define ARCHIVE_BUCKET_S3_LOCATION_H
+#ifndef BUCKET_S3_LOCATION_H
+#define BUCKET_S3_LOCATION_H
 
 #include "node/config/config.h"
 #include "node/security/sigv4.h"

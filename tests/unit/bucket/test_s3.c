@@ -1,5 +1,5 @@
 /* Checks the requests of an S3 bucket, and its handling of scripted responses. */
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "proto/util/memory.h"

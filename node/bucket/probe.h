@@ -1,9 +1,9 @@
 /* Checks that a store lets exactly one of several concurrent writers create an object. Some stores ignore the
  * condition, and others check it and write in two steps. A probe cannot exclude a rare race. */
-#ifndef ARCHIVE_BUCKET_PROBE_H
-#define ARCHIVE_BUCKET_PROBE_H
+#ifndef BUCKET_PROBE_H
+#define BUCKET_PROBE_H
 
-#include "node/archive/bucket/bucket.h"
+#include "node/bucket/bucket.h"
 
 struct probe;
 

@@ -2,10 +2,10 @@
  *
  * A body is not part of the signature, which would cost a pass of SHA-256. Its signed CRC lets the server
  * reject a corrupt upload, and the envelope protects it from then on. */
-#include "node/archive/bucket/aws.h"
-#include "node/archive/bucket/credentials.h"
-#include "node/archive/bucket/s3_location.h"
 #include "node/base/assert.h"
+#include "node/bucket/aws.h"
+#include "node/bucket/credentials.h"
+#include "node/bucket/s3_location.h"
 #include "node/env/http/http_client.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

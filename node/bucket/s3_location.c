@@ -1,5 +1,5 @@
-#include "node/archive/bucket/s3_location.h"
-#include "node/archive/bucket/aws.h"
+#include "node/bucket/s3_location.h"
+#include "node/bucket/aws.h"
 #include <ctype.h>
 #include <stdio.h>
 
