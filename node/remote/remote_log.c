@@ -1,5 +1,6 @@
 #include "node/remote/remote_log.h"
 #include "proto/error.h"
+#include "proto/schema/remote.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

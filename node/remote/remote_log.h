@@ -16,7 +16,6 @@
 
 #include "node/bucket/bucket.h"
 #include "proto/bytes.h"
-#include "proto/schema/remote.pb-c.h"
 
 #define REMOTE_FOLDER "remote/"
 
