@@ -3,6 +3,11 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 
+void cluster_declare_archive(struct cluster *c)
+{
+    c->has_archive = true;
+}
+
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
                          uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {

@@ -7,6 +7,8 @@
 
 struct cluster;
 
+/* Declares that this node has the setting `archive`. A controller without it rejects remote storage. */
+void cluster_declare_archive(struct cluster *c);
 /* Replaces the state with a copy of `wanted`, under the rules of the operations in cluster.h. Fails with
  * ERR_CONFLICT unless the stored revision is still that of `wanted`. */
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,

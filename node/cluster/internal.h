@@ -290,6 +290,7 @@ struct cluster {
     struct logger *logger;
     enum cluster_phase phase;
     bool is_opening; /* The metadata log is being opened. */
+    bool has_archive;
     struct node_meta self;
     char *id;
     struct peer_state *peers; /* See nodes/peers.h. */

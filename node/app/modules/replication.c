@@ -2,6 +2,7 @@
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
+#include "node/cluster/archive_changes.h"
 #include "node/cluster/moves/move_rates.h"
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
@@ -294,6 +295,8 @@ static int start_cluster(struct module_start *s)
         return rv;
     }
     n->service.cluster = n->cluster;
+    if (n->config.archive.url[0] != '\0')
+        cluster_declare_archive(n->cluster);
     /* The observer is added last, so the lower layers handle an event before clients are notified. */
     n->peer_observer = (struct rpc_observer){
         .data = n, .peer_changed = node_on_peer_changed, .peer_silent = node_on_peer_silent};

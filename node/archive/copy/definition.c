@@ -95,6 +95,11 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
     if (config->retention_policy != TOPIC_RETAIN_LIMITS)
         rc |= settings_put(&omitted, "retention.policy", topic_setting(source, "retention.policy"));
     settings_remove(&kept, "retention.policy");
+    if (config->wants_remote_storage && topic_config_compacts(config))
+        settings_remove(&kept, "remote.storage.enable"); /* An older version accepted and ignored it. */
+    if (config->stops_remote_copy) /* The local limits must equal the total ones, which are now -1. */
+        rc |= settings_put(&kept, "local.retention.ms", "-2") |
+              settings_put(&kept, "local.retention.bytes", "-2");
     settings_remove(&kept, MIGRATION_SETTING);
     settings_remove(&kept, MIGRATION_SOURCE);
     settings_remove(&kept, MIGRATION_END);

@@ -69,16 +69,20 @@ static int check_label_space(struct controller_request *r, const char *owner, co
     return 0;
 }
 
-/* Checks the settings that a topic has after a change against its stream. */
-static int check_stream(struct controller_request *r, const struct topic_meta *planned,
+/* Checks the settings that a topic has after a change against its stream and its remote storage. */
+static int check_change(struct controller_request *r, const struct topic_meta *planned,
                         struct settings *after, Flotilla__TopicConfigRecord *const *set, size_t set_count)
 {
     char reason[256];
     for (size_t i = 0; i < set_count; i++) {
         (void)settings_put(after, set[i]->name, set[i]->value);
     }
-    int rc = metadata_streams_permit(r->cluster->metadata_log.metadata, planned, planned->partition_count,
-                                     after, reason, sizeof reason);
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    int rc = metadata_streams_permit(m, planned, planned->partition_count, after, reason, sizeof reason);
+    if (rc == 0) {
+        const struct topic_config config = topic_effective_config(planned, after, metadata_defaults(m));
+        rc = plan_check_remote(r->cluster, planned, &config, reason, sizeof reason);
+    }
     return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
 }
 
@@ -105,7 +109,7 @@ int plan_check_labels(struct controller_request *r, const struct topic_meta *pla
                                   settings_get(&after, LABEL_REPUBLISH), &reason);
         rc = rc != 0 ? controller_reject(r, rc, LABEL_SUBJECTS ": %s", reason) : 0;
     }
-    rc = rc != 0 ? rc : check_stream(r, planned, &after, set, set_count);
+    rc = rc != 0 ? rc : check_change(r, planned, &after, set, set_count);
     settings_clear(&after);
     return rc;
 }

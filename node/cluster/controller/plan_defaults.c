@@ -1,7 +1,7 @@
 /* Converts a request that changes cluster-wide defaults into a command with all of their new values. Such
  * requests share a queue with those that create and alter topics, so no topic changes between the checks here
  * and the command. */
-#include "node/cluster/controller/controller_request.h"
+#include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/moves/move_rates.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -90,7 +90,8 @@ static void check_topic(void *data, const struct topic_meta *topic)
         return;
     }
     struct topic_config config = topic_effective_config(topic, &topic->settings, check->defaults);
-    if (topic_config_check(&config, reason, sizeof reason) != 0) {
+    if (topic_config_check(&config, reason, sizeof reason) != 0 ||
+        plan_check_remote(check->request->cluster, topic, &config, reason, sizeof reason) != 0) {
         check->status =
             controller_reject(check->request, ERR_INVALID_CONFIG, "in topic %.100s, %s", topic->name, reason);
     }

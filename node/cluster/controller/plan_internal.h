@@ -58,13 +58,20 @@ int plan_place_requested(struct controller_request *r, struct plan *plan, const 
 /* Applies the settings to `config` and checks the result. */
 int plan_check_settings(struct controller_request *r, struct topic_config *config,
                         Flotilla__TopicConfigRecord *const *settings, size_t count);
-/* Checks the labels that a topic has after a change, and its stream. Each label by itself must be valid.
- * `planned` has the new configuration and number of partitions, but the previous settings. */
+/* Checks the labels that a topic has after a change, its stream and its remote storage. Each label by itself
+ * must be valid. `planned` has the new configuration and number of partitions, but the previous settings. */
 int plan_check_labels(struct controller_request *r, const struct topic_meta *planned,
                       Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
                       size_t reset_count);
 /* Checks a topic that has `partitions` once the cluster has gained `added` ones. */
 int plan_check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added);
+
+/* ---- plan_remote.c ---- */
+
+/* Checks the change from the topic's current settings, which a new topic lacks, to the configuration `after`.
+ * Returns 0, or ERR_INVALID_CONFIG with a reason. */
+int plan_check_remote(const struct cluster *c, const struct topic_meta *topic,
+                      const struct topic_config *after, char *reason, size_t reason_size);
 
 /* ---- plan_create.c ---- */
 

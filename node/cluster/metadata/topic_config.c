@@ -249,10 +249,9 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define OWN(text)               .support = TOPIC_CONFIG_OWN, .help = (text)
 #define UNLISTED(reason)        .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
 
-#define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
-#define NO_REMOTE_STORAGE "there is no remote storage"
-#define OWN_INDEX         "the index adapts to the size of the segment"
-#define ONE_FORMAT        "records are always stored and served in format 2"
+#define ALWAYS_SYNCED "every write is synced before it is acknowledged"
+#define OWN_INDEX     "the index adapts to the size of the segment"
+#define ONE_FORMAT    "records are always stored and served in format 2"
 
 /* Never narrow a setting's range: committed commands are validated again on every replay and must stay
  * valid. */
@@ -293,10 +292,14 @@ static const struct topic_config_key keys[] = {
     {"leader.replication.throttled.replicas", NULL, PARSED(LIST, "", parse_replicas),
      .support = TOPIC_CONFIG_SUPPORTED,
      .help = "Replicas that a move copies from at their node's leader.replication.throttled.rate"},
-    {"local.retention.bytes", "log.local.retention.bytes", LONG("-2", -2), FIELD(local_retention_bytes),
-     NO_EFFECT(NO_REMOTE_STORAGE)},
-    {"local.retention.ms", "log.local.retention.ms", LONG("-2", -2), FIELD(local_retention_ms),
-     NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"local.retention.bytes", "log.local.retention.bytes", LONG("-2", -2),
+     SUPPORTED(
+         local_retention_bytes,
+         "With remote storage, the size of a partition on each disk; -2: retention.bytes; -1: no limit")},
+    {"local.retention.ms", "log.local.retention.ms", LONG("-2", -2),
+     SUPPORTED(
+         local_retention_ms,
+         "With remote storage, the age at which records leave the disks; -2: retention.ms; -1: no limit")},
     {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", LONG(LONG_MAX_TEXT, 1),
      SUPPORTED(max_compaction_lag_ms,
                "Age at which a record is compacted regardless of min.cleanable.dirty.ratio")},
@@ -327,12 +330,16 @@ static const struct topic_config_key keys[] = {
                                     "majority is always required")},
     {"preallocate", "log.preallocate", BOOLEAN("false"),
      NO_EFFECT("segments are always preallocated in steps")},
-    {"remote.log.copy.disable", NULL, BOOLEAN("false"), FIELD(stops_remote_copy),
-     NO_EFFECT(NO_REMOTE_STORAGE)},
-    {"remote.log.delete.on.disable", NULL, BOOLEAN("false"), FIELD(deletes_remote_on_disable),
-     NO_EFFECT(NO_REMOTE_STORAGE)},
-    {"remote.storage.enable", NULL, BOOLEAN("false"), FIELD(wants_remote_storage),
-     NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"remote.log.copy.disable", NULL, BOOLEAN("false"),
+     SUPPORTED(stops_remote_copy,
+               "true: no more records move to the bucket, and those that are there stay readable")},
+    {"remote.log.delete.on.disable", NULL, BOOLEAN("false"),
+     SUPPORTED(deletes_remote_on_disable,
+               "true: remote.storage.enable=false deletes the records that only the bucket has")},
+    {"remote.storage.enable", NULL, BOOLEAN("false"),
+     SUPPORTED(
+         wants_remote_storage,
+         "true: records beyond local.retention.ms or local.retention.bytes are kept only in the bucket")},
     {"retention.bytes", "log.retention.bytes", LONG("-1", INT64_MIN),
      SUPPORTED(retention_bytes,
                "Size of a partition above which its oldest segments are deleted; -1: no limit")},
