@@ -43,6 +43,9 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->queue_delivery_bytes, shared / 32);
     derive(&c->fetch_sessions_bytes, shared / 64);
 
+    /* Only reads of remote logs use this. A replay needs room for several downloads even on a small node. */
+    derive(&c->remote_cache_bytes, max_u64(shared / 32, at_most(total / 16, 32 * MIB)));
+
     /* This rejects clients when it is used up, so even a small node allows tens of thousands of them. */
     derive(&c->subscriptions_bytes, max_u64(total / 16, core_budget_part(c, 64 * MIB, 16 * MIB)));
 

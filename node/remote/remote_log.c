@@ -248,9 +248,12 @@ void remote_log_encode(const struct remote_log *log, struct bytes *out)
     free(m.parts);
 }
 
-static bool has_valid_start(const struct remote_log *log)
+static bool is_valid(const struct remote_log *log)
 {
     const struct remote_part *first = log->parts;
+    for (size_t i = 0; i < log->count; i++)
+        if (log->parts[i].level == REMOTE_BLOCK)
+            return false;
     return log->count == 0 ||
            (first->first_offset <= log->first_offset && log->first_offset < first->end_offset &&
             log->first_byte <= remote_log_end_byte(log));
@@ -268,7 +271,7 @@ int remote_log_decode(struct remote_log *log, const void *data, size_t size)
         m->sequence, m->first_offset, m->first_byte, m->end_index, parts_from_messages(m->parts, m->n_parts),
         m->n_parts};
     flotilla__remote__log__free_unpacked(m, NULL);
-    if (log->parts != NULL && has_valid_start(log))
+    if (log->parts != NULL && is_valid(log))
         return 0;
     remote_log_close(log);
     return ERR_CORRUPT;
@@ -284,6 +287,18 @@ void remote_listing_encode(const struct remote_listing *listing, struct bytes *o
     free(m.parts);
 }
 
+/* Only a chunk lists blocks, and they lie in its own object, before the Listing. */
+static bool has_valid_blocks(const struct remote_part *parent, const struct remote_listing *listing)
+{
+    for (const struct remote_part *p = listing->parts; p < listing->parts + listing->count; p++)
+        if (p->level == REMOTE_BLOCK &&
+            (parent->level != REMOTE_CHUNK || p->object.term != parent->object.term ||
+             p->object.sequence != parent->object.sequence || p->object.nonce != parent->object.nonce ||
+             p->position + p->size > listing->filter_position))
+            return false;
+    return (uint64_t)listing->filter_position + listing->filter_size <= parent->position;
+}
+
 int remote_listing_decode(const struct remote_part *parent, const void *data, size_t size,
                           struct remote_listing *listing)
 {
@@ -295,7 +310,7 @@ int remote_listing_decode(const struct remote_part *parent, const void *data, si
                                     m->filter_size};
     flotilla__remote__listing__free_unpacked(m, NULL);
     if (result.parts == NULL || !are_children(parent, result.parts, result.count) ||
-        (uint64_t)result.filter_position + result.filter_size > parent->position) {
+        !has_valid_blocks(parent, &result)) {
         free(result.parts);
         return ERR_CORRUPT;
     }

@@ -5,6 +5,7 @@
 #include "node/app/node_events.h"
 #include "node/bucket/bucket.h"
 #include "node/env/host_shared.h"
+#include "node/remote/store.h"
 #include "node/storage/disk_probe.h"
 #include "node/storage/journal/stagger.h"
 #include "proto/error.h"
@@ -209,6 +210,25 @@ static void close_bucket(struct node *n)
     n->service.bucket = NULL;
 }
 
+static int create_remote_store(struct module_start *s)
+{
+    struct node *n = s->node;
+    n->service.remote =
+        remote_store_create(&(struct remote_store_options){.env = n->env,
+                                                           .logger = n->logger,
+                                                           .metrics = &n->metrics,
+                                                           .config = &n->config.archive,
+                                                           .bucket = n->service.bucket,
+                                                           .cache_bytes = n->config.remote_cache_bytes});
+    return 0;
+}
+
+static void destroy_remote_store(struct node *n)
+{
+    remote_store_destroy(n->service.remote);
+    n->service.remote = NULL;
+}
+
 static int open_journal(struct module_start *s)
 {
     struct node *n = s->node;
@@ -289,6 +309,7 @@ static const struct module modules[] = {
     {.start = open_oauth, .stop_async = stop_oauth},
     {.start = listen_clients},
     {.start = open_bucket, .stop = close_bucket},
+    {.start = create_remote_store, .stop = destroy_remote_store},
     {.start = open_journal, .stop_async = stop_journal},
     {.start = open_wal, .stop_async = stop_wal},
     {.stop_async = await_requests},

@@ -1,0 +1,223 @@
+#include "node/base/assert.h"
+#include "node/remote/internal.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+/* How long a problem is shown after its last occurrence. */
+enum {
+    CORRUPT_SHOWN_MS = 24 * 3600 * 1000,
+    MISSING_SHOWN_MS = 15 * 60 * 1000, /* The read may only have lost a race with retention. */
+    FAILURE_SHOWN_MS = 5 * 60 * 1000,
+};
+
+/* ---- health ---- */
+
+static bool is_shown(const struct remote_store *s, const struct remote_problem *p)
+{
+    return env_now_ms(s->env) < p->until_ms;
+}
+
+static void show(struct remote_store *s, struct remote_problem *p, uint64_t duration_ms, const char *message)
+{
+    p->until_ms = env_now_ms(s->env) + duration_ms;
+    snprintf(p->message, sizeof p->message, "%s", message);
+}
+
+/* A corrupt object may have intact ranges, so reading another one proves nothing. */
+static bool concerns(const struct remote_damage *d, const struct range_key *key)
+{
+    struct range_key own = d->key;
+    own.position = d->is_missing ? key->position : own.position;
+    return memcmp(&own, key, sizeof own) == 0;
+}
+
+static void clear_damage(struct remote_store *s, const struct range_key *key)
+{
+    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
+        if (concerns(&s->damages[i], key))
+            s->damages[i].problem.until_ms = 0;
+}
+
+static void add_damage(struct remote_store *s, const struct range_entry *e, bool is_missing,
+                       const char *message)
+{
+    char name[BUCKET_NAME_SIZE], quoted[2 * BUCKET_MESSAGE_SIZE];
+    struct remote_damage *d = s->damages;
+    clear_damage(s, &e->key);
+    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
+        if (s->damages[i].problem.until_ms < d->problem.until_ms)
+            d = &s->damages[i];
+    d->key = e->key;
+    d->is_missing = is_missing;
+    show(s, &d->problem, is_missing ? MISSING_SHOWN_MS : CORRUPT_SHOWN_MS, message);
+    remote_object_name(e->range.raft_group_id, e->range.part.object, name);
+    LOG_LIMITED(&s->log_limit, env_now_ms(s->env), name, s->logger, LOG_ERROR,
+                "remote object is corrupt or missing", "object=%s reason=%s", name,
+                logger_quote(quoted, sizeof quoted, message));
+}
+
+static void add_failure(struct remote_store *s, struct remote_problem *p, const char *message)
+{
+    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    show(s, p, FAILURE_SHOWN_MS, message);
+    LOG_LIMITED(&s->log_limit, env_now_ms(s->env), p == &s->read_failure ? "read" : "write", s->logger,
+                LOG_WARN, "remote storage is failing", "reason=%s",
+                logger_quote(quoted, sizeof quoted, message));
+}
+
+void remote_store_note_read(struct remote_store *s, const struct range_entry *e, int status,
+                            const char *message)
+{
+    s->counts.read_failures += status != 0;
+    if (status == 0) {
+        s->counts.read_bytes += e->range.part.size;
+        s->read_failure.until_ms = 0;
+        clear_damage(s, &e->key);
+    } else if (status == ERR_CORRUPT || status == ERR_NOT_FOUND) {
+        add_damage(s, e, status == ERR_NOT_FOUND, message);
+    } else {
+        add_failure(s, &s->read_failure, message);
+    }
+}
+
+void remote_store_note_write(struct remote_store *s, int status, const char *message)
+{
+    s->counts.write_failures += status != 0;
+    if (status == 0)
+        s->write_failure.until_ms = 0;
+    else
+        add_failure(s, &s->write_failure, message);
+}
+
+struct remote_store_health remote_store_health(const struct remote_store *s)
+{
+    const struct remote_problem *damage = &s->damages[0].problem;
+    const struct remote_problem *failure =
+        is_shown(s, &s->write_failure) ? &s->write_failure : &s->read_failure;
+    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
+        if (s->damages[i].problem.until_ms > damage->until_ms)
+            damage = &s->damages[i].problem;
+    return (struct remote_store_health){is_shown(s, damage) ? damage->message : NULL,
+                                        is_shown(s, failure) ? failure->message : NULL};
+}
+
+/* ---- archives ---- */
+
+int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, char *message,
+                        size_t message_size)
+{
+    if (index == 0 && s->bucket == NULL && s->inherited_count == 0) {
+        snprintf(message, message_size, "this node has no archive; set `archive` as on the other nodes");
+        return ERR_INVALID_CONFIG;
+    }
+    if (s->bucket != NULL && index-- == 0) {
+        *bucket = s->bucket;
+        return 0;
+    }
+    if (index >= s->inherited_count)
+        return ERR_NOT_FOUND;
+    struct inherited_archive *a = &s->inherited[index];
+    const struct bucket_options options = {s->env, s->logger, NULL, a->url, s->config};
+    int status = a->bucket != NULL ? 0 : bucket_open(&options, &a->bucket, message, message_size);
+    *bucket = a->bucket;
+    return status;
+}
+
+static void close_inherited(struct remote_store *s)
+{
+    while (s->inherited_count > 0) {
+        struct inherited_archive *a = &s->inherited[--s->inherited_count];
+        bucket_close(a->bucket);
+        free(a->url);
+    }
+}
+
+void remote_store_set_inherited(struct remote_store *s, const char *const *urls, size_t count)
+{
+    count = min_size(count, REMOTE_SOURCES_MAX - 1);
+    bool is_same = count == s->inherited_count;
+    for (size_t i = 0; is_same && i < count; i++)
+        is_same = strcmp(urls[i], s->inherited[i].url) == 0;
+    if (is_same)
+        return;
+    range_cache_requeue(s);
+    close_inherited(s);
+    for (size_t i = 0; i < count; i++)
+        s->inherited[s->inherited_count++] = (struct inherited_archive){memory_strdup(urls[i]), NULL};
+}
+
+void remote_store_set_anchor(struct remote_store *s, const char *name)
+{
+    snprintf(s->anchor, sizeof s->anchor, "%s", name != NULL ? name : "");
+}
+
+bool remote_store_is_writable(const struct remote_store *s)
+{
+    return s->bucket != NULL && s->anchor[0] != '\0';
+}
+
+/* ---- the store ---- */
+
+static double read_bytes(void *data)
+{
+    return (double)*(const uint64_t *)data;
+}
+
+static void add_metrics(struct remote_store *s, struct metrics *m)
+{
+    static const char requests[] = "Downloads of ranges, and uploads of objects, of remote logs.";
+    static const char failures[] = "Downloads and uploads of remote logs that have failed.";
+    struct metric *next = s->metrics;
+    metrics_add_counter(m, next++, "flotilla_remote_read_bytes_total",
+                        "Bytes of remote logs that were downloaded for readers.", "", &s->counts.read_bytes);
+    metrics_add_counter(m, next++, "flotilla_remote_written_bytes_total",
+                        "Bytes of remote logs that were uploaded and verified.", "",
+                        &s->counts.written_bytes);
+    metrics_add_counter(m, next++, "flotilla_remote_requests_total", requests, "operation=\"read\"",
+                        &s->counts.reads);
+    metrics_add_counter(m, next++, "flotilla_remote_requests_total", requests, "operation=\"write\"",
+                        &s->counts.writes);
+    metrics_add_counter(m, next++, "flotilla_remote_failures_total", failures, "operation=\"read\"",
+                        &s->counts.read_failures);
+    metrics_add_counter(m, next++, "flotilla_remote_failures_total", failures, "operation=\"write\"",
+                        &s->counts.write_failures);
+    metrics_add_counter(m, next++, "flotilla_remote_cache_hits_total",
+                        "Reads of remote logs that found their block in memory.", "", &s->counts.hits);
+    metrics_add_counter(m, next++, "flotilla_remote_cache_misses_total",
+                        "Reads of remote logs that had to wait for a download.", "", &s->counts.misses);
+    metrics_add_gauge(m, next++, "flotilla_remote_cache_bytes",
+                      "Memory of the cache of remote logs, including the downloads in flight.", "",
+                      read_bytes, &s->cache.used_bytes);
+    metrics_add_gauge(m, next++, "flotilla_remote_cache_limit_bytes",
+                      "The budget of the cache of remote logs.", "", read_bytes, &s->cache.budget_bytes);
+    ASSERT(next == s->metrics + REMOTE_METRICS);
+    s->has_metrics = true;
+}
+
+struct remote_store *remote_store_create(const struct remote_store_options *o)
+{
+    struct remote_store *s = memory_zalloc(sizeof *s);
+    s->env = o->env;
+    s->logger = o->logger;
+    s->config = o->config;
+    s->bucket = o->bucket;
+    list_init(&s->detached);
+    range_cache_init(&s->cache, o->cache_bytes);
+    if (o->metrics != NULL)
+        add_metrics(s, o->metrics);
+    return s;
+}
+
+void remote_store_destroy(struct remote_store *s)
+{
+    if (s == NULL)
+        return;
+    remote_drop_detached(s);
+    range_cache_close(s);
+    close_inherited(s);
+    for (size_t i = 0; s->has_metrics && i < REMOTE_METRICS; i++)
+        metrics_remove(&s->metrics[i]);
+    free(s);
+}
