@@ -398,6 +398,7 @@ static bool batch_control_payload_ok(struct batch_control *control)
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
     case BATCH_CONTROL_EXPIRE_KEYS:
     case BATCH_CONTROL_RECLAIM:
+    case BATCH_CONTROL_EVICT:
         if (control->payload_size != sizeof control->offset)
             return false;
         control->offset = (int64_t)load_be64(control->payload);

@@ -1,6 +1,9 @@
 /* Accessors of a Raft group, and the trimming of its log. */
 #include "node/consensus/leader/replica_progress.h"
+#include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/snapshots.h"
+#include "node/storage/journal/stagger.h"
 #include "proto/node_id.h"
 
 struct log *raft_group_log(const struct raft_group *g)
@@ -177,6 +180,20 @@ int raft_group_failure(const struct raft_group *g, const char **message)
     if (message != NULL)
         *message = g->life.failed_message != NULL ? g->life.failed_message : "";
     return g->life.failed_status;
+}
+
+/* libraft takes a requested snapshot only when it applies an entry, and not while it stores another one. */
+bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
+{
+    if (libraft_durable_snapshot_index(g->libraft) >= index)
+        return true;
+    if (!g->running || g->life.failed_status != 0)
+        return false;
+    if (libraft_snapshot_index(g->libraft) < index)
+        entry_memory_snapshot_idle(g->libraft);
+    if (libraft_snapshot_index(g->libraft) >= index && !raft_group_disk_is_full(g))
+        journal_flush_now(g->consensus->options.journal);
+    return false;
 }
 
 /* Keeps the entries after the newest durable snapshot, because libraft needs them after a restart. */

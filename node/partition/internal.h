@@ -46,6 +46,7 @@ struct broker {
     unsigned searching;
     struct produce_workers workers;
     struct verifier verifier;
+    struct uploads uploads;
     struct env_timer retention;
     struct log_limit producer_log_limit;
     struct scrub scrub;
@@ -229,6 +230,12 @@ void orphans_abort(struct partition *p);
 
 /* Returns the offset below which the partition's queues need no record; at most the high watermark. */
 int64_t retention_held_offset(const struct partition *p);
+/* Returns the oldest timestamp that a limit keeps, or -1 if nothing may be deleted by age. */
+int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms);
+/* Applies the topic's limits, if this replica may do so now. */
+void retention_check(struct partition *p);
+/* Has no effect while an earlier proposal is pending. */
+void retention_propose_start(struct partition *p, int64_t offset);
 void retention_start(struct broker *b);
 void retention_stop(struct broker *b);
 /* Trims the log to the partition's start offset. A leader also proposes that offset if it is not committed

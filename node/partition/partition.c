@@ -103,6 +103,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
     removals_apply_batch(p, header, bytes);
+    tiering_apply_batch(p, header->size);
     if (p->extension != NULL)
         p->extension->apply_batch(p->extension_state, index, header, bytes);
     wake_later(p);
@@ -113,6 +114,8 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
     struct partition *p = data;
     if (removal_is_entry(entry, size))
         removals_apply_entry(p, index, entry, size);
+    else if (remote_is_entry(entry, size))
+        tiering_apply_entry(p, entry, size);
     else if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
     retention_note_change(p);
@@ -132,6 +135,7 @@ static void report_role(struct partition *p)
     verification_note_role(p);
     partition_release_responses(p);
     removals_note_role(p);
+    tiering_note_change(p);
     if (p->extension != NULL)
         p->extension->role_changed(p->extension_state);
 }
@@ -145,9 +149,12 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
         (void)producer_table_expire(p->keys, offset);
     else if (type == BATCH_CONTROL_RECLAIM)
         removals_apply_reclaim(p, offset);
+    else if (type == BATCH_CONTROL_EVICT)
+        tiering_apply_evict(p, offset);
     else if (offset > p->start_offset)
         p->start_offset = offset;
     removals_apply_start(p);
+    tiering_note_start(p);
     retention_note_change(p);
     wake_later(p);
 }
@@ -193,6 +200,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     compaction_truncate(&p->cleaner.state, next_offset);
     cleaner_replica_cancel(&p->cleaner);
     removals_note_restore(p);
+    tiering_note_restore(p);
     wake_later(p);
     return 0;
 }
@@ -275,15 +283,15 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
 
 static uint64_t segment_bytes(const struct partition *p)
 {
-    uint64_t usual = p->config.segment_bytes;
+    uint64_t usual = tiering_segment_bytes(p);
     return p->is_private ? env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, usual, 16 * 1024) : usual;
 }
 
 /* As in Kafka, a segment of a compacted topic rolls in time for max.compaction.lag.ms. */
 static uint64_t segment_ms(const struct partition *p)
 {
-    uint64_t lag_ms = (uint64_t)p->config.max_compaction_lag_ms;
-    return topic_config_compacts(&p->config) && lag_ms < p->config.segment_ms ? lag_ms : p->config.segment_ms;
+    uint64_t lag_ms = (uint64_t)p->config.max_compaction_lag_ms, usual = tiering_segment_ms(p);
+    return topic_config_compacts(&p->config) && lag_ms < usual ? lag_ms : usual;
 }
 
 void partition_destroy(struct partition *p)
@@ -295,6 +303,7 @@ void partition_destroy(struct partition *p)
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
     removals_close(p);
+    tiering_close(p);
     producer_table_destroy(p->producers);
     producer_table_destroy(p->keys);
     free(p->topic);
@@ -358,6 +367,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     if (partition_is_running(p))
         log_configure(raft_group_log(p->group), segment_bytes(p), segment_ms(p));
     removals_note_config(p);
+    tiering_note_change(p);
     if (!topic_config_compacts(&p->config))
         cleaner_replica_cancel(&p->cleaner);
 }
@@ -496,7 +506,7 @@ int64_t partition_start_offset(const struct partition *p)
     if (!partition_is_running(p))
         return 0;
     int64_t start = partition_committed_start_offset(p);
-    int64_t kept = log_start_offset(raft_group_log(p->group));
+    int64_t kept = tiering_kept_offset(p);
     return start > kept ? start : kept;
 }
 

@@ -7,7 +7,8 @@
  * covers.
  *
  * A replica with a full disk cannot store that entry until it deletes something. It therefore applies the
- * limits locally, and proposes the resulting start offset if it is or becomes the leader.
+ * limits locally, and proposes the resulting start offset if it is or becomes the leader. It does not do so
+ * with remote storage, where its segments are only a part of the partition (tiering/expiry.c).
  *
  * The partition's queues hold the records that they have not settled (partition_extension.held_offset).
  * Retention by age stops there, but size limits and DeleteRecords do not. A queue's private topic has no
@@ -36,26 +37,27 @@ int64_t retention_held_offset(const struct partition *p)
 
 uint64_t partition_retained_bytes(const struct partition *p)
 {
+    if (!remote_log_is_empty(&p->tiering.log))
+        return tiering_retained_bytes(p);
     const struct log *log = raft_group_log(p->group);
     int64_t start = partition_start_offset(p), held = p->is_private ? retention_held_offset(p) : start;
     uint64_t size = log_size_bytes(log), unneeded = log_bytes_below(log, held > start ? held : start, true);
     return size > unneeded ? size - unneeded : 0;
 }
 
-/* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
-static int64_t oldest_allowed_ms(const struct partition *p)
+int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms)
 {
-    if (p->config.retention_ms < 0)
+    if (limit_ms < 0)
         return -1;
     /* Read the time before checking the clock, so that the check detects a step between the two calls. */
     int64_t now_ms = partition_time_ms(p);
     if (!partition_clock_trusted(p))
         return -1;
-    return now_ms > p->config.retention_ms ? now_ms - p->config.retention_ms : 0;
+    return now_ms > limit_ms ? now_ms - limit_ms : 0;
 }
 
 /* Returns the start offset that the topic's limits and DeleteRecords requests require. */
-static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
+static int64_t wanted_start(struct partition *p, int64_t oldest_ms)
 {
     int64_t wanted = partition_start_offset(p);
     if (p->config.is_migrating) /* The migration follows the source's start offset instead. */
@@ -68,6 +70,8 @@ static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
     /* The limit of an indexed topic is on its messages, and the segments also have removed ones. */
     int64_t max_bytes = topic_config_is_indexed(&p->config) ? -1 : p->config.retention_bytes;
     int64_t held = retention_held_offset(p);
+    if (!remote_log_is_empty(&p->tiering.log))
+        return max_i64(wanted, tiering_retention_offset(p, max_bytes, oldest_ms, held));
     int64_t limit = log_retention_offset(log, max_bytes, oldest_ms, held);
     if (held < p->high_watermark && max_bytes >= 0) {
         int64_t by_size = log_retention_offset(log, max_bytes, -1, p->high_watermark);
@@ -94,12 +98,12 @@ static void on_proposed(struct proposal *proposal, int status)
     p->start_is_proposed = false;
 }
 
-static void propose_start(struct partition *p, int64_t wanted)
+void retention_propose_start(struct partition *p, int64_t offset)
 {
     if (p->start_is_proposed)
         return;
     p->start_is_proposed = raft_group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START,
-                                                      wanted, on_proposed) == 0;
+                                                      offset, on_proposed) == 0;
 }
 
 void retention_apply_start(struct partition *p)
@@ -107,8 +111,17 @@ void retention_apply_start(struct partition *p)
     int64_t start = partition_start_offset(p);
     if (start > log_start_offset(raft_group_log(p->group)))
         trim(p, start);
-    if (p->machine == NULL && start > p->start_offset && raft_group_is_ready_leader(p->group))
-        propose_start(p, start);
+    if (p->machine != NULL || start <= p->start_offset || !raft_group_is_ready_leader(p->group))
+        return;
+    if (!remote_log_is_empty(&p->tiering.log) && start > partition_committed_start_offset(p) &&
+        start > p->retention_logged_offset) {
+        p->retention_logged_offset = start;
+        LOG(p->broker->options.logger, LOG_WARN,
+            "the local log does not continue the remote log: the older records are deleted",
+            "group=%s remote_end=%" PRId64 " start=%" PRId64, p->name, remote_log_end_offset(&p->tiering.log),
+            start);
+    }
+    retention_propose_start(p, start);
 }
 
 static void log_deletion(const struct partition *p, int64_t from, int64_t to, int64_t oldest_ms)
@@ -117,7 +130,12 @@ static void log_deletion(const struct partition *p, int64_t from, int64_t to, in
         "group=%s from=%" PRId64 " to=%" PRId64 " retention_ms=%" PRId64 " older_than_ms=%" PRId64
         " retention_bytes=%" PRId64 " size_bytes=%" PRIu64,
         p->name, from, to, p->config.retention_ms, oldest_ms, p->config.retention_bytes,
-        log_size_bytes(raft_group_log(p->group)));
+        partition_retained_bytes(p));
+}
+
+static bool trims_by_itself(const struct partition *p)
+{
+    return raft_group_disk_is_full(p->group) && !tiering_is_involved(p);
 }
 
 /* Advances the start offset according to the topic's limits. This runs on the leader, and on any replica
@@ -126,7 +144,7 @@ static void apply_limits(struct partition *p)
 {
     if (!cluster_is_active(p->broker->cluster))
         return;
-    int64_t oldest_ms = oldest_allowed_ms(p);
+    int64_t oldest_ms = retention_oldest_ms(p, p->config.retention_ms);
     int64_t from = partition_start_offset(p);
     int64_t to = max_i64(wanted_start(p, oldest_ms), removals_wanted_start(p));
     /* The same decision recurs until it is committed, so log it only the first time. */
@@ -134,10 +152,18 @@ static void apply_limits(struct partition *p)
         p->retention_logged_offset = to;
         log_deletion(p, from, to, oldest_ms);
     }
-    if (raft_group_disk_is_full(p->group))
+    if (trims_by_itself(p))
         trim(p, to);
     else if (to > p->start_offset)
-        propose_start(p, to);
+        retention_propose_start(p, to);
+}
+
+void retention_check(struct partition *p)
+{
+    /* A leader that is behind on the metadata may not know that the limits have been raised. */
+    if (trims_by_itself(p) ||
+        (raft_group_is_ready_leader(p->group) && cluster_metadata_current(p->broker->cluster)))
+        apply_limits(p);
 }
 
 /* ---- private partitions ---- */
@@ -166,7 +192,7 @@ static void check_private(struct partition *p)
     trim(p, is_full ? to : start);
     if (!is_full && raft_group_is_ready_leader(p->group) && is_worth_trimming(p, to, is_idle)) {
         env_limit_exceeded(p->broker->env, SCALED_LIMIT_PRIVATE_LOG);
-        propose_start(p, to);
+        retention_propose_start(p, to);
     }
 }
 
@@ -194,10 +220,8 @@ static void partition_retain(struct partition *p)
         check_private(p);
     } else {
         trim(p, partition_start_offset(p));
-        /* A leader that is behind on the metadata may not know that the limits have been raised. */
-        if (raft_group_disk_is_full(p->group) ||
-            (raft_group_is_ready_leader(p->group) && cluster_metadata_current(p->broker->cluster)))
-            apply_limits(p);
+        retention_check(p);
+        tiering_check(p);
     }
 }
 

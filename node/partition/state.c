@@ -1,5 +1,5 @@
 /* Encodes and decodes the partition's snapshot state: the producer table, the log start offset, the progress
- * of compaction, the removals, and the state of the state machine or the extension. */
+ * of compaction, the removals, the remote log, and the state of the state machine or the extension. */
 #include "node/partition/internal.h"
 
 #include "node/env/sabotage.h"
@@ -97,9 +97,13 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     struct bytes removals = {0};
     if (!env_sabotaged(p->broker->env, SABOTAGE_REMOVALS_FORGOTTEN))
         removal_state_encode(&p->removals.state, &removals);
+    struct bytes remote = {0};
+    remote_log_encode(&p->tiering.log, &remote);
 
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
+    state.remote = (ProtobufCBinaryData){remote.size, remote.data};
+    state.evicted_offset = p->tiering.evicted_offset;
     state.producers = e.producer_pointers;
     state.n_producers = env_sabotaged(p->broker->env, SABOTAGE_PRODUCERS_FORGOTTEN) ? 0 : e.producer_count;
     state.max_expired_producer_id = producer_table_max_expired_id(p->producers);
@@ -114,6 +118,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     size_t size = flotilla__partition_state__get_packed_size(&state);
     flotilla__partition_state__pack(&state, bytes_extend(out, size));
 
+    bytes_close(&remote);
     bytes_close(&removals);
     bytes_close(&queues);
     bytes_close(&application);
@@ -180,6 +185,9 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
         status = compaction_decode(&p->cleaner.state, state->compaction);
     if (status == 0)
         status = removal_state_decode(&p->removals.state, state->removals.data, state->removals.len);
+    p->tiering.evicted_offset = state->evicted_offset;
+    if (status == 0)
+        status = remote_log_decode(&p->tiering.log, state->remote.data, state->remote.len);
     if (status == 0 && p->machine != NULL)
         status = p->machine->restore(p->state, state->application.data, state->application.len);
     if (status == 0 && p->extension != NULL)

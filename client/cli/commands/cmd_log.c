@@ -77,6 +77,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "expire-keys";
     case BATCH_CONTROL_RECLAIM:
         return "reclaim";
+    case BATCH_CONTROL_EVICT:
+        return "evict";
     case BATCH_CONTROL_GAP:
         return "gap";
     case BATCH_CONTROL_COMPACT:

@@ -144,8 +144,7 @@ static bool is_settled(const struct libraft *lr)
     const uint64_t last_index = libraft_last_index(lr);
     return lr->raft.last_applied == last_index && lr->stored_index == last_index &&
            log_last_index(lr->group->log) == last_index && last_index > max_u64(lr->raft.log.offset, 1) &&
-           entry_memory_expired_index(lr) + 1 >= last_index && !libraft_is_writing(lr) &&
-           !libraft_is_storing_snapshot(lr) && !lr->group->repair.is_corrupt;
+           !libraft_is_writing(lr) && !libraft_is_storing_snapshot(lr) && !lr->group->repair.is_corrupt;
 }
 
 /* Frees the entries of an idle Raft group without appending one, which would wake the group. Returns the
@@ -153,13 +152,25 @@ static bool is_settled(const struct libraft *lr)
 static uint64_t release_idle(struct libraft *lr)
 {
     const uint64_t bytes = lr->entry_bytes;
-    if (bytes <= lr->snapshot_bytes || !is_settled(lr) || !owns_entries(lr) || !snapshot_take_idle(lr))
+    if (bytes <= lr->snapshot_bytes || !is_settled(lr) ||
+        entry_memory_expired_index(lr) + 1 < libraft_last_index(lr) || !owns_entries(lr) ||
+        !snapshot_take_idle(lr))
         return 0;
     keep_last_entry(lr);
     entry_memory_set(lr, 0);
     lr->has_uncounted_entry = true;
     entry_memory_strip_oldest(lr);
     return bytes + SNAPSHOT_COST_BYTES;
+}
+
+void entry_memory_snapshot_idle(struct libraft *lr)
+{
+    const uint64_t bytes = lr->entry_bytes;
+    const bool has_uncounted_entry = lr->has_uncounted_entry;
+    if (!is_settled(lr) || !snapshot_take_idle(lr))
+        return;
+    entry_memory_set(lr, bytes);
+    lr->has_uncounted_entry = has_uncounted_entry;
 }
 
 /* Has libraft take a snapshot when it applies the next entry, if a third of the entries have expired. */

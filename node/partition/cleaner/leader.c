@@ -82,12 +82,13 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 static bool leads_compacted(const struct partition *p)
 {
     return topic_config_compacts(&p->config) && !p->config.is_migrating &&
-           raft_group_is_ready_leader(p->group);
+           remote_log_is_empty(&p->tiering.log) && raft_group_is_ready_leader(p->group);
 }
 
 static bool leads_with_removals(const struct partition *p)
 {
-    return partition_has_removals(p) && raft_group_is_ready_leader(p->group);
+    return partition_has_removals(p) && remote_log_is_empty(&p->tiering.log) &&
+           raft_group_is_ready_leader(p->group);
 }
 
 static void merge_report(struct cleaner_report *least, struct cleaner_report report)

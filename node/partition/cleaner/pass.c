@@ -40,7 +40,8 @@ static bool compaction_is_due(const struct partition *p)
 
 bool pass_is_due(const struct partition *p)
 {
-    return compaction_is_due(p) || reclaim_is_due(p);
+    /* The bucket's copy cannot be rewritten. */
+    return remote_log_is_empty(&p->tiering.log) && (compaction_is_due(p) || reclaim_is_due(p));
 }
 
 static struct env *env_of(const struct pass *pass)

@@ -391,6 +391,14 @@ uint64_t journal_put(struct journal *j, const struct journal_record *record, boo
     return j->sequence;
 }
 
+void journal_flush_now(struct journal *j)
+{
+    if (j->pending.size == 0)
+        return;
+    j->urgent = true;
+    env_defer(j->options.env, &j->task, journal_flush_task);
+}
+
 void journal_rewrite(struct journal *j, uint64_t raft_group_id)
 {
     struct journal_group state;

@@ -9,5 +9,7 @@ struct journal;
 
 /* Gives the journal the time slot of `core`. With a `core_count` of 1, it has no effect. */
 void journal_stagger(struct journal *j, uint32_t core, uint32_t core_count);
+/* Starts the flush of the lazy records now, whatever the time slot is. */
+void journal_flush_now(struct journal *j);
 
 #endif

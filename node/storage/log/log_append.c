@@ -39,7 +39,7 @@ void log_start_segment(struct log *log)
     log_push_operation(log, operation_create(OPERATION_CREATE, s, 0));
 }
 
-/* Returns true if the batch moves the log start offset past all existing records. The segment must then be
+/* Returns true if the batch deletes or evicts all existing records. The segment must then be
  * rolled, or the records and state entries in an idle partition's last segment would never be deleted. */
 static bool log_batch_deletes_all(const struct log *log, const struct segment *s, const struct slice *batch)
 {
@@ -48,7 +48,8 @@ static bool log_batch_deletes_all(const struct log *log, const struct segment *s
     return batch->size == BATCH_COMMAND_SIZE &&
            (s->end.offset > s->header.base_offset || s->end.position >= LOG_ROLL_MIN_BYTES) &&
            batch_control_decode(batch->data, batch->size, &control) == 0 &&
-           control.type == BATCH_CONTROL_START && control.offset >= log->end.offset;
+           (control.type == BATCH_CONTROL_START || control.type == BATCH_CONTROL_EVICT) &&
+           control.offset >= log->end.offset;
 }
 
 /* Returns true if the batch orders the compaction of records in the segment. Only sealed segments can be

@@ -1,0 +1,73 @@
+/* Deletes a replica's segments after an EVICT command.
+ *
+ * The durable snapshot must cover the command, and with it the chunks. After a crash, the replica would
+ * otherwise start with neither the records nor the knowledge that the bucket has them. */
+#include "node/consensus/snapshots.h"
+#include "node/env/sabotage.h"
+#include "node/partition/tiering/work.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
+
+/* A backup can pin the segments for long. The periodic retention check takes over from the polls. */
+enum { POLL_MS = 50, POLLS_MAX = 600 };
+
+void tiering_apply_evict(struct partition *p, int64_t offset)
+{
+    struct tiering *t = &p->tiering;
+    bool is_remote = offset <= remote_log_end_offset(&t->log) && !remote_log_is_empty(&t->log);
+    if (offset <= t->evicted_offset || !(is_remote || env_sabotaged(p->broker->env, SABOTAGE_EVICTED_EARLY)))
+        return;
+    struct tiering_work *w = tiering_work(p);
+    t->evicted_offset = offset;
+    w->newest = (struct uncovered_eviction){raft_group_applied_index(p->group) + 1, offset};
+    if (w->oldest.index == 0)
+        w->oldest = w->newest;
+    w->polls_left = POLLS_MAX;
+    tiering_step_later(w);
+}
+
+/* A snapshot is restored only from the journal, or after it has become durable there. */
+void tiering_note_restore(struct partition *p)
+{
+    if (p->tiering.work == NULL && p->tiering.evicted_offset == 0)
+        return;
+    struct tiering_work *w = tiering_work(p);
+    w->oldest = w->newest = (struct uncovered_eviction){0};
+    w->covered_offset = p->tiering.evicted_offset;
+    w->polls_left = POLLS_MAX;
+    tiering_step_later(w);
+}
+
+/* The oldest command is remembered too, because the snapshots of a busy partition may never cover the
+ * newest. */
+static void advance_covered(struct tiering_work *w)
+{
+    struct raft_group *g = w->partition->group;
+    while (w->oldest.index != 0 && raft_group_secure_snapshot(g, w->oldest.index)) {
+        w->covered_offset = w->oldest.offset;
+        w->oldest = w->newest.index > w->oldest.index ? w->newest : (struct uncovered_eviction){0};
+    }
+}
+
+static void on_poll(struct env_timer *timer)
+{
+    eviction_step(container_of(timer, struct tiering_work, poll));
+}
+
+void eviction_step(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    const struct log *log = raft_group_log(p->group);
+    if (log_start_offset(log) >= p->tiering.evicted_offset || raft_group_failure(p->group, NULL) != 0)
+        return;
+    advance_covered(w);
+    /* A writable store proves that this node has the right bucket and keys, and has recorded that it needs
+     * them. */
+    if (w->covered_offset > log_start_offset(log) && remote_store_is_writable(p->broker->options.remote))
+        (void)raft_group_trim(p->group, w->covered_offset);
+    if (log_start_offset(log) < p->tiering.evicted_offset && w->polls_left > 0 &&
+        !env_timer_running(&w->poll)) {
+        w->polls_left--;
+        env_timer_start(p->broker->env, &w->poll, POLL_MS * NS_PER_MS, on_poll);
+    }
+}

@@ -1,0 +1,254 @@
+/* The leader's decisions: what to upload, to evict and to trim. Each step decides anew from the replicated
+ * state, so a failed or forgotten operation needs no cleanup except by the sweep. */
+#include "node/cluster/role.h"
+#include "node/env/limits.h"
+#include "node/env/sabotage.h"
+#include "node/partition/tiering/work.h"
+#include "node/remote/chunk.h"
+#include "node/storage/log/log_offsets.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+
+enum { RETRY_MS = 500, RETRY_DOUBLINGS_MAX = 4 };
+
+static const struct remote_log *remote_of(const struct tiering_work *w)
+{
+    return &w->partition->tiering.log;
+}
+
+static void retry_later(struct tiering_work *w, unsigned doublings)
+{
+    w->retry_ns = env_now_ns(w->partition->broker->env) + ((uint64_t)RETRY_MS << doublings) * NS_PER_MS;
+}
+
+void leader_reset(struct tiering_work *w)
+{
+    remote_cancel(&w->trim);
+    expiry_reset(&w->expiry);
+    w->is_trimming = false;
+    w->due_offset = w->headroom_offset = w->next_trim_offset = 0;
+    w->retry_ns = w->failures = 0;
+}
+
+/* ---- proposals ---- */
+
+static void on_changed(struct proposal *proposal, int status)
+{
+    struct tiering_work *w = container_of(proposal, struct tiering_work, change);
+    (void)status;
+    w->is_changing = false;
+    tiering_step_later(w);
+}
+
+static void propose_change(struct tiering_work *w, const struct remote_change *change)
+{
+    struct bytes entry = {0};
+    remote_change_encode(change, &entry);
+    w->is_changing =
+        raft_group_propose_state(w->partition->group, &w->change, entry.data, entry.size, on_changed) == 0;
+    bytes_close(&entry);
+    if (!w->is_changing)
+        retry_later(w, 0);
+}
+
+static void on_evicted(struct proposal *proposal, int status)
+{
+    struct tiering_work *w = container_of(proposal, struct tiering_work, evict);
+    (void)status;
+    w->is_evicting = false;
+    tiering_step_later(w);
+}
+
+/* ---- local retention ---- */
+
+/* Returns 0 instead of the log's start offset, which eviction has already reached. */
+static int64_t local_offset(const struct log *log, int64_t max_bytes, int64_t oldest_ms, int64_t limit)
+{
+    int64_t offset = log_retention_offset(log, max_bytes, oldest_ms, limit);
+    return offset > log_start_offset(log) ? offset : 0;
+}
+
+void leader_measure(struct tiering_work *w, bool with_active)
+{
+    const struct partition *p = w->partition;
+    if (!tiering_is_on(p))
+        return;
+    const struct log *log = raft_group_log(p->group);
+    int64_t bytes = tiering_local_bytes(p), ms = tiering_local_ms(p);
+    int64_t limit = with_active ? p->high_watermark : min_i64(p->high_watermark, log_end_offset(log) - 1);
+    w->due_offset = max_i64(w->due_offset, local_offset(log, bytes, retention_oldest_ms(p, ms), limit));
+    w->headroom_offset =
+        local_offset(log, bytes < 0 ? -1 : bytes / 2, retention_oldest_ms(p, ms < 0 ? -1 : ms / 2), limit);
+}
+
+static void evict(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    int64_t limit = w->due_offset;
+    if (!env_sabotaged(p->broker->env, SABOTAGE_EVICTED_EARLY))
+        limit = remote_log_is_empty(remote_of(w)) ? 0 : min_i64(limit, remote_log_end_offset(remote_of(w)));
+    int64_t offset = local_offset(raft_group_log(p->group), 0, -1, limit);
+    if (w->is_evicting || offset <= max_i64(p->tiering.evicted_offset, partition_start_offset(p)))
+        return;
+    w->is_evicting =
+        raft_group_propose_command(p->group, &w->evict, BATCH_CONTROL_EVICT, offset, on_evicted) == 0;
+    if (!w->is_evicting)
+        retry_later(w, 0);
+}
+
+/* ---- uploads ---- */
+
+static size_t chunk_bytes_max(const struct partition *p)
+{
+    return env_limit(p->broker->env, SCALED_LIMIT_REMOTE, REMOTE_CHUNK_BYTES, 4096);
+}
+
+size_t leader_full_chunk_bytes(const struct partition *p)
+{
+    return min_size(chunk_bytes_max(p), tiering_segment_bytes(p));
+}
+
+void leader_note_uploaded(struct tiering_work *w, const struct remote_change *change, const char *failure)
+{
+    struct partition *p = w->partition;
+    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    tiering_step_later(w);
+    if (change == NULL) {
+        if (w->failures == 0)
+            LOG(p->broker->options.logger, LOG_WARN,
+                "cannot upload to remote storage: the records stay local", "group=%s reason=%s", p->name,
+                logger_quote(quoted, sizeof quoted, failure));
+        retry_later(w, w->failures);
+        w->failures += w->failures < RETRY_DOUBLINGS_MAX;
+        return;
+    }
+    w->failures = 0;
+    /* If remote storage was turned off meanwhile, a chunk is added only if it will be trimmed again. */
+    if (p->config.wants_remote_storage || p->config.deletes_remote_on_disable ||
+        !remote_log_is_empty(remote_of(w)))
+        propose_change(w, change);
+}
+
+static bool start_page(struct tiering_work *w)
+{
+    const struct remote_log *remote = remote_of(w);
+    size_t fanout = env_limit(w->partition->broker->env, SCALED_LIMIT_REMOTE, REMOTE_PAGE_PARTS, 3);
+    size_t first = remote_log_full_run(remote, fanout);
+    if (first < remote->count)
+        upload_page(w, &remote->parts[first], fanout);
+    return first < remote->count;
+}
+
+static void start_chunk(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    const struct log *log = raft_group_log(p->group);
+    int64_t start = partition_start_offset(p), stable = partition_last_stable_offset(p);
+    int64_t from = remote_log_is_empty(remote_of(w)) ? start : remote_log_end_offset(remote_of(w));
+    /* The start offset is committed first. The remote log could otherwise move it backwards. */
+    if (start > p->start_offset || from >= stable || from < log_start_offset(log))
+        return;
+    uint64_t rest = log_bytes_from(log, from);
+    size_t full = leader_full_chunk_bytes(p);
+    bool is_full = from < w->headroom_offset && rest - log_bytes_from(log, stable) >= full;
+    if (!is_full && from >= w->due_offset)
+        return;
+    /* A leader that is behind catches up with larger chunks. */
+    uint64_t wanted = rest - log_bytes_from(log, max_i64(from, max_i64(w->due_offset, w->headroom_offset)));
+    upload_chunk(w, from, stable, min_size(max_size(wanted, full), chunk_bytes_max(p)));
+}
+
+/* ---- trimming ---- */
+
+static void propose_trim(struct tiering_work *w, int64_t first_offset, uint64_t first_byte)
+{
+    propose_change(w, &(struct remote_change){.kind = REMOTE_TRIM,
+                                              .sequence = remote_of(w)->sequence + 1,
+                                              .first_offset = first_offset,
+                                              .first_byte = first_byte});
+}
+
+static void trim_all(struct tiering_work *w)
+{
+    propose_trim(w, remote_log_end_offset(remote_of(w)), remote_log_end_byte(remote_of(w)));
+}
+
+/* A failed search is repeated when the start offset moves, and by the periodic check. It must not hold up
+ * uploads, because it may have met a damaged page. */
+static void on_first_chunk(struct remote_req *req, int status)
+{
+    struct tiering_work *w = container_of(req, struct tiering_work, trim);
+    w->is_trimming = false;
+    tiering_step_later(w);
+    if (status != 0 || !req->is_found) {
+        w->next_trim_offset = w->partition->start_offset + 1;
+        w->has_trim_failed = true;
+    } else if (req->part.first_offset > remote_of(w)->first_offset) {
+        propose_trim(w, req->part.first_offset, req->part.first_byte);
+    } else {
+        w->next_trim_offset = req->part.end_offset;
+    }
+}
+
+/* Drops the chunks below the committed start offset. Returns true if it has started an operation. */
+static bool start_trim(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    const struct remote_log *remote = remote_of(w);
+    if (remote_log_is_empty(remote) || p->start_offset <= remote->first_offset)
+        return false;
+    const struct remote_part *last = NULL;
+    for (size_t i = 0; i < remote->count && remote->parts[i].end_offset <= p->start_offset; i++)
+        last = &remote->parts[i];
+    if (last != NULL) {
+        propose_trim(w, last->end_offset, last->end_byte);
+        return true;
+    }
+    if (remote->parts->level == REMOTE_CHUNK || p->start_offset < w->next_trim_offset ||
+        env_sabotaged(p->broker->env, SABOTAGE_REMOTE_TRIM_SKIPPED))
+        return false;
+    w->is_trimming = true;
+    remote_find(partition_remote(p), &w->trim,
+                (struct remote_query){.level = REMOTE_CHUNK, .from_offset = p->start_offset}, on_first_chunk);
+    return true;
+}
+
+/* Gives up the remote log, as remote.log.delete.on.disable asks. The start offset first moves to where every
+ * replica still has the records. */
+static void discard(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    int64_t start = max_i64(p->tiering.evicted_offset, partition_local_start_offset(p));
+    if (start > p->start_offset) {
+        retention_propose_start(p, start);
+        retry_later(w, 0);
+        return;
+    }
+    LOG(p->broker->options.logger, LOG_INFO, "remote storage is turned off: the remote records are deleted",
+        "group=%s start=%" PRId64 " remote_bytes=%" PRIu64, p->name, start, partition_remote_bytes(p));
+    trim_all(w);
+}
+
+/* ---- the step ---- */
+
+void leader_step(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    const struct cluster *cluster = p->broker->cluster;
+    /* A leader that is behind on the metadata may not know that the settings have changed. */
+    if (!cluster_is_active(cluster) || !cluster_metadata_current(cluster))
+        return;
+    bool writes = tiering_is_on(p) && remote_store_is_writable(p->broker->options.remote);
+    if (writes)
+        evict(w);
+    if (w->upload != NULL || w->is_trimming || w->is_changing || env_now_ns(p->broker->env) < w->retry_ns)
+        return;
+    if (!p->config.wants_remote_storage && p->config.deletes_remote_on_disable) {
+        if (!remote_log_is_empty(remote_of(w)) && !w->is_evicting)
+            discard(w);
+    } else if (!start_trim(w) && writes && !start_page(w)) {
+        start_chunk(w);
+    }
+}
