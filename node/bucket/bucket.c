@@ -2,6 +2,7 @@
  * has read. It waits for one thing at a time: a job, a call, a timer or a probe. */
 #include "node/bucket/bucket.h"
 #include "node/base/assert.h"
+#include "node/bucket/bucket_keys.h"
 #include "node/bucket/envelope.h"
 #include "node/bucket/probe.h"
 #include "node/bucket/store.h"
@@ -428,6 +429,17 @@ int bucket_open(const struct bucket_options *o, struct bucket **bucket, char *me
     }
     bucket_close(b);
     return ERR_INVALID_CONFIG;
+}
+
+struct bucket_key_ids bucket_key_ids(const struct bucket *b)
+{
+    struct bucket_key_ids ids = {0};
+    if (b == NULL)
+        return ids;
+    for (; ids.count < b->keys.keys.ids.count; ids.count++)
+        ids.items[ids.count] = b->keys.keys.ids.items[ids.count];
+    ids.count += b->keys.accepts_unencrypted;
+    return ids;
 }
 
 void bucket_close(struct bucket *b)

@@ -3,6 +3,7 @@
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
+#include "node/archive/remote/location.h"
 #include "node/bucket/bucket.h"
 #include "node/env/host_shared.h"
 #include "node/remote/store.h"
@@ -204,6 +205,13 @@ static int open_bucket(struct module_start *s)
                                   : bucket_open(&options, &n->service.bucket, s->message, s->message_size);
 }
 
+static int check_remote_location(struct module_start *s)
+{
+    struct node *n = s->node;
+    struct location_access access = location_access_of(&n->config.archive, n->service.bucket);
+    return location_file_check(n->env, n->config.data_dir, &access, s->message, s->message_size);
+}
+
 static void close_bucket(struct node *n)
 {
     bucket_close(n->service.bucket);
@@ -310,6 +318,7 @@ static const struct module modules[] = {
     {.start = listen_clients},
     {.start = open_bucket, .stop = close_bucket},
     {.start = create_remote_store, .stop = destroy_remote_store},
+    {.start = check_remote_location},
     {.start = open_journal, .stop_async = stop_journal},
     {.start = open_wal, .stop_async = stop_wal},
     {.stop_async = await_requests},

@@ -75,15 +75,25 @@ static int start_backup(struct module_start *s)
                                                                .rpc = n->rpc,
                                                                .consensus = n->consensus,
                                                                .cluster = n->cluster,
+                                                               .broker = n->broker,
+                                                               .remote = n->service.remote,
+                                                               .data_dir = n->config.data_dir,
                                                                .config = &n->config.archive,
                                                                .bucket = n->service.bucket});
     return 0;
 }
 
-static void stop_backup(struct node *n)
+static void on_backup_drained(void *data)
 {
+    struct node *n = data;
     backup_destroy(n->service.backup);
     n->service.backup = NULL;
+    node_stop_next(n);
+}
+
+static void stop_backup(struct node *n)
+{
+    backup_drain(n->service.backup, on_backup_drained, n);
 }
 
 static void on_switch(void *data, struct rpc_restore order)
@@ -299,7 +309,7 @@ static const struct module modules[] = {
     {.start = start_queue_router, .stop = stop_queue_router},
     {.free = free_service},
     {.start = start_cleaner, .stop = stop_cleaner, .free = free_cleaner},
-    {.start = start_backup, .stop = stop_backup},
+    {.start = start_backup, .stop_async = stop_backup},
     {.start = start_restore, .stop_async = stop_restore},
     {.start = start_monitor, .stop = stop_monitor, .free = free_monitor},
     {.start_service = storage_quotas_start, .stop_service = storage_quotas_stop},

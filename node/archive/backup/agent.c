@@ -3,6 +3,8 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_archive.h"
 #include "node/env/sabotage.h"
+#include "node/partition/partition.h"
+#include "node/partition/tiering/tiering.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -61,6 +63,7 @@ static void end_round(struct agent *a)
         list_remove(&image->node);
         id_map_remove(&a->images_by_id, image->id);
         slice_unref(&image->image.snapshot);
+        free(image->record.remote.data);
         free(image);
     }
     a->upload = NULL;
@@ -118,13 +121,17 @@ static void report_group(void *data, struct raft_group *g)
     report->group_ids[report->n_group_ids++] = raft_group_id(g);
     report->terms[report->n_terms++] = raft_group_term(g);
     report->is_read_only &= !raft_group_has_held_proposals(g);
-    if (!raft_group_take_image(g, &image))
+    /* An image that lacked its remote log would let the sweep delete the objects. */
+    const struct partition *p = broker_partition(r->agent->backup->options.broker, raft_group_id(g));
+    if ((p == NULL && raft_group_id(g) != METADATA_GROUP_ID) || !raft_group_take_image(g, &image))
         return;
     struct group_image *kept = memory_alloc(sizeof *kept);
     *kept = (struct group_image){.id = raft_group_id(g), .image = image};
     list_push(&r->agent->images, &kept->node);
     id_map_add(&r->agent->images_by_id, kept->id, &kept->image);
     report->images[report->n_images++] = describe(kept, g);
+    if (p != NULL)
+        kept->record.remote = catalog_pack_remote(partition_remote(p).log);
 }
 
 static void release(struct agent *a, struct responder *responder)

@@ -133,7 +133,9 @@ struct backup *backup_create(const struct backup_options *options)
 {
     struct backup *b = memory_zalloc(sizeof *b);
     b->options = *options;
+    b->access = location_access_of(options->config, options->bucket);
     b->agent = agent_create(b);
+    b->guard = guard_create(b);
     backup_set_status(b, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     calls_start(b);
     if (options->bucket != NULL) {
@@ -148,6 +150,7 @@ void backup_destroy(struct backup *b)
     env_timer_stop(b->options.env, &b->role_timer);
     if (b->coordinator != NULL)
         coordinator_destroy(b->coordinator);
+    guard_destroy(b->guard);
     agent_destroy(b->agent);
     calls_stop(b);
     for (size_t i = 0; b->options.bucket != NULL && i < sizeof b->metrics / sizeof b->metrics[0]; i++)

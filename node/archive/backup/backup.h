@@ -18,8 +18,10 @@
 #include "proto/schema/archive.pb-c.h"
 
 struct backup;
+struct broker;
 struct cluster;
 struct consensus;
+struct remote_store;
 struct rpc;
 
 struct backup_options {
@@ -29,13 +31,18 @@ struct backup_options {
     struct rpc *rpc;
     struct consensus *consensus;
     struct cluster *cluster;
+    struct broker *broker;
+    struct remote_store *remote;
+    const char *data_dir; /* Must outlive the backup. */
     const struct archive_config *config;
     struct bucket *bucket; /* That of the setting `archive`, or NULL. It must outlive the backup. */
 };
 
 /* Every node has a backup. One without a bucket tells the controller that it lacks the setting. */
 struct backup *backup_create(const struct backup_options *options);
-/* Abandons the work in progress. Call it before the cluster closes. */
+/* Forbids uploads to remote storage, and calls `cb` once no file is being written, possibly immediately. */
+void backup_drain(struct backup *b, void (*cb)(void *data), void *data);
+/* Abandons the work in progress. Call it after backup_drain, and before the cluster closes. */
 void backup_destroy(struct backup *b);
 
 /* Returns the status that a controller has sent last, which is all zeros at first. It is valid until the next
@@ -53,5 +60,8 @@ bool backup_is_current(const struct backup *b);
 bool backup_has_conflict(const struct backup *b);
 /* Returns true if this node has a bucket, and the cluster's role is one that writes cuts. */
 bool backup_is_expected(const struct backup *b);
+/* Returns true, and the cause, if this node's settings do not fit the cluster's remote objects, or if topics
+ * with remote storage have not been allowed to upload for several intervals. */
+bool backup_find_remote_obstacle(const struct backup *b, char *message, size_t message_size);
 
 #endif

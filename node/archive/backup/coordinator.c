@@ -57,12 +57,13 @@ struct round {
     uint64_t id; /* Also that of its cut. */
     uint64_t began_ms;
     int64_t time_ms;          /* The cluster's time at the hold. */
-    struct archive_meta meta; /* As of the round's start, without the job. */
+    struct archive_meta meta; /* As of the round's start, without the job and the Location. */
     struct participant participants[CLUSTER_NODES_MAX];
     unsigned count, released, pending;
     bool has_late_node, is_read_only;
     struct cut_plan *plan;
     uint64_t copy_id; /* The running copy when the plan was made, or 0. */
+    uint64_t settled_group_id;
     char failure[2 * BUCKET_MESSAGE_SIZE];
     bool has_conflict, has_other_owner;
     uint64_t damaged_cut; /* The newest cut, if it cannot be loaded. */
@@ -84,6 +85,7 @@ struct coordinator {
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
+    uint64_t anchor_cut; /* See Status. */
     uint64_t written_ms; /* The env_now_ms of this controller's last cut, or of its start. */
     uint64_t appended_bytes;
     struct rewrite_policy policy;
@@ -161,10 +163,14 @@ static void publish_status(struct coordinator *c)
         status.is_final = h->is_final;
         status.gaps = h->gaps;
         status.n_gaps = h->n_gaps;
-        status.live_bytes = 0;
-        LIST_FOR_EACH (node, &c->catalog.groups)
-            status.live_bytes += catalog_group_bytes(LIST_ITEM(node, struct catalog_group, node));
+        status.live_bytes = status.remote_bytes = 0;
+        LIST_FOR_EACH (node, &c->catalog.groups) {
+            const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+            status.live_bytes += catalog_group_bytes(g);
+            status.remote_bytes += remote_log_bytes(&g->remote);
+        }
     }
+    status.anchor_cut = c->anchor_cut;
     status.stale_groups = c->stale_groups;
     status.has_conflict = c->round.has_conflict;
     status.has_other_owner = c->round.has_other_owner;
@@ -226,8 +232,8 @@ static void on_state_changed(struct cluster_op *op)
     free(change);
 }
 
-/* Ends the round by storing the owner, the role and the location of `round.meta`. */
-static void store_meta(struct coordinator *c)
+/* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
+static void store_meta_with(struct coordinator *c, ProtobufCBinaryData remote)
 {
     struct archive_meta wanted = *metadata_archive(metadata(c));
     if (wanted.revision != c->round.meta.revision) {
@@ -237,9 +243,15 @@ static void store_meta(struct coordinator *c)
     wanted.owner = c->round.meta.owner;
     wanted.role = c->round.meta.role;
     wanted.location = c->round.meta.location;
+    wanted.remote = remote;
     c->change = memory_zalloc(sizeof *c->change);
     c->change->coordinator = c;
     cluster_set_archive(options(c)->cluster, &c->change->op, &wanted, 0, on_state_changed);
+}
+
+static void store_meta(struct coordinator *c)
+{
+    store_meta_with(c, metadata_archive(metadata(c))->remote);
 }
 
 static void change_role(struct coordinator *c, enum cluster_role role)
@@ -247,6 +259,54 @@ static void change_role(struct coordinator *c, enum cluster_role role)
     c->round.meta.role = role;
     store_meta(c);
 }
+
+/* ---- the Location of the remote objects ---- */
+
+static bool needs_location(const struct coordinator *c)
+{
+    LIST_FOR_EACH (node, &c->catalog.groups)
+        if (!remote_log_is_empty(&LIST_ITEM(node, struct catalog_group, node)->remote))
+            return true;
+    return location_is_wanted(metadata(c));
+}
+
+/* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
+static bool extend_location(struct coordinator *c)
+{
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
+    const struct location_access *access = &c->backup->access;
+    bool extends = !location_is_writable(l, access) && location_is_readable(l, access, NULL, 0) &&
+                   (l->url[0] != '\0' || needs_location(c));
+    if (extends) {
+        struct slice packed = location_extend(l, access, c->round.meta.restarted_ms);
+        store_meta_with(c, (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data});
+        slice_unref(&packed);
+    }
+    location_free(l);
+    return extends;
+}
+
+/* Returns true, and ends the round, if the Location is removed. The catalog must be a current moment, unless
+ * the operator has given up the archive. A running copy may be writing remote objects. */
+static bool remove_location(struct coordinator *c)
+{
+    if (metadata_archive(metadata(c))->remote.len == 0 || metadata_running_copy_job(metadata(c)) != NULL ||
+        needs_location(c))
+        return false;
+    store_meta_with(c, (ProtobufCBinaryData){0});
+    return true;
+}
+
+/* A controller with the wrong settings would begin a second archive, which lacks the remote objects. */
+static bool can_read_location(struct coordinator *c)
+{
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
+    bool is_readable = location_is_readable(l, &c->backup->access, c->round.failure, sizeof c->round.failure);
+    location_free(l);
+    return is_readable;
+}
+
+/* ---- completing a round ---- */
 
 static void maintain_bucket(struct coordinator *c)
 {
@@ -299,7 +359,8 @@ static void complete_round(struct coordinator *c)
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         note_failure(c, "the final moment waits until every node has stopped accepting writes");
-    end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
+    if (!remove_location(c))
+        end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
 }
 
 /* ---- writing a cut ---- */
@@ -314,6 +375,7 @@ static void on_cut_written(struct bucket_req *req, int status)
         return;
     }
     c->backup->cuts++;
+    c->anchor_cut = catalog_number(&c->catalog);
     if (c->round.plan != NULL)
         complete_round(c);
     else if (c->round.meta.role == ROLE_RESUMING)
@@ -367,6 +429,7 @@ static Flotilla__Archive__Header next_header(struct coordinator *c, const Flotil
     h.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
     h.stale_groups = 0;
     h.is_final = false;
+    h.settled_group_id = 0;
     h.cluster_id = (char *)(uintptr_t)cluster_id(options(c)->cluster);
     h.owner = c->round.meta.owner;
     h.restarted_ms = c->round.meta.restarted_ms;
@@ -427,6 +490,7 @@ static void make_moment(const struct coordinator *c, Flotilla__Archive__Header *
     h->moment_ms = h->time_ms;
     h->first_moment_ms = h->first_moment_ms != 0 ? h->first_moment_ms : h->time_ms;
     h->is_final = is_final(c);
+    h->settled_group_id = c->round.settled_group_id;
 }
 
 /* A copy is the only topic that has records when it is created. If the cut has its creation, but not its
@@ -460,7 +524,8 @@ static void finish_cut(struct coordinator *c)
         h.number - h.full_cut >= env_limit(c->env, SCALED_LIMIT_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
         (previous->number != h.full_cut && h.time_ms - h.full_cut_ms >= (int64_t)period_ms(c));
     bool has_news =
-        is_moment && (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final);
+        is_moment && (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
+                      previous->settled_group_id != h.settled_group_id);
     result.cut.header = &h;
     if (result.cut.n_groups > 0 || result.cut.n_deleted_groups > 0 || has_news)
         write_cut(c, &result.cut, is_full);
@@ -572,6 +637,10 @@ static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archi
     metadata_each_stored_topic(metadata(c), add_partitions, c->round.plan);
     const Flotilla__CopyJob *copy = metadata_running_copy_job(metadata(c));
     c->round.copy_id = copy != NULL ? copy->id : 0;
+    c->round.settled_group_id = metadata_next_group_id(metadata(c));
+    for (size_t i = 0; copy != NULL && i < copy->n_source_groups; i++)
+        c->round.settled_group_id =
+            min_u64(c->round.settled_group_id, copy_job_partition(copy, i)->raft_group_id);
     release_nodes(&c->timer);
 }
 
@@ -612,6 +681,7 @@ static bool check_owner(struct coordinator *c, const Flotilla__Archive__Header *
     }
     if (!is_foreign(c, h))
         return true;
+    c->anchor_cut = 0;
     if (c->round.meta.role == ROLE_RESUMING && h->owner != c->round.meta.owner) {
         change_role(c, ROLE_PRIMARY); /* No standby can have followed this cluster. */
         return false;
@@ -662,6 +732,7 @@ static void on_readable_cut(struct history_req *req, int status)
 static void start_archive(struct coordinator *c)
 {
     c->confirmed_ms = 0;
+    c->anchor_cut = 0;
     catalog_clear(&c->catalog);
     backup_set_status(c->backup, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     /* A new archive would hide the loss of all moments, or fill the local disk below a missing mount. */
@@ -682,6 +753,7 @@ static void start_archive(struct coordinator *c)
 
 static void continue_archive(struct coordinator *c, const Flotilla__Archive__Header *newest)
 {
+    c->anchor_cut = newest->number;
     if (newest->restarted_ms != c->round.meta.restarted_ms) {
         start_over(c, newest);
     } else if (c->round.meta.location != location(c)) {
@@ -689,7 +761,7 @@ static void continue_archive(struct coordinator *c, const Flotilla__Archive__Hea
         store_meta(c);
     } else if (c->round.meta.role == ROLE_RESUMING) {
         revoke_final_cut(c);
-    } else {
+    } else if (!extend_location(c)) {
         hold_nodes(c);
     }
 }
@@ -739,12 +811,22 @@ static void begin_round(struct env_timer *timer)
     c->round.id |= 1;
     c->round.began_ms = env_now_ms(c->env);
     c->round.meta = *metadata_archive(metadata(c));
-    c->round.meta.job = (ProtobufCBinaryData){0};
+    c->round.meta.job = c->round.meta.remote = (ProtobufCBinaryData){0};
+    /* No cut can prove that the remote logs are gone if the bucket is lost for good. `backup restart` then
+     * stands for the proof. */
+    if (c->round.meta.location == 0 && c->failed_rounds > LEADERLESS_ROUNDS &&
+        !location_is_wanted(metadata(c))) {
+        catalog_clear(&c->catalog);
+        if (remove_location(c))
+            return;
+    }
     if (!backup_is_expected(c->backup)) {
         env_timer_start(c->env, timer, RETRY_MIN_MS * NS_PER_MS, begin_round);
     } else if (c->round.meta.owner == 0) {
         env_random_bytes(c->env, &c->round.meta.owner, sizeof c->round.meta.owner);
         store_meta(c);
+    } else if (!can_read_location(c)) {
+        fail_round(c, "");
     } else {
         bucket_probe(options(c)->bucket, &c->request, on_probed);
     }
@@ -762,6 +844,7 @@ struct coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->hold_ms = HOLD_MIN_MS;
     c->written_ms = env_now_ms(c->env);
     c->confirmed_ms = backup_status(b)->confirmed_ms;
+    c->anchor_cut = backup_status(b)->anchor_cut;
     c->policy.final_bytes =
         env_limit(c->env, SCALED_LIMIT_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);
     c->policy.merge_count = (unsigned)env_limit(c->env, SCALED_LIMIT_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
@@ -774,6 +857,12 @@ struct coordinator *coordinator_create(struct backup *b, uint64_t term)
 uint64_t coordinator_term(const struct coordinator *c)
 {
     return c->term;
+}
+
+void coordinator_hurry(struct coordinator *c)
+{
+    if (c->round.id == 0 && c->failed_rounds == 0)
+        env_timer_start(c->env, &c->timer, 0, begin_round);
 }
 
 void coordinator_destroy(struct coordinator *c)

@@ -5,6 +5,7 @@
 
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/history.h"
+#include "node/archive/remote/location.h"
 #include "node/consensus/image.h"
 
 enum {
@@ -24,7 +25,9 @@ struct backup_probe {
 
 struct backup {
     struct backup_options options;
+    struct location_access access;
     struct agent *agent;
+    struct guard *guard;
     struct coordinator *coordinator;   /* NULL unless this node is the controller. */
     Flotilla__Archive__Status *status; /* Never NULL. */
     uint64_t expected_since_ms;        /* The env_now_ms since which the cluster should have a backup. */
@@ -69,6 +72,11 @@ void agent_destroy(struct agent *a);
 /* Takes over the request. */
 void agent_serve(struct agent *a, Flotilla__Archive__Request *request, struct responder responder);
 
+/* ---- guard.c ---- */
+
+struct guard *guard_create(struct backup *b);
+void guard_destroy(struct guard *g);
+
 /* ---- upload.c ---- */
 
 struct upload;
@@ -84,6 +92,8 @@ void upload_cancel(struct upload *u);
 
 struct coordinator *coordinator_create(struct backup *b, uint64_t term);
 uint64_t coordinator_term(const struct coordinator *c);
+/* Begins the next round now, unless one is running or the last one has failed. */
+void coordinator_hurry(struct coordinator *c);
 void coordinator_destroy(struct coordinator *c);
 
 /* ---- sweep.c ---- */

@@ -261,6 +261,15 @@ static void add_extents(Flotilla__Archive__Group *change, const struct task *t)
         change->extents[change->n_extents++] = t->extents[i];
 }
 
+static bool has_same_remote_log(const struct catalog_group *a, const Flotilla__Archive__Image *image)
+{
+    ProtobufCBinaryData archived = catalog_pack_remote(&a->remote);
+    bool is_same = archived.len == image->remote.len &&
+                   (archived.len == 0 || memcmp(archived.data, image->remote.data, archived.len) == 0);
+    free(archived.data);
+    return is_same;
+}
+
 /* Fills in `change` and `is_current`. Returns false if the archive's copy of the group stays as it is.
  *
  * Compacted entries must stay below the snapshot, so entries count only together with the snapshot. */
@@ -292,7 +301,11 @@ static bool make_change(struct planned_group *g)
     if (g->is_current && is_complete(rewrite))
         add_extents(c, rewrite);
     add_extents(c, append);
-    return a == NULL || c->n_extents > 0 || c->snapshot != NULL || c->first_index != a->first_index;
+    c->leader_term = g->image->term;
+    if (a == NULL || !has_same_remote_log(a, g->image))
+        c->remote = g->image->remote;
+    return a == NULL || c->n_extents > 0 || c->snapshot != NULL || c->first_index != a->first_index ||
+           c->remote.len > 0;
 }
 
 /* Returns true if the group can be restored after this cut, if only at an earlier position. */

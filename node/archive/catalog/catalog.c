@@ -20,6 +20,7 @@ static void delete_group(struct catalog *c, struct catalog_group *g)
     id_map_remove(&c->groups_by_id, g->id);
     list_remove(&g->node);
     free(g->extents);
+    remote_log_close(&g->remote);
     free(g);
 }
 
@@ -128,7 +129,11 @@ static bool apply_group(struct catalog *c, const Flotilla__Archive__Group *chang
     if (change->is_reset) {
         g->extent_count = 0;
         g->snapshot = (Flotilla__Archive__Extent){0};
+        remote_log_close(&g->remote);
     }
+    if (change->remote.len > 0 && remote_log_decode(&g->remote, change->remote.data, change->remote.len) != 0)
+        return false;
+    g->leader_term = change->leader_term;
     g->first_index = change->first_index;
     g->start_offset = change->start_offset;
     g->last_index = change->last_index;
@@ -199,6 +204,16 @@ void archive_header_free(Flotilla__Archive__Header *header)
     flotilla__archive__header__free_unpacked(header, NULL);
 }
 
+ProtobufCBinaryData catalog_pack_remote(const struct remote_log *log)
+{
+    struct bytes packed;
+    bytes_init(&packed);
+    remote_log_encode(log, &packed);
+    ProtobufCBinaryData result = {packed.size, packed.size > 0 ? memory_dup(packed.data, packed.size) : NULL};
+    bytes_close(&packed);
+    return result;
+}
+
 static void describe_group(struct catalog_group *g, Flotilla__Archive__Group *out)
 {
     flotilla__archive__group__init(out);
@@ -208,6 +223,8 @@ static void describe_group(struct catalog_group *g, Flotilla__Archive__Group *ou
     out->last_index = g->last_index;
     out->last_term = g->last_term;
     out->end_offset = g->end_offset;
+    out->leader_term = g->leader_term;
+    out->remote = catalog_pack_remote(&g->remote);
     out->snapshot = g->snapshot.size > 0 ? &g->snapshot : NULL;
     out->extents = memory_alloc((g->extent_count + 1) * sizeof *out->extents);
     for (; out->n_extents < g->extent_count; out->n_extents++)
@@ -227,8 +244,10 @@ struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Head
         cut.n_groups++;
     }
     struct slice packed = archive_pack(&cut.base);
-    for (size_t i = 0; i < cut.n_groups; i++)
+    for (size_t i = 0; i < cut.n_groups; i++) {
         free(groups[i].extents);
+        free(groups[i].remote.data);
+    }
     free(cut.groups);
     free(groups);
     return packed;

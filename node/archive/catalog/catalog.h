@@ -14,7 +14,7 @@
 #include "node/storage/log/log.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { ARCHIVE_FORMAT = 1 };
+enum { ARCHIVE_FORMAT = 2 };
 
 #define ARCHIVE_CUTS "cuts/"
 #define ARCHIVE_DATA "data/"
@@ -72,6 +72,8 @@ int64_t archive_stale_time_ms(const Flotilla__Archive__Header *h);
 /* Returns true if a promotion up to this cut has taken the archive from `owner`. */
 bool archive_has_superseded(const Flotilla__Archive__Header *h, uint64_t owner);
 
+/* Returns a remote log as an Image or a Group holds it. The caller frees the data. */
+ProtobufCBinaryData catalog_pack_remote(const struct remote_log *log);
 /* Returns the message in a new buffer. */
 struct slice archive_pack(const ProtobufCMessage *message);
 /* Returns a deep copy, which the caller frees with archive_header_free. Both functions accept NULL. */

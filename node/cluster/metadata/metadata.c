@@ -426,6 +426,7 @@ void metadata_destroy(struct metadata *m)
     id_set_close(&m->retired);
     free(m->recovery.skipped_group_ids);
     free(m->archive.job.data);
+    free(m->archive.remote.data);
     flotilla__copy_job__free_unpacked(m->copy, NULL);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);

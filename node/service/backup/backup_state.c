@@ -2,6 +2,7 @@
 #include "node/service/backup/backup_state.h"
 #include "node/archive/backup/backup.h"
 #include "node/cluster/cluster.h"
+#include "node/remote/store.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -37,8 +38,23 @@ int backup_describe(const struct session *session, struct backup_report *report)
     return 0;
 }
 
+static void add_remote_problems(const struct service *s, struct problem_list *list)
+{
+    char obstacle[BUCKET_MESSAGE_SIZE];
+    if (s->backup == NULL)
+        return;
+    struct remote_store_health health = remote_store_health(s->remote);
+    if (backup_find_remote_obstacle(s->backup, obstacle, sizeof obstacle))
+        problem_add(list, PROBLEM_REMOTE_FAILING, "%s", obstacle);
+    else if (health.failure != NULL)
+        problem_add(list, PROBLEM_REMOTE_FAILING, "%s", health.failure);
+    if (health.damage != NULL)
+        problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", health.damage);
+}
+
 void backup_add_problems(const struct service *s, struct problem_list *list)
 {
+    add_remote_problems(s, list);
     enum backup_state state = state_of(s);
     if (state != BACKUP_CONFLICT && state != BACKUP_BEHIND)
         return;

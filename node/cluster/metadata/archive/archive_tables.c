@@ -90,15 +90,22 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->location = a->location;
     record->lineage = a->lineage;
     record->job = a->job;
+    record->remote = a->remote;
     return a->revision != 0 ? record : NULL;
+}
+
+static ProtobufCBinaryData copy_bytes(ProtobufCBinaryData from)
+{
+    return (ProtobufCBinaryData){from.len, from.len > 0 ? memory_dup(from.data, from.len) : NULL};
 }
 
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record)
 {
-    size_t size = record->job.len;
-    if (record->role >= CLUSTER_ROLES || size > ARCHIVE_JOB_MAX_BYTES)
+    if (record->role >= CLUSTER_ROLES || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
+        record->remote.len > ARCHIVE_JOB_MAX_BYTES)
         return ERR_INVALID_ARGUMENT;
     free(a->job.data);
+    free(a->remote.data);
     *a = (struct archive_meta){.revision = record->revision,
                                .owner = record->owner,
                                .role = (enum cluster_role)record->role,
@@ -108,7 +115,8 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .restarted_ms = record->restarted_ms,
                                .location = record->location,
                                .lineage = record->lineage,
-                               .job = {size, size > 0 ? memory_dup(record->job.data, size) : NULL}};
+                               .job = copy_bytes(record->job),
+                               .remote = copy_bytes(record->remote)};
     return 0;
 }
 

@@ -1,0 +1,55 @@
+/* Where a cluster's remote objects are, and which keys they need (docs/internals/remote-storage.md).
+ *
+ * archive_meta.remote holds a packed Location for as long as a bucket may have the only copy of any record.
+ * Its URL is empty after a restore, until the controller has filled in its own. Each node keeps a copy of
+ * the URL and the keys in its data directory, which it checks before it has any metadata. */
+#ifndef ARCHIVE_REMOTE_LOCATION_H
+#define ARCHIVE_REMOTE_LOCATION_H
+
+#include "node/bucket/bucket.h"
+#include "node/bucket/bucket_keys.h"
+#include "node/cluster/metadata/metadata_archive.h"
+#include "proto/schema/remote.pb-c.h"
+
+/* Never returns NULL: an absent Location is empty. The caller frees the result with location_free, and so may
+ * change only a shallow copy. archive_pack packs it again. */
+Flotilla__Remote__Location *location_unpack(ProtobufCBinaryData packed);
+void location_free(Flotilla__Remote__Location *l); /* Accepts NULL. */
+bool location_has_key(const Flotilla__Remote__Location *l, uint32_t key_id);
+
+/* Writes an archive's URL without its query and its final slashes, and returns `out`. */
+const char *location_url(const char *archive_url, char out[CONFIG_PATH_SIZE]);
+
+/* What a node's settings give it access to. */
+struct location_access {
+    char url[CONFIG_PATH_SIZE]; /* As from location_url. Empty without an archive. */
+    struct bucket_key_ids keys;
+};
+/* `bucket` is that of `config`, or NULL. */
+struct location_access location_access_of(const struct archive_config *config, const struct bucket *bucket);
+
+/* Returns true if the node can read all objects at the Location's URL. Otherwise `message` names the setting
+ * that is wrong. */
+bool location_is_readable(const Flotilla__Remote__Location *l, const struct location_access *access,
+                          char *message, size_t message_size);
+/* Returns true if the Location also covers the objects that the node would write. */
+bool location_is_writable(const Flotilla__Remote__Location *l, const struct location_access *access);
+/* Returns the packed Location that is like `l`, but writable for a node that can read `l`. `restarted_ms` is
+ * that of struct archive_meta. */
+struct slice location_extend(const Flotilla__Remote__Location *l, const struct location_access *access,
+                             int64_t restarted_ms);
+
+/* Returns true if any topic has remote.storage.enable=true. It visits all topics. */
+bool location_is_wanted(const struct metadata *m);
+
+/* ---- the copy in a data directory; these functions block, and may run on any thread ---- */
+
+/* Replaces the copy durably, or removes it if the URL is empty. Returns 0 or an I/O error. */
+int location_file_write(struct env *env, const char *data_dir, const Flotilla__Remote__Location *l);
+/* Returns 0 unless the directory has a copy that the node cannot read with `access`. The result is then
+ * ERR_INVALID_CONFIG, and `message` gives the cause and the remedy. An unreadable copy counts as none,
+ * because the metadata has the original. */
+int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
+                        char *message, size_t message_size);
+
+#endif
