@@ -6,6 +6,7 @@
 #include "node/archive/verify.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
+#include "node/archive/remote/check.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -22,8 +23,9 @@ struct archive_verify {
     struct history_req history;
     struct catalog catalog;
     struct id_map damaged_objects; /* By id. */
-    uint64_t first, last;          /* The cuts to check. */
-    uint64_t checked;              /* The last cut whose objects have been read. */
+    struct remote_check *remote;
+    uint64_t first, last; /* The cuts to check. */
+    uint64_t checked;     /* The last cut whose objects have been read. */
     /* True after a cut could not be applied. Only headers are read until the next full cut. */
     bool lacks_catalog;
     bool is_outside; /* The cuts until the next full one are being deleted. */
@@ -45,6 +47,8 @@ static void stop(struct archive_verify *v)
 {
     while (!list_empty(&v->fetches))
         fetch_destroy(LIST_ITEM(list_first(&v->fetches), struct fetch, node));
+    remote_check_destroy(v->remote);
+    v->remote = NULL;
     history_close(&v->history);
     catalog_clear(&v->catalog);
     free(v->extents);
@@ -106,6 +110,7 @@ static void on_window_checked(struct history_req *req, int status)
     } else if (v->number < req->oldest_cut || (v->full_cut < req->oldest_cut && req->newest != NULL &&
                                                v->full_cut < req->newest->full_cut)) {
         v->lacks_catalog = v->is_outside = true;
+        remote_check_withdraw(v->remote);
         if (req->newest == NULL || req->newest->full_cut > v->last)
             v->last = req->newest_cut;
         load_cut(v, max_u64(v->number + 1, req->oldest_cut));
@@ -127,7 +132,29 @@ static void end_cut(struct archive_verify *v)
         count_cut(v);
 }
 
-/* ---- the objects of a cut ---- */
+/* ---- the remote objects of a moment ---- */
+
+static void on_remote_object(void *data, const char *name, uint64_t size, int status, const char *message)
+{
+    struct archive_verify *v = data;
+    if (status != 0)
+        suspect(v, name, status, message);
+    v->report.objects += status == 0;
+    v->report.bytes += status == 0 ? size : 0;
+}
+
+static void on_remote_objects(void *data, int status, const char *message)
+{
+    struct archive_verify *v = data;
+    if (status != 0) {
+        finish(v, status, message);
+        return;
+    }
+    v->is_whole &= remote_check_is_intact(v->remote, &v->catalog);
+    end_cut(v);
+}
+
+/* ---- the data objects of a cut ---- */
 
 static void each_extent(struct archive_verify *v,
                         void (*each)(struct archive_verify *v, const Flotilla__Archive__Extent *e))
@@ -206,7 +233,8 @@ static void read_objects(struct archive_verify *v)
         return;
     if (v->damaged_objects.count > 0)
         each_extent(v, check_intact);
-    end_cut(v);
+    if (!v->is_moment || !remote_check_moment(v->remote, &v->catalog))
+        on_remote_objects(v, 0, "");
 }
 
 /* ---- beginning a cut ---- */
@@ -296,6 +324,8 @@ struct archive_verify *archive_verify_start(struct env *env, struct bucket *b, v
     *v = (struct archive_verify){.env = env, .bucket = b, .done = done, .data = data, .history.data = v};
     catalog_init(&v->catalog);
     list_init(&v->fetches);
+    v->remote =
+        remote_check_create(&(struct remote_check_options){env, b, on_remote_object, on_remote_objects, v});
     list_window(v, on_window);
     return v;
 }

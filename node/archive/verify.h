@@ -1,6 +1,6 @@
-/* Reads an archive back: every cut in the window, and every data object that they name, each once. Objects
- * that leave the window meanwhile are no damage, and cuts that are added meanwhile are not checked. All
- * functions and callbacks run on the event loop. */
+/* Reads an archive back: every cut in the window, and every data object and remote object that they name,
+ * each once. Objects that leave the window meanwhile are no damage, and cuts that are added meanwhile are not
+ * checked. All functions and callbacks run on the event loop. */
 #ifndef ARCHIVE_VERIFY_H
 #define ARCHIVE_VERIFY_H
 
@@ -21,7 +21,7 @@ struct verify_report {
     int status;
     char message[BUCKET_MESSAGE_SIZE];
     uint64_t cuts, total_cuts;       /* The progress. The total is 0 until the cuts have been listed. */
-    uint64_t objects, bytes;         /* The data objects that have been read. */
+    uint64_t objects, bytes;         /* The data objects and remote objects that have been read. */
     uint64_t moments, whole_moments; /* Those among the readable cuts, and those that can be restored. */
     uint64_t newest_whole_moment;    /* The number of its cut, or 0. */
     int64_t newest_whole_moment_ms;

@@ -88,6 +88,9 @@ static void print_status(const json_t *r)
     print_window(r);
     if (has(r, "bytes"))
         display_field("Size", "%s", cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "bytes")));
+    if (cli_member_integer(r, "remote_bytes") > 0)
+        display_field("Remote size", "%s",
+                      cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "remote_bytes")));
     if (cli_member_integer(r, "stale_partitions") > 0)
         display_field("Stale", "%" PRId64 " partition(s)", cli_member_integer(r, "stale_partitions"));
     if (has(r, "failure"))

@@ -2,6 +2,7 @@
  * holds and releases the nodes, lets them upload, and writes the next cut. */
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
+#include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/copy_job.h"
@@ -91,6 +92,8 @@ struct coordinator {
     struct rewrite_policy policy;
     struct sweeper sweeper;
     uint64_t next_period_ms;
+    struct remote_sweep *remote_sweep; /* NULL unless one is running. */
+    uint64_t remote_boundary, next_remote_sweep_ms;
 };
 
 static void begin_round(struct env_timer *timer);
@@ -308,6 +311,27 @@ static bool can_read_location(struct coordinator *c)
 
 /* ---- completing a round ---- */
 
+static void stop_remote_sweep(void *data)
+{
+    struct coordinator *c = data;
+    remote_sweep_destroy(c->remote_sweep);
+    c->remote_sweep = NULL;
+}
+
+/* The sweep is repeated while the boundary stays, because an abandoned upload can arrive late. */
+static void sweep_remote_objects(struct coordinator *c)
+{
+    uint64_t boundary = c->sweeper.swept_boundary, now_ms = env_now_ms(c->env);
+    if (c->remote_sweep != NULL || boundary == 0 || c->sweeper.is_running ||
+        (boundary == c->remote_boundary && now_ms < c->next_remote_sweep_ms))
+        return;
+    c->remote_boundary = boundary;
+    c->next_remote_sweep_ms =
+        now_ms + max_u64(period_ms(c), min_u64(options(c)->config->window_ms, PERIOD_MAX_MS));
+    c->remote_sweep = remote_sweep_start(&(struct remote_sweep_options){
+        c->env, options(c)->logger, options(c)->bucket, boundary, &c->catalog, stop_remote_sweep, c});
+}
+
 static void maintain_bucket(struct coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
@@ -339,6 +363,8 @@ static void complete_round(struct coordinator *c)
 {
     uint64_t elapsed_ms = env_now_ms(c->env) - c->round.began_ms;
     uint64_t interval_ms = options(c)->config->interval_ms;
+    if (c->stale_groups == 0)
+        sweep_remote_objects(c);
     maintain_bucket(c);
     if (c->stale_groups > 0 && elapsed_ms >= UPLOAD_TIME_MS && c->round.failure[0] == '\0') {
         note_failure(c, "%" PRIu32 " partition(s) are still being uploaded", c->stale_groups);
@@ -446,6 +472,7 @@ static void start_over(struct coordinator *c, const Flotilla__Archive__Header *p
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
     cut.header = &h;
+    stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     sweeper_init(&c->sweeper, c->backup);
     write_cut(c, &cut, true);
@@ -873,6 +900,7 @@ void coordinator_destroy(struct coordinator *c)
         c->change->coordinator = NULL;
     history_close(&c->history);
     bucket_cancel(&c->request);
+    stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     clear_round(c);
     catalog_clear(&c->catalog);

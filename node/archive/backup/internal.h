@@ -99,10 +99,11 @@ void coordinator_destroy(struct coordinator *c);
 /* ---- sweep.c ---- */
 
 struct sweeper {
-    int64_t oldest_ms;     /* read-only: the time of the oldest moment, or 0 if it is unknown. */
-    uint64_t kept_from;    /* read-only: no cut before this one is left. */
-    bool is_running;       /* read-only */
-    struct backup *backup; /* private from here */
+    int64_t oldest_ms;       /* read-only: the time of the oldest moment, or 0 if it is unknown. */
+    uint64_t kept_from;      /* read-only: no cut before this one is left. */
+    uint64_t swept_boundary; /* read-only: that of the last complete sweep, or 0. */
+    bool is_running;         /* read-only */
+    struct backup *backup;   /* private from here */
     struct history_req history;
     struct bucket_req request;
     uint64_t boundary; /* The full cut that becomes the oldest one. */

@@ -56,7 +56,7 @@ static void delete_next(struct sweeper *s)
     } else if (strcmp(s->folder, ARCHIVE_CUTS) == 0) {
         list_folder(s, ARCHIVE_DATA, "");
     } else {
-        s->kept_from = s->boundary;
+        s->kept_from = s->swept_boundary = s->boundary;
         sweeper_stop(s);
     }
 }

@@ -56,6 +56,8 @@ static const struct field status_fields[] = {
             "The newest moment. An idle cluster adds none, so it can be older than the lag."),
     INTEGER("oldest_ms", OPTIONAL, "The oldest moment."),
     INTEGER("bytes", OPTIONAL, "What a restore of the newest moment downloads."),
+    INTEGER("remote_bytes", OPTIONAL,
+            "The size of the records in remote storage, which a restore leaves there."),
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no moment."),
@@ -85,6 +87,7 @@ static void get_backup(struct api_call *call)
     if (r.lag_ms >= 0) {
         json_object_set_new(result, "lag_ms", json_integer(r.lag_ms));
         json_object_set_new(result, "bytes", json_integer((json_int_t)r.status->live_bytes));
+        json_object_set_new(result, "remote_bytes", json_integer((json_int_t)r.status->remote_bytes));
         set_known(result, "newest_ms", r.status->moment_ms);
         set_known(result, "oldest_ms", r.status->oldest_ms);
         set_gaps(result, r.status->gaps, r.status->n_gaps, r.status->oldest_ms);

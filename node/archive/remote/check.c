@@ -1,0 +1,234 @@
+/* A remote log only gains objects with higher sequence numbers, so one number per Raft group tells which ones
+ * have been read. Each part of the remote log is walked by itself, and only if it is new. */
+#include "node/archive/remote/check.h"
+#include "node/archive/catalog/fetch.h"
+#include "node/remote/walk.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+struct checked_group {
+    struct checked_group *next;
+    uint64_t term, sequence; /* Those of the last moment that was checked. */
+    /* Each of these offsets is the end of the last object of its kind, or 0. */
+    int64_t damaged_end;
+    int64_t suspect_end;   /* Damaged in the current moment, which may yet be withdrawn. */
+    int64_t withdrawn_end; /* To be read again. */
+};
+
+/* It outlives a destroyed check. */
+struct parsing {
+    struct env_work job;
+    struct remote_check *check; /* NULL once that is destroyed. */
+    struct remote_part part;
+    struct slice content;
+    int status;
+};
+
+struct remote_check {
+    struct remote_check_options options;
+    struct checked_group *groups;
+    struct id_map groups_by_id;
+
+    const struct catalog *catalog;
+    const struct list *position; /* Of the current group in the catalog. */
+    size_t next_part;
+    struct remote_walk walk;
+    uint64_t reported_sequence; /* That of the last damaged object. The walk fails at such a page too. */
+    struct bucket_req request;
+    struct parsing *parsing;
+};
+
+static const struct catalog_group *current(const struct remote_check *c)
+{
+    return LIST_ITEM((struct list *)(uintptr_t)c->position, struct catalog_group, node);
+}
+
+static struct checked_group *progress(struct remote_check *c)
+{
+    struct checked_group *g = id_map_find(&c->groups_by_id, current(c)->id);
+    if (g != NULL)
+        return g;
+    g = memory_zalloc(sizeof *g);
+    g->next = c->groups;
+    c->groups = g;
+    id_map_add(&c->groups_by_id, current(c)->id, g);
+    return g;
+}
+
+/* After a promotion, a later term can repeat sequence numbers. */
+static bool is_new(const struct checked_group *g, const struct remote_part *part)
+{
+    return part->object.sequence > g->sequence || part->object.term > g->term ||
+           part->first_offset < g->withdrawn_end;
+}
+
+/* ---- one object ---- */
+
+static void on_walked(struct remote_walk *w, int status);
+
+static void end_object(struct remote_check *c, int status, const char *message)
+{
+    const struct remote_part *part = &c->walk.part;
+    char name[BUCKET_NAME_SIZE];
+    if (status != 0 && !fetch_status_is_damage(status)) {
+        c->options.done(c->options.data, status, message);
+        return;
+    }
+    if (status != 0) {
+        progress(c)->suspect_end = max_i64(progress(c)->suspect_end, part->end_offset);
+        c->reported_sequence = part->object.sequence;
+    }
+    c->options.checked(c->options.data, remote_object_name(current(c)->id, part->object, name),
+                       (uint64_t)part->position + part->size, status, message);
+    remote_walk_next(&c->walk, on_walked);
+}
+
+static void parse(struct env_work *job)
+{
+    struct parsing *p = container_of(job, struct parsing, job);
+    p->status = remote_object_verify(&p->part, p->content.data, p->content.size);
+}
+
+static void on_parsed(struct env_work *job)
+{
+    struct parsing *p = container_of(job, struct parsing, job);
+    struct remote_check *c = p->check;
+    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    int status = p->status;
+    slice_unref(&p->content);
+    free(p);
+    if (c == NULL)
+        return;
+    c->parsing = NULL;
+    snprintf(message, sizeof message, "the object %s does not have the content that its remote log describes",
+             remote_object_name(current(c)->id, c->walk.part.object, name));
+    end_object(c, status, message);
+}
+
+static void on_read(struct bucket_req *req, int status)
+{
+    struct remote_check *c = req->data;
+    if (status != 0) {
+        end_object(c, status, req->message);
+        return;
+    }
+    c->parsing = memory_alloc(sizeof *c->parsing);
+    *c->parsing = (struct parsing){.check = c, .part = c->walk.part, .content = req->content};
+    req->content = slice_none();
+    env_work(c->options.env, &c->parsing->job, parse, on_parsed);
+}
+
+/* ---- one moment ---- */
+
+/* Returns false if the moment has no further new part. */
+static bool walk_next_part(struct remote_check *c)
+{
+    for (; c->position != &c->catalog->groups; c->position = c->position->next, c->next_part = 0) {
+        const struct catalog_group *group = current(c);
+        if (group->remote.sequence == 0)
+            continue;
+        struct checked_group *g = progress(c);
+        while (c->next_part < group->remote.count) {
+            struct remote_log one = group->remote;
+            one.parts += c->next_part++;
+            one.count = 1;
+            if (!is_new(g, one.parts))
+                continue;
+            one.first_offset = max_i64(one.first_offset, one.parts->first_offset);
+            one.first_byte = max_u64(one.first_byte, one.parts->first_byte);
+            c->walk.data = c;
+            c->reported_sequence = 0;
+            remote_walk_start(&c->walk, c->options.env, (struct remote_buckets){{c->options.bucket}, 1},
+                              group->id, &one);
+            remote_walk_next(&c->walk, on_walked);
+            return true;
+        }
+        g->term = group->leader_term;
+        g->sequence = group->remote.sequence;
+        g->withdrawn_end = 0;
+    }
+    return false;
+}
+
+static void on_walked(struct remote_walk *w, int status)
+{
+    struct remote_check *c = w->data;
+    char name[BUCKET_NAME_SIZE];
+    if (status == 0 && w->is_done) {
+        remote_walk_close(w);
+        if (!walk_next_part(c))
+            c->options.done(c->options.data, 0, "");
+    } else if (!is_new(progress(c), &w->part) &&
+               (status == 0 || progress(c)->damaged_end >= w->part.end_offset)) {
+        remote_walk_next(w, on_walked);
+    } else if (status == 0) {
+        bucket_get(c->options.bucket, &c->request, remote_object_name(current(c)->id, w->part.object, name),
+                   0, BUCKET_WHOLE, on_read);
+    } else if (c->reported_sequence == w->part.object.sequence && fetch_status_is_damage(status)) {
+        remote_walk_next(w, on_walked);
+    } else {
+        end_object(c, status, w->message);
+    }
+}
+
+bool remote_check_moment(struct remote_check *c, const struct catalog *catalog)
+{
+    for (struct checked_group *g = c->groups; g != NULL; g = g->next) {
+        g->damaged_end = max_i64(g->damaged_end, g->suspect_end);
+        g->suspect_end = 0;
+    }
+    c->catalog = catalog;
+    c->position = catalog->groups.next;
+    c->next_part = 0;
+    return walk_next_part(c);
+}
+
+bool remote_check_is_intact(const struct remote_check *c, const struct catalog *catalog)
+{
+    LIST_FOR_EACH (node, &catalog->groups) {
+        const struct catalog_group *group = LIST_ITEM(node, struct catalog_group, node);
+        const struct checked_group *g = id_map_find(&c->groups_by_id, group->id);
+        if (g != NULL && !remote_log_is_empty(&group->remote) &&
+            group->remote.first_offset < max_i64(g->damaged_end, g->suspect_end))
+            return false;
+    }
+    return true;
+}
+
+void remote_check_withdraw(struct remote_check *c)
+{
+    for (struct checked_group *g = c->groups; g != NULL; g = g->next) {
+        g->withdrawn_end = max_i64(g->withdrawn_end, g->suspect_end);
+        g->suspect_end = 0;
+    }
+}
+
+/* ---- life cycle ---- */
+
+struct remote_check *remote_check_create(const struct remote_check_options *options)
+{
+    struct remote_check *c = memory_zalloc(sizeof *c);
+    c->options = *options;
+    c->request.data = c;
+    return c;
+}
+
+void remote_check_destroy(struct remote_check *c)
+{
+    if (c == NULL)
+        return;
+    remote_walk_close(&c->walk);
+    bucket_cancel(&c->request);
+    if (c->parsing != NULL)
+        c->parsing->check = NULL;
+    while (c->groups != NULL) {
+        struct checked_group *g = c->groups;
+        c->groups = g->next;
+        free(g);
+    }
+    id_map_close(&c->groups_by_id);
+    free(c);
+}
