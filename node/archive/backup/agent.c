@@ -52,7 +52,7 @@ static void end_round(struct agent *a)
     consensus_release(a->backup->options.consensus);
     env_timer_stop(a->backup->options.env, &a->timer);
     if (a->upload != NULL)
-        upload_cancel(a->upload);
+        backup_upload_cancel(a->upload);
     history_close(&a->history);
     bucket_cancel(&a->check);
     responder_send(&a->responder, ERR_CANCELED, NULL);
@@ -187,7 +187,7 @@ static void start_upload(struct agent *a, const char *failure)
     }
     a->trusted_session = a->request->session;
     a->trusted_cut = a->request->upload->cut;
-    a->upload = upload_start(a->backup, a->request->upload, &a->images_by_id, on_uploaded, a);
+    a->upload = backup_upload_start(a->backup, a->request->upload, &a->images_by_id, on_uploaded, a);
 }
 
 static void on_previous_cut(struct history_req *req, int status)

@@ -81,12 +81,12 @@ void guard_destroy(struct guard *g);
 
 struct upload;
 /* Copies the ranges into data objects. `images` maps group ids to struct raft_group_image. It and `request`
- * must stay valid until `done` or upload_cancel. `done` never runs from inside this call, and the upload is
- * freed when it returns. */
-struct upload *upload_start(struct backup *b, const Flotilla__Archive__Upload *request,
-                            const struct id_map *images,
-                            void (*done)(void *data, Flotilla__Archive__Uploaded *result), void *data);
-void upload_cancel(struct upload *u);
+ * must stay valid until `done` or backup_upload_cancel. `done` never runs from inside this call, and the
+ * upload is freed when it returns. */
+struct upload *backup_upload_start(struct backup *b, const Flotilla__Archive__Upload *request,
+                                   const struct id_map *images,
+                                   void (*done)(void *data, Flotilla__Archive__Uploaded *result), void *data);
+void backup_upload_cancel(struct upload *u);
 
 /* ---- coordinator.c ---- */
 

@@ -36,7 +36,7 @@ struct put {
 /* A read of the log, which cannot be canceled. */
 struct read {
     struct log_range_req req;
-    struct upload *upload; /* NULL after upload_cancel. */
+    struct upload *upload; /* NULL after backup_upload_cancel. */
 };
 
 struct upload {
@@ -68,7 +68,7 @@ static size_t object_bytes(const struct upload *u)
     return env_limit(u->backup->options.env, SCALED_LIMIT_ARCHIVE, OBJECT_BYTES, SMALL_OBJECT_BYTES);
 }
 
-void upload_cancel(struct upload *u)
+void backup_upload_cancel(struct upload *u)
 {
     env_timer_stop(u->backup->options.env, &u->timer);
     if (u->read != NULL)
@@ -95,7 +95,7 @@ static void finish(struct upload *u)
     u->done(u->data, &result);
     free(result.extents);
     free(result.ranges);
-    upload_cancel(u);
+    backup_upload_cancel(u);
 }
 
 /* ---- objects ---- */
@@ -332,9 +332,9 @@ static void advance(struct upload *u)
     }
 }
 
-struct upload *upload_start(struct backup *b, const Flotilla__Archive__Upload *request,
-                            const struct id_map *images,
-                            void (*done)(void *data, Flotilla__Archive__Uploaded *result), void *data)
+struct upload *backup_upload_start(struct backup *b, const Flotilla__Archive__Upload *request,
+                                   const struct id_map *images,
+                                   void (*done)(void *data, Flotilla__Archive__Uploaded *result), void *data)
 {
     struct upload *u = memory_alloc(sizeof *u);
     *u = (struct upload){.backup = b,
