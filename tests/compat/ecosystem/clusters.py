@@ -14,9 +14,10 @@ class Flotilla:
     """Three local nodes."""
     replicas = 3
 
-    def __init__(self, build, directory):
+    def __init__(self, build, directory, has_archive=False):
         settings = ["--offsets-partitions=3", "--access-control=permissive", "--super-users=ANONYMOUS"]
         options = [word for setting in settings for word in ("--node-option", setting)]
+        options += ["--archive", str(directory / "archive")] if has_archive else []
         self.directory = directory
         self.cluster = harness.Cluster(build, {}, *options, retention_check="1s")
         self.bootstrap = self.cluster.environment["KAFKA_BOOTSTRAP"]

@@ -3,6 +3,7 @@
 
     tests/compat/migrate/kafka.py [--build DIR]
     tests/compat/migrate/kafka.py --logins            # instead tests SCRAM, with and without TLS
+    tests/compat/migrate/kafka.py --remote            # instead tests topics with remote storage
     tests/compat/migrate/kafka.py --speed MEGABYTES   # instead compares the speed of copying with that of kcat
 
 Exit status: 0 passed, 1 failed, 77 skipped because a dependency cannot be installed."""
@@ -28,11 +29,11 @@ TESTS = Path(__file__).resolve().parents[2]
 sys.path += [str(TESTS / "compat"), str(TESTS / "compat" / "ecosystem"), str(TESTS / "differential")]
 import brokers
 import harness
-from install import CACHE, TREE, VENV, NotInstalled, maven, pip
+from install import CACHE, TREE, VENV, NotInstalled, javac, maven, pip
 
 try:
     pip("confluent-kafka", "confluent_kafka")()
-    maven("java/pom.xml", "jars", "kafka-clients")()
+    javac(maven("java/pom.xml", "jars", "kafka-clients"), "ecosystem/NoRemoteStorage.java", "jars", "migrate-classes")()
 except NotInstalled as error:
     print("Skipped:", error)
     sys.exit(77)
@@ -40,6 +41,7 @@ site.addsitedir(str(next(Path(VENV).glob("lib/python*/site-packages"))))
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions,
                                    ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion)
+from mirror import REMOTE_STORAGE
 from support import Clients, NotYet, Stage, expect, require
 
 JARS = Path(CACHE, "java", "jars")
@@ -85,10 +87,10 @@ def certify(key, certificate):
 class Migration(Stage):
     """Holds both clusters. The source's listener for logins uses TLS."""
 
-    def __init__(self, build, directory):
+    def __init__(self, build, directory, *more):
         self.build = build
         self.target = harness.Cluster(build, {}, *(word for setting in ("--offsets-partitions=3", "--access-control=permissive", "--super-users=ANONYMOUS")
-                                                   for word in ("--node-option", setting)), retention_check="1s")
+                                                   for word in ("--node-option", setting)), *more, retention_check="1s")
         self.bootstrap = self.target.environment["KAFKA_BOOTSTRAP"]
         super().__init__(self, directory, JARS)
         self.callback(self.target.destroy)
@@ -601,6 +603,44 @@ def test_logins(m):
     require(m.migrate("cutover", "--yes", password=password)["moves"]["compared record"] == 3000, "records were not compared")
 
 
+def test_remote_storage(m):
+    """Migrates to a target without a bucket, and then to one with a bucket."""
+    m.start_kafka(REMOTE_STORAGE | {"remote.log.storage.manager.class.path": Path(CACHE, "java", "migrate-classes")})
+    m.source.create("tiered", 1, {"remote.storage.enable": "true", "local.retention.bytes": "1000000", "remote.log.delete.on.disable": "true"})
+    m.source.create("plain", 1, {"local.retention.ms": "1000"})
+    for i in range(10000):
+        m.source.send("tiered", str(i), "x" * 1000)
+    m.source.flush()
+
+    def findings(migration, *more):
+        return [(row["name"], row["text"].split(".")[0]) for row in migration.migrate("check", *more)["actions"] if "remote" in row["text"]]
+
+    def describe(migration):
+        return json.loads(migration.target.flotilla("topic", "describe", "tiered", "--json"))
+
+    def copy(migration):
+        tool = migration.follow()
+        migration.wait("the records are copied", lambda: expect(migration.end_offsets("tiered"), 10000))
+        migration.kill(tool)
+
+    expect(findings(m), [("tiered", "it has remote storage, but the target has no bucket")])
+    expect(findings(m, "--bootstrap", "127.0.0.1:1", "--timeout", "3s"),
+           [("tiered", "it has remote storage, and the target could not be asked whether it has a bucket")])
+    copy(m)
+    m.migrate("cutover", "--yes")
+    expect(describe(m)["settings"]["remote.storage.enable"], "false")
+
+    (m.directory / "second").mkdir()
+    with Migration(m.build, m.directory / "second", "--archive", str(m.directory / "archive")) as second:
+        second.options = m.options
+        expect(findings(second), [])
+        copy(second)
+        second.wait("the copy evicts before the cutover", lambda: expect(describe(second)["partition_details"][0]["local_start_offset"] > 5000, True))
+        require(second.migrate("cutover", "--yes")["moves"]["compared record"] == 10000, "records were not compared")
+        expect(describe(second)["settings"]["remote.log.delete.on.disable"], "false")
+        expect(contents(second.clients, "tiered"), contents(m.source, "tiered"))
+
+
 def cpu_seconds(pid):
     return sum(map(int, Path("/proc/%d/stat" % pid).read_text().rsplit(")", 1)[1].split()[11:13])) / os.sysconf("SC_CLK_TCK")
 
@@ -656,6 +696,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", type=os.path.abspath, default=os.path.join(TREE, "build", "release"))
     parser.add_argument("--logins", action="store_true")
+    parser.add_argument("--remote", action="store_true")
     parser.add_argument("--speed", type=int, metavar="MEGABYTES")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stops the clusters too.
@@ -664,6 +705,8 @@ def main():
     with Migration(options.build, directory) as m:
         if options.logins:
             test_logins(m)
+        elif options.remote:
+            test_remote_storage(m)
         else:
             m.start_kafka({})
             measure(m, options.speed) if options.speed else test(m)

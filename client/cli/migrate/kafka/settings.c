@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/kafka/migration.h"
 #include <string.h>
+#include <strings.h>
 
 enum { TOPICS_PER_REQUEST = 200 };
 
@@ -55,6 +56,65 @@ static void lift_size_limit(struct kafka_migration *k, struct moving_topic *t)
     json_object_set_new(t->settings, "retention.bytes", json_string("-1"));
 }
 
+/* Sets k->bucket. `migrate check` also works without a target, and connects only for this question. */
+static bool ask_for_bucket(struct kafka_migration *k)
+{
+    const bool is_check = k->m->target.client == NULL;
+    json_t *backup = NULL;
+    if (k->bucket != BUCKET_NOT_ASKED)
+        return true;
+    if (!is_check) {
+        if (kafka_call(k, "getBackup", json_object(), &backup) != 0)
+            return false;
+    } else if (cli_open(k->m->command, &k->m->target) < 0) {
+        (void)cli_call(&k->m->target, "getBackup", json_object(), &backup);
+        (void)cli_end(k->m->command, &k->m->target, 0);
+    }
+    k->bucket = backup == NULL                      ? BUCKET_UNKNOWN
+                : cli_member(backup, "url") != NULL ? BUCKET_PRESENT
+                                                    : BUCKET_ABSENT;
+    json_decref(backup);
+    return true;
+}
+
+static bool is_set_to(const struct moving_topic *t, const char *name, const char *value)
+{
+    const char *text = json_string_value(json_object_get(t->settings, name));
+    return text != NULL && strcasecmp(text, value) == 0;
+}
+
+/* The copy only ever turns remote storage on. It evicts other records than Kafka, so turning it off could
+ * delete some that Kafka still has. */
+static bool adapt_remote_storage(struct kafka_migration *k, struct moving_topic *t)
+{
+    const bool is_enabled = is_set_to(t, "remote.storage.enable", "true");
+    const bool uploads = is_enabled && !is_set_to(t, "remote.log.copy.disable", "true");
+    json_object_del(t->settings, "remote.log.copy.disable");
+    json_object_del(t->settings, "remote.log.delete.on.disable");
+    if (uploads && !ask_for_bucket(k))
+        return false;
+    if (uploads && k->bucket == BUCKET_PRESENT) {
+        json_t *total = json_object_get(t->settings, "retention.bytes");
+        if (total != NULL && is_set_to(t, "local.retention.bytes", "-2") &&
+            json_string_value(total)[0] != '-') /* lift_size_limit must not lift the limit on the disks. */
+            json_object_set(t->settings, "local.retention.bytes", total);
+        return true;
+    }
+    if (uploads)
+        kafka_note(k, MIGRATE_ACTION, "topic", t->name,
+                   "it has remote storage, %s. Without one, all of its records are copied to the disks; to "
+                   "avoid that, set `archive` on all nodes before `flotilla migrate run`",
+                   k->bucket == BUCKET_ABSENT ? "but the target has no bucket"
+                                              : "and the target could not be asked whether it has a bucket");
+    else if (is_enabled)
+        kafka_note(k, MIGRATE_DIFFERS, "topic", t->name,
+                   "with remote.log.copy.disable=true, all of its records are copied to the disks");
+    json_object_del(t->settings, "remote.storage.enable");
+    json_object_del(t->settings, "local.retention.ms");
+    json_object_del(t->settings, "local.retention.bytes");
+    return true;
+}
+
 static bool read_topic(struct kafka_migration *k, const rd_kafka_ConfigResource_t *resource)
 {
     struct moving_topic *t = kafka_find_topic(k, rd_kafka_ConfigResource_name(resource));
@@ -74,6 +134,11 @@ static bool read_topic(struct kafka_migration *k, const rd_kafka_ConfigResource_
         json_object_set_new(t->settings, "retention.ms", json_string("-1"));
         kafka_note(k, MIGRATE_DIFFERS, "topic", t->name,
                    "Kafka does not reveal retention.ms, so it becomes unlimited");
+    }
+    if (!adapt_remote_storage(k, t)) {
+        json_decref(t->settings); /* The next round reads them again. */
+        t->settings = NULL;
+        return false;
     }
     lift_size_limit(k, t);
     return true;

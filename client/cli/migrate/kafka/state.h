@@ -53,6 +53,8 @@ struct moving_topic {
     char difference[320];   /* Why the copy is wrong, or "". Nothing more is copied to such a topic. */
 };
 
+enum target_bucket { BUCKET_NOT_ASKED, BUCKET_UNKNOWN, BUCKET_ABSENT, BUCKET_PRESENT };
+
 struct kafka_migration {
     struct migration *m;
     struct kafka_connection source;
@@ -65,6 +67,7 @@ struct kafka_migration {
     json_t *known_rules;          /* The ACLs that the source had at the last reading. */
     int64_t lost_denials;         /* The rules of that reading that deny, and have no translation. */
     bool has_begun_import;
+    enum target_bucket bucket;
     json_t *noted; /* The findings that have been reported. */
     struct kafka_error error;
 };
