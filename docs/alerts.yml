@@ -199,6 +199,15 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "the archive of {{ $labels.instance }} belongs to another cluster"}
+      - alert: FlotillaRemoteStorageFailing
+        expr: flotilla_remote_failing > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} cannot read or upload old records; flotilla cluster status shows why"}
+      - alert: FlotillaRemoteObjectDamaged
+        expr: flotilla_remote_damaged > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} found a corrupt or missing object; flotilla cluster status names it"}
       - alert: FlotillaRestoreStuck
         expr: flotilla_restore_stuck > 0
         for: 2m

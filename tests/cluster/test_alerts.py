@@ -5,6 +5,7 @@ Each rule of docs/alerts.yml must be false on a healthy cluster, must fire after
 and must have a runbook entry. docs/reference/metrics.md must list every exported metric; --write
 regenerates it. Skipped (77) without PyYAML."""
 import contextlib
+import glob
 import json
 import os
 import re
@@ -497,6 +498,44 @@ def provoke_backup_alerts():
             local("destroy", check=False)
 
 
+def provoke_remote_alerts():
+    """Takes the bucket away from a single node, and then corrupts its chunks. Returns its metrics page."""
+    global ports
+    archive = f"{directory}/remote-archive"
+    local("start", "--nodes", "1", "--archive", archive, "--node-option", "--archive-interval=100ms")
+    reader = None
+    try:
+        node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
+        ports = {n: {"http": node["http_port"]} for n in NODES}
+        environment = {"FLOTILLA_BOOTSTRAP": f"127.0.0.1:{node['client_port']}"}
+        records = ("x" * 1000 + "\n") * 3000
+        flotilla("topic", "create", "history", "--partitions", "1", "-c", "remote.storage.enable=true", "-c", "local.retention.bytes=1MiB",
+                 environment=environment)
+        flotilla("produce", "history", environment=environment, input=records)
+        while json.loads(flotilla("topic", "describe", "history", "--json", environment=environment))["partition_details"][0]["local_start_offset"] == 0:
+            time.sleep(0.05)
+        expect_none(*(alert for alert in rules if not alert.startswith("FlotillaRemote")))
+        os.rename(archive, archive + ".away")
+        open(archive, "w").close()
+        flotilla("produce", "history", environment=environment, input=records)
+        expect(Samples(), "FlotillaRemoteStorageFailing")
+        for path in glob.glob(f"{archive}.away/remote/*"):
+            with open(path, "r+b") as chunk:
+                chunk.write(bytes(os.path.getsize(path)))
+        os.remove(archive)
+        os.rename(archive + ".away", archive)
+        reader = subprocess.Popen([f"{build}/flotilla", "consume", "history", "--from", "beginning"], env={**os.environ, **environment},
+                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        expect(Samples(), "FlotillaRemoteObjectDamaged")
+        with urllib.request.urlopen(f"http://127.0.0.1:{node['http_port']}/metrics") as response:
+            return response.read().decode()
+    finally:
+        if reader is not None:
+            reader.kill()
+            reader.wait()
+        local("destroy", check=False)
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
             "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
@@ -526,7 +565,7 @@ def check_pages(more_metrics):
 
 access_metrics = provoke_access_alerts()
 queue_metrics = provoke_queue_alerts()
-backup_metrics = provoke_backup_alerts()
+backup_metrics = provoke_backup_alerts() + provoke_remote_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
 if not os.path.exists(preload["LD_PRELOAD"]):

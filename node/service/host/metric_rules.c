@@ -72,6 +72,8 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"disk_slow", RULE_MAX},
     {"pool_largest_use", RULE_MAX},
     {"raft_slowdown", RULE_MAX},
+    {"remote_damaged", RULE_MAX},
+    {"remote_failing", RULE_MAX},
     {"replica_capacity_used_ratio", RULE_MAX},
     {"restore_stuck", RULE_MAX},
     {"rpc_links_relayed", RULE_MAX},

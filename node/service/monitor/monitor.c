@@ -5,6 +5,7 @@
 #include "node/config/cores.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "node/service/access/authorize.h"
+#include "node/service/backup/backup_state.h"
 #include "node/service/monitor/events.h"
 #include "node/service/monitor/observer.h"
 #include "proto/error.h"
@@ -54,6 +55,7 @@ struct monitor {
     struct event_writer *events;
     unsigned firing[2]; /* Indexed by is_error. */
     struct metric firing_metrics[2];
+    struct metric remote_failing_metric, remote_damaged_metric;
     struct metric cores_metric, wanted_cores_metric, utilization_metric;
     char definitions_failure[ALERT_MESSAGE_SIZE - 40]; /* Empty if there is none. */
 };
@@ -446,6 +448,27 @@ static void add_core_metrics(struct monitor *m)
                       read_utilization, &m->observer);
 }
 
+static bool has_bucket_problem(const struct service *s, const char *code)
+{
+    struct problem_list list;
+    list.count = 0;
+    backup_add_problems(s, &list);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].code, code) == 0)
+            return true;
+    return false;
+}
+
+static double read_remote_failing(void *data)
+{
+    return has_bucket_problem(data, "remote_storage_failing");
+}
+
+static double read_remote_damaged(void *data)
+{
+    return has_bucket_problem(data, "remote_object_damaged");
+}
+
 struct monitor *monitor_create(struct service *s)
 {
     struct monitor *m = memory_zalloc(sizeof(*m));
@@ -460,6 +483,11 @@ struct monitor *monitor_create(struct service *s)
                           is_error ? "severity=\"error\"" : "severity=\"warning\"", read_firing,
                           &m->firing[is_error]);
     add_core_metrics(m);
+    metrics_add_gauge(s->metrics, &m->remote_failing_metric, "flotilla_remote_failing",
+                      "1 if the node cannot read or upload the old records of topics.", "",
+                      read_remote_failing, s);
+    metrics_add_gauge(s->metrics, &m->remote_damaged_metric, "flotilla_remote_damaged",
+                      "1 if an object with old records is corrupt or missing.", "", read_remote_damaged, s);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_REPORT, on_report, m);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_HISTORY, on_history_request, m);
     env_timer_start(s->env, &m->tick, TICK_MS * NS_PER_MS, on_tick);
@@ -481,6 +509,8 @@ void monitor_destroy(struct monitor *m)
         remove_member(m, m->members);
     metrics_remove(&m->firing_metrics[false]);
     metrics_remove(&m->firing_metrics[true]);
+    metrics_remove(&m->remote_failing_metric);
+    metrics_remove(&m->remote_damaged_metric);
     metrics_remove(&m->cores_metric);
     metrics_remove(&m->wanted_cores_metric);
     metrics_remove(&m->utilization_metric);
