@@ -61,6 +61,10 @@ struct flotilla_partition_info {
         *adding; /* The nodes that a move is adding. flotilla_topic_list omits this and `pinned`. */
     size_t adding_count;
     int pinned; /* Nonzero if an operator chose the nodes, so that the balancer leaves them. */
+    /* flotilla_topic_describe fills these for a topic with remote storage. Otherwise they are -1. */
+    int64_t local_start_offset;   /* Earlier records are only in the bucket. */
+    int64_t remote_bytes;         /* The size of the records in the bucket. `size_bytes` is that on a disk. */
+    int64_t upload_backlog_bytes; /* Records that exceed the local retention, and await their upload. */
 };
 struct flotilla_topic_info {
     const char *name;

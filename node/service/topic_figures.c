@@ -1,5 +1,7 @@
 /* Sums over partitions; see topic_figures.h. */
 #include "node/service/topic_figures.h"
+#include "node/partition/partition.h"
+#include "node/partition/tiering/tiering.h"
 #include "node/service/router.h"
 
 unsigned view_expected_in_sync(const struct partition_meta *partition)
@@ -29,6 +31,19 @@ bool view_led_replica(const struct service *s, const struct partition_meta *part
            view_local_replica(s, partition, view);
 }
 
+bool view_remote_log(const struct service *s, const struct topic_meta *topic, uint32_t index,
+                     struct remote_view *view)
+{
+    const struct partition *p = broker_partition(s->broker, topic->partitions[index].raft_group_id);
+    struct replica_view replica;
+    if (p == NULL || (!topic->config.wants_remote_storage && partition_remote_bytes(p) == 0) ||
+        !view_local_replica(s, &topic->partitions[index], &replica))
+        return false;
+    *view = (struct remote_view){partition_local_start_offset(p), partition_remote_bytes(p),
+                                 partition_upload_backlog_bytes(p)};
+    return true;
+}
+
 struct topic_share view_topic_share(const struct service *s, const struct topic_meta *topic)
 {
     struct topic_share share = {0};
@@ -40,6 +55,8 @@ struct topic_share view_topic_share(const struct service *s, const struct topic_
         share.records += replica.high_watermark - replica.start_offset;
         share.end_offsets += replica.high_watermark;
         share.size_bytes += replica.size_bytes;
+        struct remote_view remote;
+        share.remote_bytes += view_remote_log(s, topic, i, &remote) ? remote.remote_bytes : 0;
     }
     return share;
 }

@@ -16,11 +16,21 @@ struct topic_health view_topic_health(const struct service *s, const struct topi
 bool view_led_replica(const struct service *s, const struct partition_meta *partition,
                       struct replica_view *view);
 
+/* See partition/tiering/tiering.h. */
+struct remote_view {
+    int64_t local_start_offset;
+    uint64_t remote_bytes, upload_backlog_bytes;
+};
+/* Returns false if this node has no open replica, or if the partition neither wants nor has records in the
+ * bucket. */
+bool view_remote_log(const struct service *s, const struct topic_meta *topic, uint32_t index,
+                     struct remote_view *view);
+
 /* The sums over the partitions that this node leads. */
 struct topic_share {
     uint32_t partitions;
     int64_t records, end_offsets;
-    uint64_t size_bytes;
+    uint64_t size_bytes, remote_bytes;
 };
 struct topic_share view_topic_share(const struct service *s, const struct topic_meta *topic);
 

@@ -124,7 +124,7 @@ static const struct flotilla_partition_info *partition_from_metadata(void *resul
             hosts[p->replica_count++] = host_of_node(m->replicas[i]);
     }
     p->replication_factor = wanted_count(m->n_replicas, m->removing_count);
-    p->cleaned_offset = -1;
+    p->cleaned_offset = p->local_start_offset = p->remote_bytes = p->upload_backlog_bytes = -1;
     p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
     return p;
 }
@@ -225,6 +225,9 @@ static const struct flotilla_partition_info *unpack_partition(void *result, cons
     p->end_offset = integer_of(row, "log_end_offset");
     p->size_bytes = integer_of(row, "size_bytes");
     p->cleaned_offset = integer_of(json_object_get(row, "compaction"), "cleaned_offset");
+    p->local_start_offset = integer_of(row, "local_start_offset");
+    p->remote_bytes = integer_of(row, "remote_bytes");
+    p->upload_backlog_bytes = integer_of(row, "upload_backlog_bytes");
     return p;
 }
 

@@ -171,10 +171,36 @@ static int sample(struct cli_session *s, bool all, int64_t sample_ms, struct top
     return rc;
 }
 
+static void empty_cell(struct cli_table *table, const json_t *row)
+{
+    (void)row;
+    cli_table_cell(table, "%s", "");
+}
+
+static bool any_has(const json_t *rows, const char *member)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        if (cli_member(json_array_get(rows, i), member) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void print_topics(const json_t *topics, bool no_counts)
+{
+    static const struct cli_column short_columns[] = {SUMMARY_COLUMNS, {0}};
+    const struct cli_column columns[] = {
+        SUMMARY_COLUMNS,
+        TOPIC_USAGE_COLUMNS,
+        {"REMOTE", "remote_bytes", COLUMN_BYTES, any_has(topics, "remote_bytes") ? NULL : empty_cell},
+        {0},
+    };
+    cli_print_table(topics, no_counts ? short_columns : columns);
+}
+
 static int list_topics(const struct cli_command *self, int argc, char **argv)
 {
-    static const struct cli_column columns[] = {SUMMARY_COLUMNS, TOPIC_USAGE_COLUMNS, {0}},
-                                   short_columns[] = {SUMMARY_COLUMNS, {0}};
     struct cli_session s = CLI_SESSION;
     struct topic_usage usage = {0};
     bool all = false, no_counts = false;
@@ -201,7 +227,7 @@ static int list_topics(const struct cli_command *self, int argc, char **argv)
     if (s.target.json) {
         cli_print_json(json_incref(usage.list));
     } else {
-        cli_print_table(cli_member(usage.list, "items"), no_counts ? short_columns : columns);
+        print_topics(cli_member(usage.list, "items"), no_counts);
     }
     json_decref(usage.list);
     return CLI_OK;
@@ -233,12 +259,6 @@ static void in_sync_cell(struct cli_table *table, const json_t *row)
     char text[CLI_IDS_TEXT_SIZE];
     cli_value_text(cli_member(row, "in_sync"), text, sizeof(text));
     cli_table_cell(table, "%s", text[0] != '\0' ? text : "-");
-}
-
-static void empty_cell(struct cli_table *table, const json_t *row)
-{
-    (void)row;
-    cli_table_cell(table, "%s", "");
 }
 
 static void print_partitions(const json_t *rows)
@@ -292,12 +312,26 @@ static void print_compaction(const json_t *rows)
         {"COMPACTION", .cell = compaction_cell},
         {0},
     };
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        if (cli_member(json_array_get(rows, i), "compaction") != NULL) {
-            cli_print_table(rows, columns);
-            putchar('\n');
-            return;
-        }
+    if (any_has(rows, "compaction")) {
+        cli_print_table(rows, columns);
+        putchar('\n');
+    }
+}
+
+/* Prints nothing unless the topic has remote storage. */
+static void print_remote(const json_t *rows)
+{
+    static const struct cli_column columns[] = {
+        {"PARTITION", "partition", .format = COLUMN_NUMBER},
+        {"LOCAL START", "local_start_offset", .format = COLUMN_NUMBER},
+        {"LOCAL", "size_bytes", .format = COLUMN_BYTES},
+        {"REMOTE", "remote_bytes", .format = COLUMN_BYTES},
+        {"UPLOAD BACKLOG", "upload_backlog_bytes", .format = COLUMN_BYTES},
+        {0},
+    };
+    if (any_has(rows, "remote_bytes")) {
+        cli_print_table(rows, columns);
+        putchar('\n');
     }
 }
 
@@ -360,6 +394,7 @@ static void print_description(const json_t *topic)
 {
     print_partitions(cli_member(topic, "partition_details"));
     print_compaction(cli_member(topic, "partition_details"));
+    print_remote(cli_member(topic, "partition_details"));
     print_readers(cli_member(topic, "readers"));
     print_settings(topic);
     if (cli_member(topic, "migration") != NULL) {
@@ -506,6 +541,7 @@ const struct cli_command topic_commands[] = {
         .examples =
             "  flotilla topic alter order.created --partitions 12\n"
             "  flotilla topic alter order.created --replicas 5\n"
+            "  flotilla topic alter order.created -c remote.storage.enable=true -c local.retention.ms=1d\n"
             "  flotilla topic alter order.created --config retention.bytes=10GiB --reset retention.ms",
         .run = alter,
     },

@@ -38,8 +38,10 @@ function actions(owner, { partition, replicas, pinned, adding, removing }) {
 export const PartitionTable = component(props => {
   const placement = resource(() => withQuery('placement', { ...props.owner, ...page() }), { everyMs: 1000 });
   const offsets = resource(() => props.owner.topic && withQuery(path`topics/${props.owner.topic}/offsets`, page()), { everyMs: 2000 });
+  const hasRemote = () => offsets.data?.items.some(row => 'remote_bytes' in row);
+  const figures = () => (hasRemote() ? '#Start, #End, #Local size, #Local start, #Remote size, #Upload backlog, ' : '#Start, #End, #Size, ');
   return () => whenLoaded(placement, data => dataTable({
-    columns: `Partition, Leader, Replicas, ${props.owner.topic ? '#Start, #End, #Size, ' : ''}Actions`, total: data.total,
+    columns: `Partition, Leader, Replicas, ${props.owner.topic ? figures() : ''}Actions`, total: data.total,
     rows: data.items.map(row => ({ ...offsets.data?.items.find(o => o.partition === row.partition), ...row })),
     cells: row => html`
       <td>${row.partition}</td>
@@ -49,6 +51,10 @@ export const PartitionTable = component(props => {
         <td class="number">${fmt.count(row.start_offset)}</td>
         <td class="number">${fmt.count(row.end_offset)}</td>
         <td class="number">${fmt.bytes(row.size_bytes)}</td>`}
+      ${hasRemote() && html`
+        <td class="number">${fmt.count(row.local_start_offset)}</td>
+        <td class="number">${fmt.bytes(row.remote_bytes)}</td>
+        <td class="number">${fmt.bytes(row.upload_backlog_bytes)}</td>`}
       <td class="number">${actions(props.owner, row)}</td>`,
   }));
 });

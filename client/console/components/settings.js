@@ -27,10 +27,10 @@ function askToChange(url, row) {
 }
 
 /** `url` accepts a PATCH. `overridden` names the settings that differ from the default, and `manual` their documentation.
- * `sourceOf(name)` may return another origin of a value. */
-export const settingsTable = ({ url, settings, overridden, manual, sourceOf }) => html`
+ * `sourceOf(name)` may return another origin of a value, and `actions` are further buttons. */
+export const settingsTable = ({ url, settings, overridden, manual, sourceOf, actions }) => html`
   <div class="stack">
-    <div class="actions"><button onclick=${() => askToChange(url)}>Change a setting</button><a href=${manualLink(manual)}>About these settings</a></div>
+    <div class="actions"><button onclick=${() => askToChange(url)}>Change a setting</button>${actions}<a href=${manualLink(manual)}>About these settings</a></div>
     ${dataTable({
       columns: 'Setting, Value, Source, Actions',
       rows: Object.entries(settings).map(([id, value]) => ({ id, value, isSet: overridden.includes(id) })).sort((a, b) => b.isSet - a.isSet),

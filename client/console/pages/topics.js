@@ -7,6 +7,7 @@ import { HistoryCharts } from '../components/history.js';
 import { askToPublish, MessageList, textField } from '../components/messages.js';
 import { PartitionTable } from '../components/partitions.js';
 import { askForPosition } from '../components/positions.js';
+import { askForRemoteStorage, remoteNote } from '../components/remote.js';
 import { settingsTable } from '../components/settings.js';
 import { deleteRecordButton, isStream, SubjectTable } from '../components/subjects.js';
 import { dataTable, emptyState, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
@@ -47,7 +48,7 @@ export const Topics = component(() => {
     <td class="number">${fmt.count(row.partitions)}</td>
     <td class="number">${row.replicas}</td>
     <td class="number">${fmt.count(row.records)}</td>
-    <td class="number">${fmt.bytes(row.size_bytes)}</td>
+    <td class="number">${fmt.bytes(row.size_bytes)} ${row.remote_bytes > 0 && html`<span class="muted">(${fmt.bytes(row.remote_bytes)} remote)</span>`}</td>
     <td class="number">${fmt.rate(topics.itemRate(row.name, 'end_offsets'))}</td>`;
   return () => html`
     ${pageHeader({ title: 'Topics' }, html`
@@ -146,10 +147,11 @@ export const Topic = component(({ name }) => {
     askToDelete('topic', url, `All its records are deleted permanently.${queues}`);
   }
 
-  function currentTab({ settings, overridden }) {
+  function currentTab({ settings, overridden, internal }) {
     if (route.query.tab === 'readers') return ReaderTable({ url });
     if (route.query.tab === 'partitions') return PartitionTable({ owner: { topic: name } });
-    if (route.query.tab === 'settings' && settings) return settingsTable({ url, settings, overridden, manual: 'reference/kafka.md#settings' });
+    if (route.query.tab === 'settings' && settings) return settingsTable({ url, settings, overridden, manual: 'reference/kafka.md#settings',
+      actions: !internal && html`<button onclick=${() => askForRemoteStorage(url, settings)}>Remote storage</button>` });
     if (route.query.tab === 'subjects' && isStream(settings)) return SubjectTable({ url });
     return RecordBrowser({ url, isStream: isStream(settings) });
   }
@@ -166,6 +168,7 @@ export const Topic = component(({ name }) => {
       ${isMigrating(data) && html`<p><span class="badge info">Migrating</span> This topic is being copied from Kafka, and rejects producers until the
         cutover. <code>flotilla migrate status</code> shows its lag.</p>`}
       ${contractNote(topicContract(name, data.settings))}
+      ${remoteNote(data.settings)}
       ${HistoryCharts({ url: `${url}/history`, charts: CHARTS, compact: true })}
       ${pageTabs({ '': 'Messages', ...isStream(data.settings) && { subjects: 'Subjects' },
         readers: 'Groups and queues', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}

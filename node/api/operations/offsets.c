@@ -2,6 +2,7 @@
 #include "node/api/operations/offsets.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/positions.h"
+#include "node/service/topic_figures.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -33,22 +34,29 @@ static void release_lookups(struct api_call *call)
         api_respond(call, json_pack("{sO}", "rows", all->rows));
 }
 
-static bool find_replica(const struct lookup *l, struct replica_view *replica)
+void offsets_add_remote(json_t *row, const struct service *s, const struct topic_meta *topic, uint32_t index)
 {
-    const struct partition_id *id = &l->position.partition.id;
-    const struct topic_meta *topic = view_visible_topic_by_id(l->call->session, id->topic);
-    return topic != NULL && id->index < topic->partition_count &&
-           view_local_replica(l->call->service, &topic->partitions[id->index], replica);
+    struct remote_view view;
+    if (!view_remote_log(s, topic, index, &view))
+        return;
+    row_set_integer(row, "local_start_offset", view.local_start_offset);
+    row_set_integer(row, "remote_bytes", (int64_t)view.remote_bytes);
+    row_set_integer(row, "upload_backlog_bytes", (int64_t)view.upload_backlog_bytes);
 }
 
 static void on_position(struct list_offset_call *position, int status)
 {
     struct lookup *l = position->data;
+    const struct partition_id *id = &position->partition.id;
+    const struct topic_meta *topic =
+        status == 0 ? view_visible_topic_by_id(l->call->session, id->topic) : NULL;
     struct replica_view replica;
-    if (status == 0 && find_replica(l, &replica)) {
+    if (topic != NULL && id->index < topic->partition_count &&
+        view_local_replica(l->call->service, &topic->partitions[id->index], &replica)) {
         row_set_integer(l->row, "start_offset", replica.start_offset);
         row_set_integer(l->row, "end_offset", replica.high_watermark);
         row_set_integer(l->row, "size_bytes", (int64_t)replica.size_bytes);
+        offsets_add_remote(l->row, l->call->service, topic, id->index);
         if (position->target_ms >= 0)
             row_set_integer(l->row, "time_offset",
                             position->offset >= 0 ? position->offset : position->end_offset);
@@ -274,7 +282,7 @@ const struct api_operation leader_operations[] = {
     {0},
 };
 
-static const struct field offset_fields[] = {OFFSET_ROW_FIELDS, {0}};
+static const struct field offset_fields[] = {OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, {0}};
 
 const struct api_operation offset_operations[] = {
     {"listOffsets", "GET", "/v1/topics/{topic}/offsets", "List the start, end and size of each partition",

@@ -12,6 +12,16 @@
         INTEGER("size_bytes", OPTIONAL, "The size of the leader's replica."),                                \
         OBJECT("error", OPTIONAL, problem_fields, "The reason why the leader's values are absent.")
 
+/* The partitions of a topic have these in addition. */
+#define REMOTE_ROW_FIELDS                                                                                    \
+    INTEGER("local_start_offset", OPTIONAL, "With remote storage: the first offset on the leader's disk."),  \
+        INTEGER("remote_bytes", OPTIONAL,                                                                    \
+                "The size of its records in the bucket. The disks have some of them too."),                  \
+        INTEGER("upload_backlog_bytes", OPTIONAL,                                                            \
+                "The size of those that exceed the local retention, and await their upload.")
+/* Adds REMOTE_ROW_FIELDS from this node's replica, if the partition has remote storage. */
+void offsets_add_remote(json_t *row, const struct service *s, const struct topic_meta *topic, uint32_t index);
+
 /* Adds the members of OFFSET_ROW_FIELDS to each row. Works like gather_rows. */
 void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
 

@@ -105,7 +105,8 @@ static const struct field listed_fields[] = {
 
 static const struct field partition_fields[] = {
     INTEGER("partition", REQUIRED, "The partition's number."), REPLICA_FIELDS, {0}};
-static const struct field detail_fields[] = {OFFSET_ROW_FIELDS, REPLICA_FIELDS, PARTITION_FIGURE_FIELDS, {0}};
+static const struct field detail_fields[] = {
+    OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, REPLICA_FIELDS, PARTITION_FIGURE_FIELDS, {0}};
 
 static const struct field topic_fields[] = {
     SUMMARY_FIELDS,

@@ -1,5 +1,6 @@
 /* Collects the figures of topics, groups and queues; see figures.h. */
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/offsets.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/groups/lag.h"
@@ -24,8 +25,9 @@ static void measure_topics(struct api_call *call)
         const struct topic_meta *topic = find_topic(call, json_array_get(names, i));
         struct topic_share s =
             topic != NULL ? view_topic_share(call->service, topic) : (struct topic_share){0};
-        json_array_append_new(shares, json_pack("[IIII]", (json_int_t)s.partitions, (json_int_t)s.records,
-                                                (json_int_t)s.end_offsets, (json_int_t)s.size_bytes));
+        json_array_append_new(shares, json_pack("[IIIII]", (json_int_t)s.partitions, (json_int_t)s.records,
+                                                (json_int_t)s.end_offsets, (json_int_t)s.size_bytes,
+                                                (json_int_t)s.remote_bytes));
     }
     api_respond(call, json_pack("{so}", "shares", shares));
 }
@@ -43,12 +45,15 @@ static int64_t sum_shares(const json_t *results, size_t topic, size_t column)
 static void on_topics_measured(struct api_call *call, json_t *results)
 {
     static const char *const columns[] = {"partitions", "records", "end_offsets", "size_bytes", NULL};
+    enum { REMOTE_COLUMN = 4 };
     struct api_page *page = call->state;
     for (size_t i = 0; i < json_array_size(page->items); i++) {
         json_t *item = json_array_get(page->items, i);
         bool is_complete = sum_shares(results, i, 0) == row_integer(item, columns[0]);
         for (size_t k = 1; is_complete && columns[k] != NULL; k++)
             row_set_integer(item, columns[k], sum_shares(results, i, k));
+        if (is_complete && sum_shares(results, i, REMOTE_COLUMN) > 0)
+            row_set_integer(item, "remote_bytes", sum_shares(results, i, REMOTE_COLUMN));
     }
     api_respond_page(call, page);
 }
@@ -108,11 +113,13 @@ static json_t *measure_partition(const struct api_call *call, json_t *row)
         return row;
     }
     view_partition(call->service, &topic->partitions[row_partition(row)], &view);
-    return json_pack("{so sI sI sI sI sI so*}", "in_sync", value_of_ids(view.in_sync, view.in_sync_count),
-                     "start_offset", (json_int_t)r.start_offset, "end_offset", (json_int_t)r.high_watermark,
-                     "size_bytes", (json_int_t)r.size_bytes, "last_stable_offset",
-                     (json_int_t)r.last_stable_offset, "log_end_offset", (json_int_t)r.end_offset,
-                     "compaction", r.is_compacted ? describe_compaction(&r.cleaner) : NULL);
+    json_t *result = json_pack(
+        "{so sI sI sI sI sI so*}", "in_sync", value_of_ids(view.in_sync, view.in_sync_count), "start_offset",
+        (json_int_t)r.start_offset, "end_offset", (json_int_t)r.high_watermark, "size_bytes",
+        (json_int_t)r.size_bytes, "last_stable_offset", (json_int_t)r.last_stable_offset, "log_end_offset",
+        (json_int_t)r.end_offset, "compaction", r.is_compacted ? describe_compaction(&r.cleaner) : NULL);
+    offsets_add_remote(result, call->service, topic, row_partition(row));
+    return result;
 }
 
 static void measure_partitions(struct api_call *call)

@@ -15,7 +15,8 @@ enum { FIGURES_TIMEOUT_MS = 1000 };
     INTEGER("records", OPTIONAL, "The number of retained offsets."),                                         \
         INTEGER("end_offsets", OPTIONAL,                                                                     \
                 "The sum of the end offsets, whose growth is the rate of appends."),                         \
-        INTEGER("size_bytes", OPTIONAL, "The size of the leaders' replicas.")
+        INTEGER("size_bytes", OPTIONAL, "The size of the leaders' replicas."),                               \
+        INTEGER("remote_bytes", OPTIONAL, "The size of its records in the bucket, unless that is 0.")
 /* Adds TOPIC_FIGURE_FIELDS to the page's items, and responds. */
 void figures_respond_topics(struct api_call *call, struct api_page *page);
 
@@ -27,8 +28,8 @@ extern const struct field compaction_fields[];
                 "The end of the leader's log, with records that are not replicated yet."),                   \
         OBJECT("compaction", OPTIONAL, compaction_fields,                                                    \
                "The leader's progress, if the topic is compacted.")
-/* Adds OFFSET_ROW_FIELDS, PARTITION_FIGURE_FIELDS and the leader's "in_sync" to the rows, without waking idle
- * partitions. Works like gather_rows. */
+/* Adds OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, PARTITION_FIGURE_FIELDS and the leader's "in_sync" to the rows,
+ * without waking idle partitions. Works like gather_rows. */
 void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done);
 
 /* Adds OFFSET_ROW_FIELDS, "lag" and "lag_ms" to rows that may have a "committed_offset". Works like
