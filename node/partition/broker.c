@@ -16,6 +16,7 @@ struct broker *broker_create(const struct broker_options *options)
     list_init(&b->completed);
     list_init(&b->searches);
     list_init(&b->uploads.waiting);
+    list_init(&b->loads.ready);
     produce_workers_init(&b->workers);
     broker_metrics_init(&b->metrics, b, options->metrics);
     retention_start(b);

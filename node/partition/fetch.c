@@ -78,6 +78,7 @@ static void finish(struct fetch_req *req, int status)
         status = ERR_NOT_LEADER;
     req->state = FETCH_DONE;
     req->status = status;
+    partition_read_close(&req->source);
     list_remove(&req->throttled_node);
     throttle_release(p->broker->options.throttle, &req->permit, 0);
     req->readable_end = partition_readable_end(p, req->isolation);
@@ -185,9 +186,9 @@ static void after_read(struct fetch_req *req, int status)
         finish(req, status);
 }
 
-static void on_read(struct log_read_req *read, int status)
+static void on_read(struct partition_read *source, int status)
 {
-    struct fetch_req *req = container_of(read, struct fetch_req, read);
+    struct fetch_req *req = container_of(source, struct fetch_req, source);
     struct partition *p = req->partition;
     /* The log cancels its reads when it closes. */
     if (!partition_is_running(p))
@@ -233,13 +234,11 @@ static void start_read(struct fetch_req *req, size_t limit)
 {
     struct partition *p = req->partition;
     req->state = FETCH_READING;
-    struct log *log = raft_group_log(p->group);
-    int status = req->permit.state == THROTTLE_ADMITTED
-                     ? log_read(log, &req->read, req->offset, req->limit_offset, limit, on_read)
-                     : log_read_cached(log, &req->read, req->offset, req->limit_offset, limit, on_read);
+    req->source.may_use_disk = req->permit.state == THROTTLE_ADMITTED;
+    int status = partition_read(p, &req->source, req->offset, req->limit_offset, limit, on_read);
     if (status == 0) {
         partition_ref(p);
-        set_held_bytes(req, limit);
+        set_held_bytes(req, req->source.is_remote ? 0 : limit);
     } else {
         after_read(req, status == 1 ? 0 : status);
     }
@@ -290,7 +289,7 @@ static void read_more(struct fetch_req *req)
         confirm(req);
         return;
     }
-    if (beyond || req->offset < partition_start_offset(p)) {
+    if (beyond || partition_is_deleted(p, req->offset)) {
         finish(req, ERR_OFFSET_OUT_OF_RANGE);
         return;
     }
@@ -307,6 +306,10 @@ static void start(struct partition *p, struct fetch_req *req, int64_t offset, si
                   void (*cb)(struct fetch_req *req, int status))
 {
     req->cb = cb;
+    req->source = (struct partition_read){.result = &req->read,
+                                          .permit = &req->permit,
+                                          .skips_bucket = req->source.skips_bucket,
+                                          .bucket_wait_ms = req->source.bucket_wait_ms};
     req->available_bytes = available_bytes;
     list_init(&req->throttled_node);
     req->permit = (struct throttle_req){0};
@@ -355,4 +358,6 @@ void partition_fetch_cancel(struct fetch_req *req)
     req->canceled = true;
     if (req->state == FETCH_THROTTLED)
         finish(req, ERR_CANCELED);
+    else if (partition_read_cancel(&req->source))
+        on_read(&req->source, ERR_CANCELED);
 }

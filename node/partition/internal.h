@@ -44,6 +44,7 @@ struct broker {
     uint64_t responses_queued, responses_delivered;
     struct list searches; /* list_offset_reqs that wait to start a timestamp search. */
     unsigned searching;
+    struct remote_loads loads;
     struct produce_workers workers;
     struct verifier verifier;
     struct uploads uploads;
@@ -114,6 +115,7 @@ struct partition {
 
     struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
     struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
+    struct list remote_calls, loads; /* See tiering/remote_call.h and tiering/read.h. */
     struct env_task wake;
     struct env_timer more_wakes; /* Continues the notification of watchers in the next loop iteration. */
     struct partition_metrics metrics;
@@ -172,8 +174,8 @@ bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
 /* ---- transactions/isolation.c ---- */
 
-/* Filters the result of a successful read, or lists its aborted transactions. Returns 0 or
- * ERR_OFFSET_OUT_OF_RANGE. */
+/* Filters the result of a successful read, or lists its aborted transactions. Returns 0,
+ * ERR_OFFSET_NOT_AVAILABLE, or an error of partition_read_each_abort. */
 int isolation_apply(struct fetch_req *req);
 
 /* ---- gate.c ---- */

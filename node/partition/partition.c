@@ -265,6 +265,8 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->keys = producer_table_create(0, &b->key_count);
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
+    list_init(&p->remote_calls);
+    list_init(&p->loads);
     list_init(&p->watchers);
     list_init(&p->held_responses);
     removals_init(p);
@@ -409,6 +411,7 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
     report_role(p);
     if (was_running)
         partition_metrics_close(&p->metrics);
+    partition_reads_close(p);
     close_after_failing_waiters(p);
 }
 

@@ -15,6 +15,7 @@
 
 #include "node/cluster/cluster.h"
 #include "node/partition/produce_req.h"
+#include "node/partition/tiering/read.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/storage/throttle.h"
 
@@ -168,6 +169,8 @@ struct fetch_req {
      * adds the aborted transactions that overlap it. It fails with ERR_OFFSET_NOT_AVAILABLE if compaction has
      * removed the marker of a transaction that is listed already: the response must then end. */
     struct aborted_list *aborted;
+    /* The caller may set `skips_bucket` and `bucket_wait_ms` here, and then checks `needs_bucket`. */
+    struct partition_read source;
     /* The result is in read.slices, read.size and read.next_offset. The callback must release the slices.
      * With a filter, next_offset can advance although there are none. */
     struct log_read_req read;
@@ -202,7 +205,8 @@ struct fetch_req {
  * above the log end offset fails with ERR_OFFSET_OUT_OF_RANGE. In the second case the leader first confirms
  * its leadership with ReadIndex, because a deposed leader's log may be shorter than its successor's.
  *
- * The batches lack the removed records (removal/removal.h).
+ * The batches lack the removed records (removal/removal.h). A read from the bucket can fail with
+ * ERR_REMOTE_UNAVAILABLE.
  *
  * A read from a file may start much later than this call. `available_bytes` is called at that point and
  * returns how many of the `wanted` bytes fit into memory. It may be NULL. */
@@ -222,11 +226,18 @@ size_t broker_reading_bytes(const struct broker *b);
 
 /* ---- offsets ---- */
 
-enum { OFFSET_END = -1, OFFSET_START = -2, OFFSET_MAX_TIMESTAMP = -3 };
+enum {
+    OFFSET_END = -1,
+    OFFSET_START = -2,
+    OFFSET_MAX_TIMESTAMP = -3,
+    OFFSET_LOCAL_START = -4,
+    OFFSET_LAST_REMOTE = -5,
+};
 
 struct list_offset_req {
     void *data;
     struct isolation isolation; /* Set by the caller. */
+    uint32_t bucket_wait_ms;    /* The caller may set it to replace BUCKET_WAIT_MS. */
     int64_t offset;             /* The offset that was found, or -1 if there is no such record. */
     int64_t timestamp_ms;
     int64_t end_offset; /* The readable end at the time of the lookup. */
@@ -245,7 +256,8 @@ struct list_offset_req {
 };
 /* Finds the offset of the first committed record with a timestamp at or after `timestamp_ms`. The special
  * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the readable end, partition_first_offset
- * and the record with the highest timestamp.
+ * and the record with the highest timestamp. OFFSET_LOCAL_START selects the first offset on the disk, and
+ * OFFSET_LAST_REMOTE the last one in the bucket. A search can fail with ERR_REMOTE_UNAVAILABLE.
  *
  * The result is linearizable. Results that a deposed leader could get wrong (the end offset, the highest
  * timestamp, and "no such record") are returned only after a ReadIndex round. */

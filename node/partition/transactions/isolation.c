@@ -139,12 +139,19 @@ static bool filter_slice(struct filter *f, const struct slice *slice)
     return true;
 }
 
-static void filter_result(struct fetch_req *req, const struct log *log, bool hides_aborted)
+static int filter_result(struct fetch_req *req, bool hides_aborted)
 {
     struct log_read_req *read = &req->read;
     struct filter f = {.next_offset = read->next_offset};
-    if (hides_aborted)
-        abort_set_load(&f.hidden, log, req->offset, read->next_offset);
+    int status = hides_aborted ? abort_set_load_read(&f.hidden, &req->source) : 0;
+    if (status != 0)
+        return status;
+    /* The cache shares a block from the bucket. One copy is cheaper than a read for every few batches. */
+    if (req->source.is_remote && !buf_is_exclusive(read->slices[0].owner)) {
+        struct slice shared = read->slices[0];
+        read->slices[0] = slice_copy(shared.data, shared.size);
+        slice_unref(&shared);
+    }
     for (unsigned i = 0; i < read->n && filter_slice(&f, &read->slices[i]);)
         i++;
     abort_set_close(&f.hidden);
@@ -155,6 +162,7 @@ static void filter_result(struct fetch_req *req, const struct log *log, bool hid
     read->n = f.n;
     read->size = f.size;
     read->next_offset = f.next_offset;
+    return 0;
 }
 
 int isolation_apply(struct fetch_req *req)
@@ -168,13 +176,8 @@ int isolation_apply(struct fetch_req *req)
         return ERR_OFFSET_NOT_AVAILABLE;
     if (!has_transactional_batch(&req->read))
         return 0;
-    /* Retention may have deleted the batches during the read, and their markers with them. */
-    if (req->offset < log_start_offset(log))
-        return ERR_OFFSET_OUT_OF_RANGE;
     bool skips_aborted = isolation.read_committed && !env_sabotaged(p->broker->env, SABOTAGE_ABORT_UNLISTED);
     if (isolation.is_filtered)
-        filter_result(req, log, skips_aborted);
-    else if (skips_aborted)
-        log_each_abort(log, req->offset, req->read.next_offset, add_aborted, req->aborted);
-    return 0;
+        return filter_result(req, skips_aborted);
+    return skips_aborted ? partition_read_each_abort(&req->source, add_aborted, req->aborted) : 0;
 }

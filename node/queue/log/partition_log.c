@@ -43,8 +43,9 @@ struct pending_read {
     int64_t offset;
     size_t max_bytes;
     bool is_uncommitted;
-    bool is_in_log; /* The log owns `req` until its callback. */
+    bool is_reading; /* The partition owns `source` and `req` until its callback. */
     int status;
+    struct partition_read source;
     struct log_read_req req;
     struct slice *filled; /* Replaces the slices of `req` unless it is NULL. */
     unsigned filled_count;
@@ -59,6 +60,7 @@ static void read_destroy(struct pending_read *r)
     for (unsigned i = 0; i < r->filled_count; i++)
         slice_unref(&r->filled[i]);
     free(r->filled);
+    partition_read_close(&r->source);
     free(r);
 }
 
@@ -89,16 +91,18 @@ static int fill_holes(struct pending_read *r)
     const struct log *log = partition_storage(r->partition);
     if (log == NULL)
         return ERR_CANCELED;
-    if (r->offset < log_start_offset(log))
+    if (r->offset < partition_start_offset(r->partition))
         return ERR_OFFSET_OUT_OF_RANGE;
     if (log_end_offset(log) < partition_high_watermark(r->partition))
         return ERR_REPLICA_FAILED;
     r->log->has_holes = true;
+    int status = 0;
     if (!r->is_uncommitted && !env_sabotaged(partition_env(r->partition), SABOTAGE_ABORTED_QUEUED))
-        abort_set_load(&aborts, log, r->offset, r->req.next_offset);
-    r->filled = holes_fill(&read, &r->filled_count);
+        status = abort_set_load_read(&aborts, &r->source);
+    if (status == 0)
+        r->filled = holes_fill(&read, &r->filled_count);
     abort_set_close(&aborts);
-    return 0;
+    return status;
 }
 
 static void on_read_admitted(struct throttle_req *permit);
@@ -119,10 +123,11 @@ static void read_finish(struct pending_read *r, int status)
     }
 }
 
-static void on_log_read(struct log_read_req *req, int status)
+static void on_read(struct partition_read *source, int status)
 {
-    struct pending_read *r = container_of(req, struct pending_read, req);
-    r->is_in_log = false;
+    struct pending_read *r = container_of(source, struct pending_read, source);
+    const struct log_read_req *req = &r->req;
+    r->is_reading = false;
     /* A repair has truncated the log during the read. */
     read_finish(r, status == 0 && req->n == 0 && !req->needs_disk ? ERR_REPLICA_FAILED : status);
 }
@@ -133,7 +138,7 @@ static int read_check(const struct partition *p, int64_t offset, int64_t end)
     const struct log *log = partition_storage(p);
     if (log == NULL)
         return ERR_CANCELED;
-    if (offset < partition_start_offset(p) || offset >= end)
+    if (partition_is_deleted(p, offset) || offset >= end)
         return ERR_OFFSET_OUT_OF_RANGE;
     /* The log of a replica that is being repaired can end below its high watermark. */
     return offset < log_end_offset(log) ? 0 : ERR_REPLICA_FAILED;
@@ -144,13 +149,14 @@ static void read_start(struct pending_read *r, bool may_use_disk)
     struct partition *p = r->partition;
     int64_t end = r->is_uncommitted ? partition_high_watermark(p) : partition_last_stable_offset(p);
     int status = read_check(p, r->offset, end);
+    r->source =
+        (struct partition_read){.result = &r->req, .may_use_disk = may_use_disk, .permit = &r->permit};
     if (status == 0)
-        status = (may_use_disk ? log_read : log_read_cached)(partition_storage(p), &r->req, r->offset, end,
-                                                             r->max_bytes, on_log_read);
+        status = partition_read(p, &r->source, r->offset, end, r->max_bytes, on_read);
     if (status == 0)
-        r->is_in_log = true;
+        r->is_reading = true;
     else
-        on_log_read(&r->req, status == 1 ? 0 : status);
+        on_read(&r->source, status == 1 ? 0 : status);
 }
 
 static void on_read_admitted(struct throttle_req *permit)
@@ -179,7 +185,7 @@ static void op_cancel_read(struct queue_log *log, struct queue_read *read)
         return;
     read->private_ = NULL;
     r->read = NULL;
-    if (r->is_in_log)
+    if (r->is_reading && !partition_read_cancel(&r->source))
         return;
     env_task_cancel(log->env, &r->task);
     read_finish(r, ERR_CANCELED);

@@ -21,6 +21,7 @@ struct cursor {
     struct partition_watcher watcher;
     struct access_observer observer; /* Added while the replica is watched. */
     struct fetch_req fetch;
+    struct bucket_wait bucket_wait; /* The cursor is not readable meanwhile, so it holds no memory. */
     bool opening;
     bool reading;
     bool closed; /* If true, the callback of the pending open or read frees the cursor. */
@@ -31,6 +32,7 @@ static void stop_watching(struct cursor *c)
     if (c->partition == NULL)
         return;
     partition_unwatch(&c->watcher);
+    bucket_wait_cancel(&c->bucket_wait);
     access_remove_observer(&c->observer);
     c->partition = NULL;
 }
@@ -83,7 +85,7 @@ static int start_watching(struct cursor *c)
         return status;
     c->position.readable_end = readable_end(c, partition);
     c->position.log_start_offset = partition_start_offset(partition);
-    if (c->position.next_offset < c->position.log_start_offset)
+    if (partition_is_deleted(partition, c->position.next_offset))
         return ERR_OFFSET_OUT_OF_RANGE;
     status = partition_watch(partition, &c->watcher, on_watch);
     if (status != 0) {
@@ -119,6 +121,7 @@ struct cursor *cursor_open(const struct session *session, struct partition_id id
     c->data = data;
     c->position.next_offset = offset;
     c->fetch.isolation = (struct isolation){.read_committed = read_committed, .is_filtered = true};
+    c->fetch.source.skips_bucket = true;
     c->opening = true;
     partition_call_init(&c->call, id);
     router_start(&c->call, session, &ops);
@@ -149,7 +152,7 @@ const struct cursor_position *cursor_position(const struct cursor *c)
 bool cursor_is_readable(const struct cursor *c)
 {
     int64_t offset = c->position.next_offset;
-    return c->partition != NULL && !c->reading &&
+    return c->partition != NULL && !c->reading && !c->bucket_wait.is_pending &&
            (offset < readable_end(c, c->partition) || offset > partition_end_offset(c->partition));
 }
 
@@ -157,6 +160,12 @@ static void drop_records(struct fetch_req *fetch)
 {
     for (unsigned i = 0; i < fetch->read.n; i++)
         slice_unref(&fetch->read.slices[i]);
+}
+
+static void on_bucket(struct bucket_wait *w)
+{
+    struct cursor *c = container_of(w, struct cursor, bucket_wait);
+    c->callbacks->readable(c->data);
 }
 
 static void on_read(struct fetch_req *fetch, int status)
@@ -176,7 +185,9 @@ static void on_read(struct fetch_req *fetch, int status)
     }
     c->position.readable_end = fetch->readable_end;
     c->position.log_start_offset = fetch->start_offset;
-    if (status != 0) {
+    if (status == 0 && fetch->source.needs_bucket && c->partition != NULL)
+        status = partition_await_bucket(c->partition, &c->bucket_wait, c->position.next_offset, on_bucket);
+    if (status < 0) {
         fail(c, status);
         return;
     }

@@ -26,7 +26,8 @@ struct cursor_position {
 
 struct cursor_records {
     /* Complete batches, back to back. The callback takes ownership of the references, but not of the
-     * array. There are none if the cursor has passed only hidden batches. */
+     * array. There are none if the cursor has passed only hidden batches, or has begun to wait for the
+     * bucket. */
     struct slice *chunks;
     unsigned chunk_count;
     size_t size_bytes;
@@ -38,7 +39,7 @@ struct cursor_callbacks {
     /* Called when opening completes. `status` is 0, an error from partition_call.h, or
      * ERR_OFFSET_OUT_OF_RANGE for an offset below the log start offset. */
     void (*opened)(void *data, int status);
-    /* Called when the readable end has advanced. */
+    /* Called when the readable end has advanced, or the bucket has responded. */
     void (*readable)(void *data);
     void (*read)(void *data, const struct cursor_records *records);
     /* Called when a read has failed, this node no longer leads the partition, or the right was revoked. */

@@ -9,6 +9,9 @@
 /* Minimum interval between the passes of a fetch whose min_bytes exceeds 1. It avoids a new pass for every
  * appended batch. */
 enum { PASS_INTERVAL_MS = 2 };
+/* An otherwise empty result with an error of the bucket is delayed by up to this time, because some clients
+ * repeat their fetch immediately. */
+enum { BUCKET_ERROR_DELAY_MS = 500 };
 
 static void stop_watching(struct fetch_op *f)
 {
@@ -19,6 +22,7 @@ static void stop_watching(struct fetch_op *f)
         if (f->items[i].watched != NULL)
             partition_unwatch(&f->items[i].watcher);
         f->items[i].watched = NULL;
+        bucket_wait_cancel(&f->items[i].bucket_wait);
     }
 }
 
@@ -34,6 +38,9 @@ static void complete(struct fetch_op *f)
 {
     struct fetch_call *call = f->call;
     bool canceled = f->session == NULL;
+    for (unsigned i = 0; f->loading > 0 && i < call->partition_count; i++)
+        if (call->partitions[i].size_bytes == 0 && f->items[i].bucket_wait.is_pending)
+            call->partitions[i].status = bucket_wait_last_error(&f->items[i].bucket_wait);
     stop_watching(f);
     env_timer_stop(f->service->env, &f->deadline);
     if (f->has_waited)
@@ -83,6 +90,14 @@ static void on_follower_check(struct env_timer *timer)
 static void schedule_pass(struct fetch_op *f)
 {
     env_defer(f->service->env, &f->pass, on_pass);
+}
+
+void fetch_on_bucket(struct bucket_wait *w)
+{
+    struct fetch_op *f = container_of(w, struct fetch_item, bucket_wait)->fetch;
+    f->bucket_responded = true;
+    if (f->read_count == 0 && f->memory != FETCH_MEMORY_AWAITED)
+        schedule_pass(f);
 }
 
 static void on_partition_changed(struct partition_watcher *w, int status)
@@ -137,8 +152,29 @@ static void on_access_changed(struct access_observer *observer)
     }
 }
 
+static void expire(struct fetch_op *f);
+
+static void on_deadline(struct env_timer *timer)
+{
+    expire(container_of(timer, struct fetch_op, deadline));
+}
+
+/* Sets the deadline, unless it is earlier already. */
+static void limit_wait(struct fetch_op *f, uint64_t wait_ms)
+{
+    struct env *env = f->service->env;
+    if (env_now_ms(env) + wait_ms >= f->deadline_ms)
+        return;
+    f->deadline_ms = env_now_ms(env) + wait_ms;
+    env_timer_start(env, &f->deadline, wait_ms * NS_PER_MS, on_deadline);
+}
+
 static void wait_for_records(struct fetch_op *f)
 {
+    if (f->bucket_failed)
+        limit_wait(f, BUCKET_ERROR_DELAY_MS);
+    if (f->bucket_responded)
+        schedule_pass(f);
     if (!f->has_waited) {
         f->service->fetch_waits++;
         f->observer.changed = on_access_changed;
@@ -154,6 +190,19 @@ static void wait_for_records(struct fetch_op *f)
     }
 }
 
+/* Records in the bucket count towards min_bytes, like those that do not fit into the result. */
+static bool is_enough(const struct fetch_op *f)
+{
+    if (f->failed || f->full || f->is_withheld)
+        return true;
+    return f->loading > 0 || f->bucket_failed ? f->size_bytes > 0 : f->size_bytes >= f->min_bytes;
+}
+
+static bool is_overdue(const struct fetch_op *f)
+{
+    return f->expired && !(f->outwaits_bucket && f->loading > 0 && !f->bucket_failed);
+}
+
 void fetch_pass_done(struct fetch_op *f)
 {
     if (f->memory == FETCH_MEMORY_AWAITED && f->session != NULL)
@@ -166,20 +215,24 @@ void fetch_pass_done(struct fetch_op *f)
         schedule_pass(f);
         return;
     }
-    bool is_enough = f->failed || f->full || f->is_withheld || f->size_bytes >= f->min_bytes;
-    if (is_enough || f->expired || f->service->draining || !f->call->limits->may_wait(f->call->data))
+    if (is_enough(f) || is_overdue(f) || f->service->draining || !f->call->limits->may_wait(f->call->data))
         complete(f);
     else
         wait_for_records(f);
 }
 
 /* A waiting fetch holds no records, so it needs one more pass before it completes. */
-void service_fetch_expire(struct fetch_call *call)
+static void expire(struct fetch_op *f)
 {
-    struct fetch_op *f = call->op;
     f->expired = true;
     if (f->read_count == 0 && !f->awaiting_leader)
         schedule_pass(f);
+}
+
+void service_fetch_expire(struct fetch_call *call)
+{
+    call->op->outwaits_bucket = false;
+    expire(call->op);
 }
 
 void service_fetch_resume(struct fetch_call *call, bool has_memory)
@@ -188,11 +241,6 @@ void service_fetch_resume(struct fetch_call *call, bool has_memory)
     f->memory = has_memory ? FETCH_MEMORY_HELD : FETCH_MEMORY_DENIED;
     f->expired |= !has_memory;
     schedule_pass(f);
-}
-
-static void on_deadline(struct env_timer *timer)
-{
-    service_fetch_expire(container_of(timer, struct fetch_op, deadline)->call);
 }
 
 void service_fetch_cancel(struct fetch_call *call)
@@ -259,8 +307,10 @@ void service_fetch(const struct session *session, struct fetch_call *call,
         f->items[i].partition = &call->partitions[i];
     }
     f->expired = call->max_wait_ms == 0;
+    f->outwaits_bucket = call->limits == &fetch_no_limits;
+    f->deadline_ms = UINT64_MAX;
     if (!f->expired)
-        env_timer_start(f->service->env, &f->deadline, call->max_wait_ms * NS_PER_MS, on_deadline);
+        limit_wait(f, call->max_wait_ms);
     if (all_await_leaders(f))
         wait_for_leader(f);
     else

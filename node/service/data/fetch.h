@@ -33,8 +33,8 @@ struct fetch_partition {
     size_t max_bytes; /* Must be at least 1. */
 
     /* Results. A partition with records has no error. */
-    /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, or a disk error. A follower returns
-     * ERR_OFFSET_NOT_AVAILABLE for an offset that it has stored but not applied. */
+    /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, ERR_REMOTE_UNAVAILABLE, or a disk error. A
+     * follower returns ERR_OFFSET_NOT_AVAILABLE for an offset that it has stored but not applied. */
     int status;
     struct route route;
     uint32_t read_replica; /* If not 0, there are no records, and the client should read from this node. */
@@ -65,7 +65,8 @@ struct fetch_limits {
     void (*release_memory)(void *data);
 };
 /* For a caller that limits the number and the size of its fetches. It has no connection to delay, so while
- * its quota is overdrawn, a partition with records fails with ERR_OVERLOADED instead of returning none. */
+ * its quota is overdrawn, a partition with records fails with ERR_OVERLOADED instead of returning none. For
+ * the same reason, an empty fetch waits for the bucket even beyond `max_wait_ms`, up to BUCKET_WAIT_MS. */
 extern const struct fetch_limits fetch_no_limits;
 
 struct fetch_op;
@@ -81,7 +82,7 @@ struct fetch_call {
     size_t min_bytes;
     uint64_t max_wait_ms;
     struct isolation isolation;
-    bool is_kafka_client; /* Such a client receives the records of __consumer_offsets in Kafka's format. */
+    bool is_kafka_client;    /* Such a client receives the records of __consumer_offsets in Kafka's format. */
     struct client_rack rack; /* See read_replica.h. The name must stay valid until the callback. */
 
     /* Results. */

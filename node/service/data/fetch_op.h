@@ -17,7 +17,8 @@ struct fetch_item {
     struct aborted_list aborted;
     struct partition_watcher watcher;
     const struct partition *watched; /* NULL unless `watcher` is registered. */
-    bool on_follower;                /* True if the last fetch_resolve chose a follower. */
+    struct bucket_wait bucket_wait;
+    bool on_follower; /* True if the last fetch_resolve chose a follower. */
 };
 
 /* The result of fetch_limits.acquire_memory. */
@@ -34,6 +35,9 @@ struct fetch_op {
     bool awaiting_leader;
     enum fetch_memory memory;
     bool expired;
+    bool outwaits_bucket; /* The fetch does not end empty at its deadline while the bucket may still deliver.
+                           */
+    uint64_t deadline_ms;
     bool has_waited;
     bool is_withheld;                /* The pass has skipped records because of the quota. */
     struct access_observer observer; /* Added when `has_waited` is set. */
@@ -45,6 +49,10 @@ struct fetch_op {
     /* The state of the current pass over the partitions. */
     bool failed; /* True if a partition has an error or a redirect. */
     bool full;   /* True if more records exist than fit into the result, or if it passes only hidden ones. */
+    unsigned loading;       /* The number of partitions that wait for the bucket. */
+    unsigned passed_remote; /* The number of partitions whose records were loaded, and did not fit. */
+    bool bucket_failed;     /* True if a partition has ERR_REMOTE_UNAVAILABLE, which does not set `failed`. */
+    bool bucket_responded;  /* True if a wait for the bucket has ended during the pass. */
     uint64_t started_ms;
     unsigned next_item;
     struct list reads; /* Reads in flight. */
@@ -85,5 +93,6 @@ int fetch_translate(const struct fetch_op *f, struct partition *partition, struc
 /* ---- fetch.c ---- */
 
 void fetch_pass_done(struct fetch_op *f);
+void fetch_on_bucket(struct bucket_wait *w);
 
 #endif

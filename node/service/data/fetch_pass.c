@@ -3,7 +3,11 @@
  * completes.
  *
  * The log returns at least one batch of any size, but only the first batch of a result may exceed the
- * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded. */
+ * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded.
+ *
+ * A pass never waits for the bucket. It starts the download and skips the partition, and a later pass, or the
+ * client's next fetch, finds the records. */
+#include "node/env/sabotage.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
@@ -25,6 +29,9 @@ enum {
     /* Disk reads can queue for a long time. After this time, a pass that already has records starts no
      * further reads. */
     PASS_MAX_MS = 500,
+    /* Limits the partitions whose records a pass downloads without returning them. More could displace each
+     * other in the cache before they are read. */
+    DOWNLOADS_MAX = 16,
 };
 
 struct fetch_read {
@@ -149,7 +156,7 @@ static int check_item(struct fetch_item *item, int64_t offset, struct partition 
         return check_on_follower(item, *partition, offset);
     if (fetch_translates(item->fetch, *partition))
         fetch_prepare_translation(*partition, offset);
-    return offset >= p->log_start_offset ? 0 : ERR_OFFSET_OUT_OF_RANGE;
+    return partition_is_deleted(*partition, offset) ? ERR_OFFSET_OUT_OF_RANGE : 0;
 }
 
 static void fail_item(struct fetch_item *item, int status)
@@ -157,7 +164,30 @@ static void fail_item(struct fetch_item *item, int status)
     if (item->partition->size_bytes > 0)
         return; /* Return the records that were read. The next fetch reports the error. */
     item->partition->status = status;
-    item->fetch->failed = true;
+    if (status == ERR_REMOTE_UNAVAILABLE)
+        item->fetch->bucket_failed = true;
+    else
+        item->fetch->failed = true;
+}
+
+static bool skips_bucket(const struct fetch_op *f)
+{
+    return !env_sabotaged(f->service->env, SABOTAGE_REMOTE_READ_BLOCKS);
+}
+
+/* Returns true if the records at `offset` are in the bucket, and cannot be read now. */
+static bool awaits_bucket(struct fetch_item *item, struct partition *partition, int64_t offset)
+{
+    struct fetch_op *f = item->fetch;
+    if (!partition_is_remote(partition, offset) || !skips_bucket(f))
+        return false;
+    if (f->loading + f->passed_remote >= DOWNLOADS_MAX)
+        return true;
+    int status = partition_await_bucket(partition, &item->bucket_wait, offset, fetch_on_bucket);
+    if (status < 0)
+        fail_item(item, status);
+    f->loading += status == 1;
+    return status != 0;
 }
 
 /* ---- limits ---- */
@@ -222,6 +252,7 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     read->offset = offset;
     read->reserved_bytes = max_bytes;
     read->req.isolation = f->call->isolation;
+    read->req.source.skips_bucket = skips_bucket(f);
     read->req.aborted = &item->aborted;
     f->reserved_bytes += max_bytes;
     f->read_count++;
@@ -253,7 +284,8 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (status != 0)
         fail_item(item, status);
     if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
-        has_nothing_to_read(item, partition, offset) || is_withheld(item) || !acquire_memory(f))
+        has_nothing_to_read(item, partition, offset) || is_withheld(item) ||
+        awaits_bucket(item, partition, offset) || !acquire_memory(f))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
         f->full = true;
@@ -266,6 +298,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     }
     if (item_capacity(item) > 0 && result_capacity(f, f->size_bytes) > 0)
         return false;
+    f->passed_remote += item->partition->size_bytes == 0 && partition_is_remote(partition, offset);
     f->full = true;
     return true;
 }
@@ -322,7 +355,8 @@ static void handle_read(struct fetch_read *read, int status)
         /* The new position is a result too. A fetch that waited would read the hidden batches again. */
         if (advanced && item->partition->size_bytes == 0 && read->req.isolation.is_filtered)
             item->fetch->full = true;
-        if (advanced && !read_item(item, result->next_offset, estimate_next_batch(result)))
+        if ((advanced || read->req.source.needs_bucket) &&
+            !read_item(item, result->next_offset, estimate_next_batch(result)))
             item->fetch->full = true;
     }
 }
@@ -358,6 +392,8 @@ void fetch_pass_start(struct fetch_op *f)
     f->failed = false;
     f->is_withheld = false;
     f->full = false;
+    f->loading = f->passed_remote = 0;
+    f->bucket_failed = f->bucket_responded = false;
     f->discarded_bytes = 0;
     f->next_item = 0;
     f->started_ms = env_now_ms(f->service->env);

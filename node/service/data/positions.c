@@ -1,6 +1,7 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
 #include "node/partition/partition.h"
+#include "node/partition/tiering/remote_call.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -10,7 +11,9 @@
 #include <stdlib.h>
 
 _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (int)OFFSET_START &&
-                   (int)POSITION_MAX_TIMESTAMP == (int)OFFSET_MAX_TIMESTAMP,
+                   (int)POSITION_MAX_TIMESTAMP == (int)OFFSET_MAX_TIMESTAMP &&
+                   (int)POSITION_LOCAL_START == (int)OFFSET_LOCAL_START &&
+                   (int)POSITION_LAST_REMOTE == (int)OFFSET_LAST_REMOTE,
                "targets are passed to the partition unchanged");
 
 /* ---- by timestamp ---- */
@@ -32,6 +35,7 @@ static void run_list(struct partition_call *base, struct partition *partition)
     struct list_offset_req *req = memory_zalloc(sizeof(*req));
     req->data = call;
     req->isolation = call->isolation;
+    req->bucket_wait_ms = call->bucket_wait_ms;
     partition_list_offset(partition, req, call->target_ms, on_listed);
 }
 
@@ -63,6 +67,9 @@ struct epoch_search {
     int64_t from;
     int64_t to;
     int64_t end;
+    int64_t probe; /* The offset that is being read. */
+    struct remote_call find;
+    bool has_block; /* True once the remote log has been asked for the block in which the epoch ends. */
 };
 
 static void end_search(struct epoch_search *search, int status)
@@ -70,11 +77,6 @@ static void end_search(struct epoch_search *search, int status)
     search->call->end_offset = max_i64(search->from, search->end);
     router_finish_later(&search->call->partition, status);
     free(search);
-}
-
-static int64_t middle_of(const struct epoch_search *search)
-{
-    return search->from + (search->to - search->from) / 2;
 }
 
 static int narrow(struct epoch_search *search, const struct log_read_req *read)
@@ -88,22 +90,69 @@ static int narrow(struct epoch_search *search, const struct log_read_req *read)
         search->from = batch_next_offset(&header);
     } else {
         search->end = header.base_offset;
-        search->to = min_i64(header.base_offset, middle_of(search));
+        search->to = min_i64(header.base_offset, search->probe);
     }
     return 0;
 }
 
 static void on_batch_read(struct fetch_req *fetch, int status);
 
+static void continue_search(struct epoch_search *search);
+
+/* Skips the parts of the remote log whose summaries in memory show no later epoch. */
+static void skip_remote_parts(struct epoch_search *search, const struct remote_log *log)
+{
+    for (size_t i = 0; i < log->count && log->parts[i].last_epoch <= search->call->wanted_epoch; i++) {
+        if (log->parts[i].end_offset > search->from) {
+            search->from = log->parts[i].end_offset;
+            search->call->epoch = log->parts[i].last_epoch;
+        }
+    }
+}
+
+/* The offset before the block stays in the search, because its epoch may be the result. */
+static void on_block_found(struct remote_call *find, int status)
+{
+    struct epoch_search *search = container_of(find, struct epoch_search, find);
+    if (status != 0) {
+        end_search(search, status == ERR_CANCELED ? ERR_NOT_LEADER : status);
+        return;
+    }
+    if (find->req.is_found) {
+        search->from = max_i64(search->from, min_i64(find->req.part.first_offset, search->to) - 1);
+        search->to = min_i64(search->to, find->req.part.end_offset);
+    }
+    continue_search(search);
+}
+
+static void find_block(struct epoch_search *search, struct partition *partition)
+{
+    const struct remote_query query = {
+        .level = REMOTE_BLOCK, .from_offset = search->from, .epoch = search->call->wanted_epoch + 1};
+    search->has_block = true;
+    remote_find(remote_call_begin(partition, &search->find, BUCKET_WAIT_MS, on_block_found),
+                &search->find.req, query, remote_call_end);
+}
+
+/* The first batch on the disk is read first, so the bucket is needed only if the epoch ends there. */
 static void continue_search(struct epoch_search *search)
 {
     struct partition *partition = router_replica(&search->call->partition);
-    if (search->from >= search->to)
-        end_search(search, 0);
-    else if (partition == NULL)
-        end_search(search, ERR_NOT_LEADER);
-    else
-        partition_fetch(partition, &search->fetch, middle_of(search), ONE_BATCH, NULL, on_batch_read);
+    if (search->from >= search->to || partition == NULL) {
+        end_search(search, search->from >= search->to ? 0 : ERR_NOT_LEADER);
+        return;
+    }
+    search->probe = search->from + (search->to - search->from) / 2;
+    if (partition_is_remote(partition, search->from)) {
+        int64_t local_start = partition_local_start_offset(partition);
+        if (local_start < search->to) {
+            search->probe = local_start;
+        } else if (!search->has_block) {
+            find_block(search, partition);
+            return;
+        }
+    }
+    partition_fetch(partition, &search->fetch, search->probe, ONE_BATCH, NULL, on_batch_read);
 }
 
 static void on_batch_read(struct fetch_req *fetch, int status)
@@ -161,6 +210,7 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     search->from = partition_start_offset(partition);
     /* An epoch that is older than every retained batch ends at the log start offset. */
     call->epoch = call->wanted_epoch;
+    skip_remote_parts(search, partition_remote(partition).log);
     continue_search(search);
 }
 

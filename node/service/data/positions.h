@@ -7,7 +7,13 @@
 #include "node/service/partition_call.h"
 
 /* Special values of `target_ms`. They equal the values of both client protocols. */
-enum { POSITION_END = -1, POSITION_START = -2, POSITION_MAX_TIMESTAMP = -3 };
+enum {
+    POSITION_END = -1,
+    POSITION_START = -2,
+    POSITION_MAX_TIMESTAMP = -3,
+    POSITION_LOCAL_START = -4, /* The first offset on the leader's disk. */
+    POSITION_LAST_REMOTE = -5, /* The last offset in the bucket, if there is one. */
+};
 
 struct list_offset_call {
     /* Set by the caller. */
@@ -15,6 +21,7 @@ struct list_offset_call {
     struct partition_call partition;
     int64_t target_ms;
     struct isolation isolation;
+    uint32_t bucket_wait_ms; /* Limits a search of the bucket. 0 selects the default. */
 
     /* Results. */
     int64_t offset; /* -1 if there is no such record. */

@@ -14,6 +14,8 @@
 #include <sys/param.h>
 
 enum { FETCH_BYTES = 256 * 1024, FETCH_WAIT_MS = 2000 };
+/* A description must not depend on the bucket. It omits the timestamps that take longer than this. */
+enum { DESCRIBE_BUCKET_WAIT_MS = 500 };
 
 struct query_execution {
     struct session session;
@@ -44,6 +46,8 @@ static void finish(struct query_execution *e, int status)
 static void look_up(struct query_execution *e, int64_t target_ms, void (*cb)(struct list_offset_call *, int))
 {
     e->lookup = (struct list_offset_call){.data = e, .target_ms = target_ms};
+    if (e->action == FLOTILLA__QUERY__ACTION__DESCRIBE)
+        e->lookup.bucket_wait_ms = DESCRIBE_BUCKET_WAIT_MS;
     partition_call_init(&e->lookup.partition, e->id);
     service_list_offset(&e->session, &e->lookup, cb);
 }
@@ -63,7 +67,7 @@ static const struct topic_meta *resume(struct query_execution *e, int status)
 static void on_first_found(struct list_offset_call *lookup, int status)
 {
     struct query_execution *e = lookup->data;
-    const struct topic_meta *topic = resume(e, status);
+    const struct topic_meta *topic = resume(e, status == ERR_REMOTE_UNAVAILABLE ? 0 : status);
     struct replica_view replica;
     if (topic == NULL)
         return;
@@ -75,7 +79,7 @@ static void on_first_found(struct list_offset_call *lookup, int status)
     Flotilla__Query__Response *r = &e->response;
     r->start_offset = MIN(replica.start_offset, r->end_offset);
     r->size_bytes = replica.size_bytes;
-    r->first_timestamp_ms = lookup->timestamp_ms;
+    r->first_timestamp_ms = status == 0 ? lookup->timestamp_ms : -1;
     if (r->start_offset == r->end_offset)
         r->first_timestamp_ms = r->last_timestamp_ms = -1;
     finish(e, 0);
@@ -231,6 +235,10 @@ static void on_stream_executed(void *data, int status, const Flotilla__Query__Re
 static void on_leadership_confirmed(struct list_offset_call *lookup, int status)
 {
     struct query_execution *e = lookup->data;
+    if (status == ERR_REMOTE_UNAVAILABLE && e->cb != NULL) {
+        look_up(e, POSITION_END, on_leadership_confirmed);
+        return;
+    }
     const struct topic_meta *topic = resume(e, status);
     if (topic == NULL)
         return;

@@ -7,8 +7,6 @@
 #include "proto/util/memory.h"
 
 enum {
-    EARLIEST_LOCAL = -4, /* Without tiered storage, this equals the log start offset. */
-    LATEST_TIERED = -5,  /* Without tiered storage, there is no such offset. */
     OLDEST_WITH_TIERED = 9,
     OLDEST_WITH_NOT_AVAILABLE = 5,
     /* All timestamp lookups on a node share one queue. This limit per request caps the delay for other
@@ -19,7 +17,6 @@ enum {
 struct list_item {
     struct list_offset_call call;
     struct kafka_list_offsets_response_partition *result; /* NULL if the item is free. */
-    bool is_tiered;
     struct list_item *next_free;
 };
 
@@ -34,14 +31,17 @@ struct kafka_list {
     struct list_item items[];
 };
 
-static int64_t target_of(const struct kafka_list_offsets_request_partition *requested)
+/* A version that lacks a special value gets an invalid target. */
+static int64_t target_of(const struct request *r,
+                         const struct kafka_list_offsets_request_partition *requested)
 {
-    return requested->timestamp == EARLIEST_LOCAL ? POSITION_START : requested->timestamp;
+    bool is_known = requested->timestamp != POSITION_LAST_REMOTE || r->version >= OLDEST_WITH_TIERED;
+    return is_known ? requested->timestamp : INT64_MIN;
 }
 
 static bool is_search(int64_t target_ms)
 {
-    return target_ms != POSITION_START && target_ms != POSITION_END;
+    return target_ms >= 0 || target_ms == POSITION_MAX_TIMESTAMP;
 }
 
 static void release_item(struct kafka_list *list, struct list_item *item)
@@ -71,7 +71,7 @@ static void on_listed(struct list_offset_call *call, int status)
     struct list_item *item = container_of(call, struct list_item, call);
     struct kafka_list_offsets_response_partition *p = item->result;
     p->error_code = list_error(r, status, &call->partition);
-    if (status == 0 && !item->is_tiered) {
+    if (status == 0) {
         p->offset = call->offset;
         p->timestamp = is_search(call->target_ms) ? call->timestamp_ms : -1;
         p->leader_epoch = call->offset >= 0 ? call->leader_epoch : -1;
@@ -90,7 +90,7 @@ static void start_call(struct request *r, struct kafka_string topic,
     const struct kafka_list_offsets_request *m = r->message;
     struct kafka_list *list = r->state;
     result->partition_index = requested->partition_index;
-    if (is_search(target_of(requested)) && !list->may_search) {
+    if (is_search(requested->timestamp) && !list->may_search) {
         result->error_code = kafka_error_from(ERR_OVERLOADED);
         return;
     }
@@ -104,9 +104,7 @@ static void start_call(struct request *r, struct kafka_string topic,
     /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !list->has_failed;
     call->data = r;
-    /* The call for LATEST_TIERED only checks the client's right and the leadership. */
-    item->is_tiered = requested->timestamp == LATEST_TIERED && r->version >= OLDEST_WITH_TIERED;
-    call->target_ms = item->is_tiered ? POSITION_START : target_of(requested);
+    call->target_ms = target_of(r, requested);
     call->isolation = kafka_isolation(m->isolation_level);
     list->pending++;
     list->searching += is_search(call->target_ms);
@@ -167,7 +165,7 @@ static unsigned max_concurrent_calls(const struct kafka_list_offsets_request *m)
     unsigned searches = 0, others = 0;
     for (int32_t i = 0; i < m->topics.count; i++)
         for (int32_t k = 0; k < m->topics.items[i].partitions.count; k++)
-            if (is_search(target_of(&m->topics.items[i].partitions.items[k])))
+            if (is_search(m->topics.items[i].partitions.items[k].timestamp))
                 searches++;
             else
                 others++;
