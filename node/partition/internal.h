@@ -116,6 +116,7 @@ struct partition {
     struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
     struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
     struct list remote_calls, loads; /* See tiering/remote_call.h and tiering/read.h. */
+    struct bytes known_times;        /* See tiering/known_times.h. */
     struct env_task wake;
     struct env_timer more_wakes; /* Continues the notification of watchers in the next loop iteration. */
     struct partition_metrics metrics;

@@ -114,7 +114,7 @@ static void update_index(struct env_task *task)
         wake(e);
     if (r->index == NULL)
         r->index = side_index_create(r->log, r->host->logger, start, wake, e);
-    else if (start != r->index_start)
+    else
         side_index_set_start(r->index, start);
     r->index_start = start;
 }
@@ -329,6 +329,9 @@ static void on_leading(void *data, bool leads, uint64_t term)
     if (leads) {
         e->replica.proposed_end = e->replica.undecided_end =
             e->replica.log->ops->stable_offset(e->replica.log);
+        /* A follower's start offset is too high until it has applied the entries of the remote log. */
+        if (e->replica.index != NULL)
+            update_index(&e->index_task);
         queue_engine_definitions_changed(e);
     } else {
         stop_leader(e);

@@ -223,6 +223,8 @@ void bucket_wait_cancel(struct bucket_wait *w)
 void partition_reads_close(struct partition *p)
 {
     remote_calls_close(p);
+    bytes_close(&p->known_times);
+    bytes_init(&p->known_times);
     while (!list_empty(&p->loads))
         load_destroy(LIST_ITEM(list_first(&p->loads), struct remote_load, node));
 }

@@ -2,11 +2,13 @@
  *
  * A chunk alternates between reading a block from the log and copying it on a worker. Neither can be
  * canceled, so a canceled upload loses its owner and ends at the next callback. */
+#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_offsets.h"
+#include "node/storage/trace/trace_filter.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -33,10 +35,12 @@ struct upload {
     bool is_complete;
     bool overlaps; /* A sabotage. */
     struct log_range_req range;
-    struct env_work job;
+    struct decode_job job;
     struct block_source block;
     struct slice batches;
     struct bytes aborts;
+    struct bytes hashes; /* Of the trace ids. */
+    bool omits_filter;
 };
 
 static struct env *env_of(const struct upload *u)
@@ -79,6 +83,7 @@ static void destroy(struct upload *u)
     chunk_builder_destroy(u->builder);
     slice_unref(&u->content);
     bytes_close(&u->aborts);
+    bytes_close(&u->hashes);
     free(u);
     admit(all);
     partition_unref(p);
@@ -159,19 +164,58 @@ static size_t block_bytes(const struct upload *u)
     return env_limit(env_of(u), SCALED_LIMIT_REMOTE, REMOTE_BLOCK_BYTES, 1024);
 }
 
+/* A chunk with too many ids for a useful filter, or with too much to decompress, gets none. A trace then
+ * reads it completely. [worker] */
+static void hash_trace_ids(struct upload *u)
+{
+    enum { HASH_BYTES_MAX = 2 * TRACE_FILTER_BYTES_MAX, EXAMINED_BYTES_MAX = 64 * REMOTE_BLOCK_BYTES };
+    const struct slice *all = &u->batches;
+    const size_t hashed_before = u->hashes.size;
+    struct batch_reader reader = {0};
+    struct batch_header h;
+    size_t examined = 0;
+    for (size_t at = 0;
+         !u->omits_filter && batch_header_decode(all->data + at, all->size - at, all->size - at, &h) == 0;
+         at += h.size) {
+        ssize_t size =
+            batch_is_control(&h) ? 0 : trace_hash_batch(&u->hashes, &reader, &u->job, all->data + at, &h);
+        if (u->job.needs_more) {
+            u->hashes.size = hashed_before;
+            break;
+        }
+        examined += size > 0 ? (size_t)size : 0;
+        u->omits_filter = size < 0 || examined > EXAMINED_BYTES_MAX || u->hashes.size > HASH_BYTES_MAX;
+    }
+    batch_reader_close(&reader);
+}
+
 /* [worker] */
-static void add_block(struct env_work *job)
+static void finish_chunk(struct upload *u)
+{
+    struct bytes filter = {0};
+    if (!u->omits_filter)
+        trace_filter_encode(&u->hashes, trace_filter_size(&u->hashes), &filter);
+    u->content =
+        chunk_builder_finish(u->builder, (struct slice){NULL, filter.data, filter.size}, &u->change.part);
+    bytes_close(&filter);
+}
+
+/* [worker] */
+static void add_block(struct decode_job *job)
 {
     struct upload *u = container_of(job, struct upload, job);
+    hash_trace_ids(u);
+    if (job->needs_more)
+        return;
     chunk_builder_add(u->builder, &u->block);
     size_t size = chunk_builder_size(u->builder);
     u->is_complete =
         u->is_complete || size >= u->budget_bytes || size + REMOTE_BLOCK_BYTES > REMOTE_CHUNK_BYTES;
     if (u->is_complete)
-        u->content = chunk_builder_finish(u->builder, slice_none(), &u->change.part);
+        finish_chunk(u);
 }
 
-static void on_block_added(struct env_work *job)
+static void on_block_added(struct decode_job *job)
 {
     struct upload *u = container_of(job, struct upload, job);
     slice_unref(&u->range.bytes);
@@ -250,7 +294,7 @@ static void on_read(struct log_range_req *req, int status)
     u->block.slice_count = u->batches.size > 0;
     u->next_offset = u->block.end_offset;
     u->is_complete = u->next_offset >= u->limit_offset || ++u->blocks == BLOCKS_MAX;
-    env_work(env_of(u), &u->job, add_block, on_block_added);
+    decode_job_start_reading(env_of(u), &u->job, add_block, on_block_added);
 }
 
 /* This fails if the start offset has overtaken the upload, or the replica has failed. */

@@ -23,22 +23,11 @@ static int compare(const void *left, const void *right)
     return (a->first_offset > b->marker_offset) - (a->marker_offset < b->first_offset);
 }
 
-static void sort(struct abort_set *set)
-{
-    if (set->count > 1)
-        qsort(set->items, set->count, sizeof *set->items, compare);
-}
-
-void abort_set_load(struct abort_set *set, const struct log *log, int64_t from_offset, int64_t to_offset)
-{
-    log_each_abort(log, from_offset, to_offset, add, set);
-    sort(set);
-}
-
-int abort_set_load_read(struct abort_set *set, const struct partition_read *read)
+int abort_set_load(struct abort_set *set, const struct partition_read *read)
 {
     int status = partition_read_each_abort(read, add, set);
-    sort(set);
+    if (set->count > 1)
+        qsort(set->items, set->count, sizeof *set->items, compare);
     return status;
 }
 

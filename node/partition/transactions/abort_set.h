@@ -13,11 +13,8 @@ struct abort_set {
     size_t capacity;
 };
 
-/* Fills an empty set for the batches from `from_offset` to below `to_offset`, which must not exceed the last
- * stable offset. */
-void abort_set_load(struct abort_set *set, const struct log *log, int64_t from_offset, int64_t to_offset);
-/* Fills an empty set for the result of a read. Returns 0 or an error of partition_read_each_abort. */
-int abort_set_load_read(struct abort_set *set, const struct partition_read *read);
+/* Fills an empty set for the stable batches of a read. Returns 0 or an error of partition_read_each_abort. */
+int abort_set_load(struct abort_set *set, const struct partition_read *read);
 void abort_set_close(struct abort_set *set);
 /* Returns true if the data batch belongs to one of the transactions. */
 bool abort_set_has(const struct abort_set *set, const struct batch_header *header);

@@ -143,7 +143,7 @@ static int filter_result(struct fetch_req *req, bool hides_aborted)
 {
     struct log_read_req *read = &req->read;
     struct filter f = {.next_offset = read->next_offset};
-    int status = hides_aborted ? abort_set_load_read(&f.hidden, &req->source) : 0;
+    int status = hides_aborted ? abort_set_load(&f.hidden, &req->source) : 0;
     if (status != 0)
         return status;
     /* The cache shares a block from the bucket. One copy is cheaper than a read for every few batches. */

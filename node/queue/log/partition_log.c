@@ -8,6 +8,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/tiering/tiering.h"
 #include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
@@ -34,6 +35,10 @@ static struct partition *partition_of(const struct queue_log *log)
 }
 
 /* ---- reads ---- */
+
+/* All queues of a partition share a few reads, so one must not wait long for the bucket. The download
+ * continues, and the caller's next attempt finds the records. */
+enum { READ_BUCKET_WAIT_MS = 250 };
 
 /* A read has its own memory, because a worker may still use it after the caller has canceled the request. */
 struct pending_read {
@@ -98,7 +103,7 @@ static int fill_holes(struct pending_read *r)
     r->log->has_holes = true;
     int status = 0;
     if (!r->is_uncommitted && !env_sabotaged(partition_env(r->partition), SABOTAGE_ABORTED_QUEUED))
-        status = abort_set_load_read(&aborts, &r->source);
+        status = abort_set_load(&aborts, &r->source);
     if (status == 0)
         r->filled = holes_fill(&read, &r->filled_count);
     abort_set_close(&aborts);
@@ -149,8 +154,10 @@ static void read_start(struct pending_read *r, bool may_use_disk)
     struct partition *p = r->partition;
     int64_t end = r->is_uncommitted ? partition_high_watermark(p) : partition_last_stable_offset(p);
     int status = read_check(p, r->offset, end);
-    r->source =
-        (struct partition_read){.result = &r->req, .may_use_disk = may_use_disk, .permit = &r->permit};
+    r->source = (struct partition_read){.result = &r->req,
+                                        .may_use_disk = may_use_disk,
+                                        .permit = &r->permit,
+                                        .bucket_wait_ms = READ_BUCKET_WAIT_MS};
     if (status == 0)
         status = partition_read(p, &r->source, r->offset, end, r->max_bytes, on_read);
     if (status == 0)
@@ -301,8 +308,18 @@ static int64_t op_high_watermark(const struct queue_log *log)
 
 static int64_t op_offset_before(const struct queue_log *log, int64_t time_ms)
 {
-    const struct log *storage = partition_storage(partition_of(log));
-    return storage != NULL ? log_retention_offset(storage, -1, time_ms, op_stable_offset(log)) : 0;
+    const struct partition *p = partition_of(log);
+    const struct log *storage = partition_storage(p);
+    if (storage == NULL)
+        return 0;
+    int64_t offset = log_retention_offset(storage, -1, time_ms, op_stable_offset(log));
+    if (offset > log_start_offset(storage) || !partition_is_remote(p, partition_start_offset(p)))
+        return offset;
+    const struct remote_log *remote = partition_remote(p).log;
+    for (size_t i = 0; i < remote->count && remote->parts[i].first_offset < offset; i++)
+        if (remote->parts[i].max_timestamp_ms >= time_ms)
+            return -1;
+    return offset;
 }
 
 /* An error means that the entry with the cause of the removal cannot be proposed either. */

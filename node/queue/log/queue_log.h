@@ -125,7 +125,8 @@ struct queue_log_ops {
 
     /* A private log need not have the remaining operations. */
     int64_t (*high_watermark)(const struct queue_log *log);
-    /* Returns an offset below which all records are older than `time_ms`. It reads no file. */
+    /* Returns an offset below which all records are older than `time_ms`. It reads no file, and returns -1
+     * if newer records may be in the bucket, where only `search` can find them. */
     int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);
     /* Finds the first stable record with a timestamp at or after `time_ms`, or else the stable offset. Only
      * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */

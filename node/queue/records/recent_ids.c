@@ -4,6 +4,7 @@
 #include "node/queue/records/recent_ids.h"
 
 #include "node/env/sabotage.h"
+#include "node/queue/log/time_search.h"
 #include "node/queue/records/log_scan.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
@@ -34,9 +35,11 @@ struct recent_ids {
     struct id_table table;
     unsigned char key[crypto_shorthash_siphashx24_KEYBYTES];
     int64_t window_ms;
-    int64_t end_offset;      /* The records below it have been added. */
+    int64_t end_offset;      /* The records below it have been added. It is -1 during the search. */
     int64_t proposed_offset; /* The end of the last proposed batch that the table must include. */
     bool is_for_topic;
+    struct time_search *search; /* NULL unless the window begins in the bucket. */
+    int64_t search_ms;
     struct log_scan scan;
     struct env_timer timer;
     struct env_timer sweep; /* Frees the ids of a topic that no longer receives any. */
@@ -194,7 +197,7 @@ static void add_batch(struct recent_ids *ids, const struct batch_header *header,
 
 static bool is_loading(const struct recent_ids *ids)
 {
-    return ids->scan.is_running || env_timer_running(&ids->timer);
+    return ids->end_offset < 0 || ids->scan.is_running || env_timer_running(&ids->timer);
 }
 
 static void on_timer(struct env_timer *timer);
@@ -204,6 +207,8 @@ static void on_timer(struct env_timer *timer);
 static void load(struct recent_ids *ids)
 {
     struct queue_log *log = ids->log;
+    if (ids->end_offset < 0 && (ids->end_offset = time_search_find(ids->search, ids->search_ms)) < 0)
+        return;
     if (ids->end_offset < log->ops->start_offset(log))
         ids->end_offset = log->ops->start_offset(log);
     if (ids->is_for_topic && ids->end_offset >= ids->proposed_offset)
@@ -219,6 +224,11 @@ static void load(struct recent_ids *ids)
 static void on_timer(struct env_timer *timer)
 {
     load(container_of(timer, struct recent_ids, timer));
+}
+
+static void on_searched(void *ids)
+{
+    load(ids);
 }
 
 static void on_scanned_batch(struct log_scan *scan, const struct batch_header *header,
@@ -262,6 +272,10 @@ struct recent_ids *recent_ids_create_for_topic(struct queue_log *log, int64_t wi
     struct recent_ids *ids = recent_ids_create(log, window_ms, NULL, NULL);
     ids->is_for_topic = true;
     ids->end_offset = log->ops->offset_before(log, window_end_ms(ids) - window_ms);
+    if (ids->end_offset < 0) {
+        ids->search = time_search_create(log, on_searched, ids);
+        ids->search_ms = max_i64(window_end_ms(ids) - window_ms, 0);
+    }
     ids->proposed_offset = env_sabotaged(log->env, SABOTAGE_TOPIC_IDS_FORGOTTEN) ? 0 : end_offset;
     return ids;
 }
@@ -270,6 +284,8 @@ void recent_ids_destroy(struct recent_ids *ids)
 {
     env_timer_stop(ids->log->env, &ids->sweep);
     log_scan_stop(&ids->scan);
+    if (ids->search != NULL)
+        time_search_destroy(ids->search);
     env_timer_stop(ids->log->env, &ids->timer);
     run_reader_close(&ids->reader);
     table_close(&ids->table);

@@ -118,7 +118,8 @@ static void retry_or_fail(struct pending_query *p, int status)
     const struct service *s = p->session->service;
     enum error_class class = error_class_of(status);
     p->retry_ms = MIN(2 * p->retry_ms + 1, RETRY_MAX_MS);
-    if (class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN)
+    /* The leader has waited for the bucket already, and an outage must not occupy all places for queries. */
+    if ((class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN) || status == ERR_REMOTE_UNAVAILABLE)
         finish(p, status);
     else if (s->draining)
         finish(p, ERR_SHUTTING_DOWN);

@@ -2,6 +2,7 @@
 #include "node/service/groups/lag.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/tiering/known_times.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -11,6 +12,7 @@
 enum {
     ONE_BATCH = 1, /* A read returns at least one batch, regardless of the size limit. */
     READS_MAX = 8, /* Limits the search for a record behind markers and aborted batches. */
+    LAG_BUCKET_WAIT_MS = 200,
 };
 
 struct age_lookup {
@@ -25,13 +27,18 @@ int64_t lag_offsets(int64_t committed, int64_t start, int64_t end)
     return end < 0 ? -1 : end > next ? end - next : 0;
 }
 
-static int64_t batch_age_ms(struct slice batch, int64_t now_ms)
+static int64_t batch_time_ms(struct slice batch)
 {
     struct batch_header h;
     if (batch_header_decode(batch.data, batch.size, batch.size, &h) != 0)
         return -1;
-    int64_t time_ms = batch_is_log_append_time(&h) ? h.max_timestamp_ms : h.base_timestamp_ms;
-    return time_ms < 0 ? -1 : time_ms < now_ms ? now_ms - time_ms : 0;
+    return batch_is_log_append_time(&h) ? h.max_timestamp_ms : h.base_timestamp_ms;
+}
+
+static void set_age(struct lag_call *call, int64_t time_ms)
+{
+    int64_t now_ms = env_wall_ms(call->partition.service->env);
+    call->lag_ms = time_ms < 0 ? -1 : time_ms < now_ms ? now_ms - time_ms : 0;
 }
 
 /* A failed read leaves the age unknown, and the other results stay valid. */
@@ -41,7 +48,10 @@ static void on_read(struct fetch_req *fetch, int status)
     struct lag_call *call = lookup->call;
     struct partition *partition = router_replica(&call->partition);
     if (fetch->read.n > 0) {
-        call->lag_ms = batch_age_ms(fetch->read.slices[0], env_wall_ms(call->partition.service->env));
+        int64_t time_ms = batch_time_ms(fetch->read.slices[0]);
+        set_age(call, time_ms);
+        if (partition != NULL)
+            partition_note_time(partition, call->end_offset - call->lag, time_ms);
     } else if (status == 0 && fetch->read.next_offset >= fetch->readable_end) {
         call->lag_ms = 0;
     } else if (status == 0 && partition != NULL && ++lookup->reads < READS_MAX) {
@@ -62,13 +72,18 @@ static void run(struct partition_call *base, struct partition *partition)
     call->size_bytes = log_size_bytes(raft_group_log(partition_group(partition)));
     call->lag = lag_offsets(call->committed_offset, call->start_offset, call->end_offset);
     call->lag_ms = call->lag == 0 ? 0 : -1;
-    if (call->lag == 0 || !call->may_read) {
+    int64_t time_ms;
+    bool is_known = partition_known_time(partition, call->end_offset - call->lag, &time_ms);
+    if (is_known)
+        set_age(call, time_ms);
+    if (call->lag == 0 || is_known || !call->may_read) {
         router_finish_later(base, 0);
         return;
     }
     struct age_lookup *lookup = memory_zalloc(sizeof(*lookup));
     lookup->call = call;
     lookup->fetch.is_probe = true;
+    lookup->fetch.source.bucket_wait_ms = LAG_BUCKET_WAIT_MS;
     lookup->fetch.isolation = (struct isolation){.read_committed = true, .is_filtered = true};
     partition_fetch(partition, &lookup->fetch, call->end_offset - call->lag, ONE_BATCH, NULL, on_read);
 }

@@ -3,11 +3,15 @@
 #include "node/env/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/tiering/remote_call.h"
+#include "node/partition/transactions/abort_set.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/service/trace/tracer.h"
 #include "node/storage/trace/log_trace.h"
+#include "node/storage/trace/trace_filter.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -33,12 +37,18 @@ struct log_search {
     void *data;
     uint64_t log_id;
     struct trace_id id;
-    struct offset_range left; /* The offsets that are not searched yet. */
-    uint64_t extend_to_index; /* 0 once the index is extended. */
+    struct offset_range left;    /* The offsets that are not searched yet. */
+    struct offset_range evicted; /* It replaces `left` when that is empty. */
+    uint64_t extend_to_index;    /* 0 once the index is extended. */
     struct env_timer timer;
 
     struct log_trace_lookup lookup;
     size_t next_range;
+    struct remote_call filter;
+    int64_t chunk_end;                      /* The end of the last chunk that may have the id. */
+    const struct partition *read_partition; /* Only for comparisons. */
+    int64_t read_offset;
+    struct partition_read source;
     struct log_read_req read; /* Also holds the result of `transient_read`. */
     struct queue_read transient_read;
 
@@ -52,6 +62,7 @@ static void advance(struct log_search *s);
 
 static void release_results(struct log_search *s)
 {
+    partition_read_close(&s->source);
     while (s->read.n > 0)
         slice_unref(&s->read.slices[--s->read.n]);
     while (s->match_count > 0)
@@ -124,7 +135,8 @@ static void match_records(struct log_search *s, struct batch_reader *reader)
 {
     struct record record;
     while (s->match_count < JOB_MATCHES_MAX && batch_reader_next(reader, &record) == 1) {
-        if (record.offset >= s->left.first && trace_id_is_in_record(&s->id, &record)) {
+        if (record.offset >= s->left.first && record.offset < s->left.end &&
+            trace_id_is_in_record(&s->id, &record)) {
             s->matches[s->match_count++] = match_create(&reader->header, &record);
             skip_to(s, record.offset + 1);
         }
@@ -168,11 +180,22 @@ static void on_matched(struct decode_job *job)
     }
     bool continues = s->job_status == 0;
     const struct partition *p = broker_partition(s->service->broker, s->log_id);
-    /* A record that was deleted meanwhile may have lost its transaction's marker. */
-    for (unsigned i = 0; continues && i < s->match_count; i++)
-        if (s->matches[i]->record.offset >= bounds.first &&
-            (p == NULL || !partition_is_removed(p, REMOVALS_COMMITTED, s->matches[i]->record.offset)))
-            continues = s->callbacks->found(s->data, &s->matches[i]->batch, &s->matches[i]->record);
+    struct abort_set aborts = {0};
+    /* If the log has lost the aborts meanwhile, the records that still exist are read again. */
+    if (p != NULL && s->match_count > 0 &&
+        (p != s->read_partition || abort_set_load(&aborts, &s->source) != 0)) {
+        release_results(s);
+        s->left.first = s->read_offset;
+        s->next_range = 0;
+    }
+    for (unsigned i = 0; continues && i < s->match_count; i++) {
+        const struct match *m = s->matches[i];
+        if (m->record.offset >= bounds.first &&
+            (p == NULL || !partition_is_removed(p, REMOVALS_COMMITTED, m->record.offset)))
+            continues =
+                s->callbacks->found(s->data, &m->batch, abort_set_has(&aborts, &m->batch), &m->record);
+    }
+    abort_set_close(&aborts);
     release_results(s);
     if (continues)
         advance(s);
@@ -185,13 +208,15 @@ static void on_timer(struct env_timer *timer)
     advance(container_of(timer, struct log_search, timer));
 }
 
-static void on_read(struct log_read_req *read, int status)
+static void on_read(struct partition_read *source, int status)
 {
-    struct log_search *s = container_of(read, struct log_search, read);
+    struct log_search *s = container_of(source, struct log_search, source);
+    const struct log_read_req *read = &s->read;
     if (s->service == NULL || (status != 0 && status != ERR_OFFSET_OUT_OF_RANGE)) {
         finish(s, status);
     } else if (read->n == 0) {
         /* The log has changed during the read. */
+        release_results(s);
         env_timer_start(s->service->env, &s->timer, NS_PER_MS, on_timer);
     } else {
         for (unsigned i = 0; i < read->n; i++)
@@ -239,24 +264,64 @@ static const struct offset_range *skip_excluded(struct log_search *s)
     return range;
 }
 
-static void advance_in_partition(struct log_search *s, struct log *log)
+static void read_below(struct log_search *s, struct partition *p, int64_t end)
 {
-    const struct offset_range *range;
+    s->read_partition = p;
+    s->read_offset = s->left.first;
+    s->source = (struct partition_read){.result = &s->read, .may_use_disk = true};
+    int result = partition_read(p, &s->source, s->left.first, end, READ_BYTES, on_read);
+    if (result != 0)
+        on_read(&s->source, result < 0 ? result : 0);
+}
+
+static void on_filter_read(struct remote_call *call, int status)
+{
+    struct log_search *s = container_of(call, struct log_search, filter);
+    struct slice *filter = &call->req.bytes;
+    if (status != 0) {
+        finish(s, status == ERR_CANCELED ? ERR_NOT_LEADER : status);
+        return;
+    }
+    if (filter->size == 0 || trace_filter_may_have(filter->data, filter->size, trace_id_hash(&s->id)))
+        s->chunk_end = call->req.part.end_offset;
+    else
+        skip_to(s, call->req.part.end_offset);
+    slice_unref(filter);
+    advance(s);
+}
+
+static void advance_in_bucket(struct log_search *s, struct partition *p)
+{
+    if (s->left.first < s->chunk_end)
+        read_below(s, p, s->chunk_end);
+    else
+        remote_read_filter(remote_call_begin(p, &s->filter, BUCKET_WAIT_MS, on_filter_read), &s->filter.req,
+                           s->left.first, remote_call_end);
+}
+
+static void advance_in_partition(struct log_search *s, struct partition *p)
+{
+    struct log *log = raft_group_log(partition_group(p));
+    const struct offset_range *range = NULL;
     if (s->extend_to_index != 0 && extend_index(s, log))
         return;
-    while ((range = skip_excluded(s)) == NULL && s->left.first < s->left.end) {
+    while (s->left.first < s->left.end && !partition_is_remote(p, s->left.first) &&
+           (range = skip_excluded(s)) == NULL && s->left.first < s->left.end) {
         s->next_range = 0;
         if (!log_trace_lookup(log, &s->lookup, s->left.first, trace_id_hash(&s->id), on_looked_up))
             return;
     }
-    if (s->left.first >= s->left.end) {
+    if (s->left.first >= s->left.end && s->evicted.first < s->evicted.end) {
+        s->left = s->evicted;
+        s->evicted.end = s->chunk_end = 0;
+        advance(s);
+    } else if (s->left.first >= s->left.end) {
         finish(s, 0);
-        return;
+    } else if (range == NULL) {
+        advance_in_bucket(s, p);
+    } else {
+        read_below(s, p, min_i64(range->end, s->left.end));
     }
-    int result = log_read(log, &s->read, s->left.first, range->end < s->left.end ? range->end : s->left.end,
-                          READ_BYTES, on_read);
-    if (result != 0)
-        on_read(&s->read, result < 0 ? result : 0);
 }
 
 static void on_transient_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
@@ -264,7 +329,7 @@ static void on_transient_read(struct queue_read *read, int status, const struct 
     struct log_search *s = container_of(read, struct log_search, transient_read);
     for (; s->read.n < count && s->read.n < LOG_READ_MAX_SLICES; s->read.n++)
         s->read.slices[s->read.n] = slice_ref(slices[s->read.n]);
-    on_read(&s->read, status == ERR_UNKNOWN_QUEUE ? ERR_OFFSET_OUT_OF_RANGE : status);
+    on_read(&s->source, status == ERR_UNKNOWN_QUEUE ? ERR_OFFSET_OUT_OF_RANGE : status);
 }
 
 static void advance_in_memory(struct log_search *s, struct queue_log *log)
@@ -284,9 +349,9 @@ static void advance(struct log_search *s)
         return;
     }
     skip_to(s, bounds.first);
-    const struct partition *p = broker_partition(s->service->broker, s->log_id);
+    struct partition *p = broker_partition(s->service->broker, s->log_id);
     if (p != NULL)
-        advance_in_partition(s, raft_group_log(partition_group(p)));
+        advance_in_partition(s, p);
     else
         advance_in_memory(s, queue_host_transient_log(s->service->queue_host, s->log_id));
 }
@@ -309,13 +374,19 @@ int log_search_start(struct service *service, uint64_t log_id, const struct trac
                              .id = *id,
                              .left = bounds,
                              .extend_to_index = p != NULL ? raft_group_applied_index(partition_group(p)) : 0};
+    if (p != NULL && partition_is_remote(p, bounds.first)) {
+        s->left.first = partition_local_start_offset(p);
+        s->evicted = (struct offset_range){bounds.first, s->left.first};
+    }
     env_timer_start(service->env, &s->timer, 0, on_timer);
     return 0;
 }
 
 void log_search_abandon(struct log_search *s)
 {
-    bool is_idle = env_timer_running(&s->timer);
+    bool is_idle =
+        partition_read_cancel(&s->source) || env_timer_running(&s->timer) || s->filter.partition != NULL;
+    remote_call_cancel(&s->filter);
     env_timer_stop(s->service->env, &s->timer);
     s->service = NULL;
     if (is_idle)

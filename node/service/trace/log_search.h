@@ -4,7 +4,8 @@
  *                                  ^                   ^--------------------/ |
  *                                  \------------------------------------------/
  *
- * A transient queue has no index, and is read completely. */
+ * In the bucket, each chunk's filter takes the place of the index. The bucket is searched last, so its
+ * failure hides no local record. A transient queue has no index, and is read completely. */
 #ifndef SERVICE_TRACE_LOG_SEARCH_H
 #define SERVICE_TRACE_LOG_SEARCH_H
 
@@ -14,8 +15,9 @@
 struct log_search;
 
 struct log_search_callbacks {
-    /* Receives the records in offset order. Returns false to end the search. */
-    bool (*found)(void *data, const struct batch_header *batch, const struct record *record);
+    /* Receives the records on the disk, and then those in the bucket, each in offset order. Returns false to
+     * end the search. */
+    bool (*found)(void *data, const struct batch_header *batch, bool is_aborted, const struct record *record);
     /* Receives 0, ERR_NOT_LEADER or the error of a read. The search is already freed. */
     void (*done)(void *data, int status);
 };

@@ -82,13 +82,14 @@ static bool find_log(struct lane *lane, struct traced_log *log)
     return false;
 }
 
-static bool on_found(void *data, const struct batch_header *batch, const struct record *record)
+static bool on_found(void *data, const struct batch_header *batch, bool is_aborted,
+                     const struct record *record)
 {
     struct lane *lane = data;
     struct traced_log log;
     if (lane->owner->findings.is_full || !find_log(lane, &log))
         return false;
-    traced_log_add_record(&log, batch, record, &lane->owner->findings);
+    traced_log_add_record(&log, batch, is_aborted, record, &lane->owner->findings);
     return !lane->owner->findings.is_full;
 }
 

@@ -1,7 +1,6 @@
 /* Authorizes and describes the messages of a trace; see traced_log.h. */
 #include "node/service/trace/traced_log.h"
 #include "node/partition/partition.h"
-#include "node/partition/transactions/abort_set.h"
 #include "node/queue/host.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_access.h"
@@ -128,7 +127,8 @@ static void describe_history(struct findings *f, const struct record *record, Fl
 
 enum transaction_view { NO_TRANSACTION, COMMITTED, PENDING, ABORTED };
 
-static enum transaction_view transaction_of(const struct traced_log *log, const struct batch_header *batch)
+static enum transaction_view transaction_of(const struct traced_log *log, const struct batch_header *batch,
+                                            bool is_aborted)
 {
     const struct partition *p = broker_partition(log->session->service->broker, log->id);
     if (p == NULL || !batch_is_transactional(batch))
@@ -136,10 +136,6 @@ static enum transaction_view transaction_of(const struct traced_log *log, const 
     /* A trim can move the last stable offset into an undecided batch. */
     if (batch_next_offset(batch) > partition_readable_end(p, (struct isolation){.read_committed = true}))
         return PENDING;
-    struct abort_set aborts = {0};
-    abort_set_load(&aborts, raft_group_log(partition_group(p)), batch->base_offset, batch_next_offset(batch));
-    bool is_aborted = abort_set_has(&aborts, batch);
-    abort_set_close(&aborts);
     return is_aborted ? ABORTED : COMMITTED;
 }
 
@@ -184,13 +180,13 @@ static void describe_queues(const struct traced_log *log, const struct record *r
     }
 }
 
-void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch,
+void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch, bool is_aborted,
                            const struct record *record, struct findings *f)
 {
     static const char *const transactions[] = {
         [NO_TRANSACTION] = "", [COMMITTED] = "committed", [PENDING] = "pending", [ABORTED] = "aborted"};
     Flotilla__Trace__Message m = FLOTILLA__TRACE__MESSAGE__INIT;
-    enum transaction_view transaction = transaction_of(log, batch);
+    enum transaction_view transaction = transaction_of(log, batch, is_aborted);
     if (transaction == NO_TRANSACTION || transaction == COMMITTED)
         describe_queues(log, record, f, &m);
     /* The rights are checked again so that the audit log records the read. */

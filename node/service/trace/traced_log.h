@@ -21,7 +21,7 @@ struct traced_log {
 /* Returns false if the log does not exist, or the user may see nothing of it. */
 bool traced_log_find(struct traced_log *log, const struct session *session, uint64_t log_id);
 /* Adds a record of a log that this node leads, if the user may see it. */
-void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch,
+void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch, bool is_aborted,
                            const struct record *record, struct findings *f);
 /* Adds the problem that the log was not searched completely. */
 void traced_log_add_problem(const struct traced_log *log, const char *reason, struct findings *f);

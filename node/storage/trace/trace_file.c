@@ -1,51 +1,18 @@
 /* Reads and writes the trace index of a segment; see trace_file.h. */
 #include "node/storage/trace/trace_file.h"
-#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
 #include "node/storage/segment/walker.h"
 #include "node/storage/trace/log_trace.h"
+#include "node/storage/trace/trace_filter.h"
 #include "proto/crc32c.h"
-#include "proto/trace_id.h"
 
 enum {
     /* A batch's base offset, length, term and checksum. They identify the batch and, by Raft's log matching
        property, the entries before it. */
     ANCHOR_SIZE = 21,
     BLOCK_HEADER_SIZE = 4 + 4 + 4 * 8 + ANCHOR_SIZE,
-    /* These two give one false positive in 24,000 blocks. */
-    FILTER_BYTES_PER_ID = 3,
-    FILTER_PROBES = 8,
-    FILTER_BYTES_MIN = 64,
-    FILTER_BYTES_MAX = 1024 * 1024,
     BLOCKS_PER_EXTENSION = 8,
 };
-
-/* ---- the filter ---- */
-
-/* Returns the next bit of an id. `state` starts as its hash. The generator is Knuth's for MMIX. */
-static size_t next_bit(uint64_t *state, size_t filter_bytes)
-{
-    *state = *state * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-    return (size_t)((*state >> 32) * filter_bytes * 8 >> 32);
-}
-
-static void filter_add(unsigned char *filter, size_t size, uint64_t hash)
-{
-    for (unsigned i = 0; i < FILTER_PROBES; i++) {
-        size_t bit = next_bit(&hash, size);
-        filter[bit / 8] |= (unsigned char)(1u << bit % 8);
-    }
-}
-
-static bool filter_may_have(const unsigned char *filter, size_t size, uint64_t hash)
-{
-    for (unsigned i = 0; size > 0 && i < FILTER_PROBES; i++) {
-        size_t bit = next_bit(&hash, size);
-        if ((filter[bit / 8] >> bit % 8 & 1) == 0)
-            return false;
-    }
-    return size > 0;
-}
 
 /* ---- reading ---- */
 
@@ -82,7 +49,7 @@ static bool read_block(struct env_file *file, uint64_t segment_size, struct trac
     end.index = reader_u64(&r);
     end.offset = (int64_t)reader_u64(&r);
     end.term = reader_u64(&r);
-    if (size > FILTER_BYTES_MAX || end.position <= extent->end.position || end.position > segment_size)
+    if (size > TRACE_FILTER_BYTES_MAX || end.position <= extent->end.position || end.position > segment_size)
         return false;
 
     uint64_t filter_at = extent->file_bytes + sizeof(header);
@@ -117,7 +84,7 @@ struct trace_extent trace_file_read(const struct trace_source *source, struct tr
     for (int64_t first = extent.end.offset; read_block(file, source->size, &extent, anchor, &filter);
          first = extent.end.offset) {
         const struct offset_range range = {first, extent.end.offset};
-        if (probe != NULL && filter_may_have(filter.data, filter.size, probe->hash))
+        if (probe != NULL && trace_filter_may_have(filter.data, filter.size, probe->hash))
             bytes_append(&probe->ranges, &range, sizeof(range));
     }
     env_file_close(source->env, file);
@@ -142,32 +109,17 @@ struct builder {
     struct trace_extent extent; /* Includes `blocks`. */
 };
 
-/* Returns the number of bytes that were examined, or an error. Malformed records are left out,
- * because a search cannot read them either. */
 static ssize_t hash_batch(struct builder *b, const unsigned char *batch, const struct batch_header *header)
 {
-    struct record record;
-    struct trace_id id;
     if (batch_codec_of(header) != BATCH_NONE && env_sabotaged(b->env, SABOTAGE_COMPRESSED_UNTRACED))
         return header->size;
-    int status =
-        batch_reader_reset(&b->reader, batch, header->size, decode_job_limit(b->job, BATCH_MAX_SIZE));
-    if (decode_job_exceeded(b->job, status))
-        return status;
-    while (status == 0 && batch_reader_next(&b->reader, &record) == 1)
-        for (size_t i = 0; i < record.header_count; i++)
-            if (trace_id_of_header(&record.headers[i], &id))
-                bytes_put_u32(&b->hashes, trace_id_hash(&id));
-    return status == ERR_OUT_OF_MEMORY ? status : (ssize_t)(header->size + b->reader.uncompressed.size);
+    return trace_hash_batch(&b->hashes, &b->reader, b->job, batch, header);
 }
 
 static void encode_block(struct builder *b)
 {
     const struct log_position *end = &b->walker.at;
-    size_t ids = b->hashes.size / 4, start = b->blocks.size;
-    size_t size = ids > 0 ? FILTER_BYTES_MIN + ids * FILTER_BYTES_PER_ID : 0;
-    if (size > FILTER_BYTES_MAX)
-        size = FILTER_BYTES_MAX;
+    size_t start = b->blocks.size, size = b->hashes.size > 0 ? trace_filter_size(&b->hashes) : 0;
     bytes_put_u32(&b->blocks, 0);
     bytes_put_u32(&b->blocks, (uint32_t)size);
     bytes_put_u64(&b->blocks, end->position);
@@ -175,9 +127,7 @@ static void encode_block(struct builder *b)
     bytes_put_u64(&b->blocks, (uint64_t)end->offset);
     bytes_put_u64(&b->blocks, end->term);
     bytes_append(&b->blocks, b->anchor, ANCHOR_SIZE);
-    unsigned char *filter = memset(bytes_extend(&b->blocks, size), 0, size);
-    for (size_t i = 0; i < ids; i++)
-        filter_add(filter, size, load_be32(b->hashes.data + 4 * i));
+    trace_filter_encode(&b->hashes, size, &b->blocks);
 
     b->extent.crc = crc32c(b->extent.crc, b->blocks.data + start + 4, BLOCK_HEADER_SIZE - 4 + size);
     store_be32(b->blocks.data + start, b->extent.crc);

@@ -145,7 +145,7 @@ static void test_lookup_is_rejected_for_invalid_timestamp_or_on_follower(void **
 {
     struct fixture *f = *state;
     struct listing t;
-    list(f, &t, -4);
+    list(f, &t, -6);
     assert_int_equal(t.status, ERR_INVALID_ARGUMENT);
     fake_group_lose(f->group, 2, 0);
     list(f, &t, OFFSET_START);
