@@ -1,6 +1,6 @@
 /* Checks the settings of the backup by opening its bucket as the node does. */
 #include "client/cli/doctor/doctor.h"
-#include "node/bucket/bucket.h"
+#include "node/archive/remote/location.h"
 
 #include <errno.h>
 #include <string.h>
@@ -56,28 +56,47 @@ static void check_store(struct doctor_report *r, struct env *env, struct bucket 
     }
 }
 
+/* Returns true unless the node's data needs another archive or key. */
+static bool check_location(struct doctor_report *r, struct env *env, const struct node_config *config,
+                           const struct bucket *bucket)
+{
+    char message[BUCKET_MESSAGE_SIZE];
+    struct location_access access = location_access_of(&config->archive, bucket);
+    if (location_file_is_readable(env, config->data_dir, &access, message, sizeof(message))) {
+        return true;
+    }
+    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", message),
+                  "restore the setting (docs/how-to/back-up.md): the node would not start");
+    return false;
+}
+
+static void check_archive(struct doctor_report *r, struct env *env, const struct node_config *config, struct bucket *bucket)
+{
+    if (bucket == NULL) {
+        doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "backup", "the cluster has no backup"),
+                      "set archive (docs/how-to/back-up.md): replication does not undo a deletion, or "
+                      "survive the loss of the site");
+    } else if (strncmp(config->archive.url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0) {
+        check_directory(r, config);
+    } else {
+        check_store(r, env, bucket);
+    }
+}
+
 void doctor_backup(struct doctor_report *r, const struct node_config *config)
 {
     char message[BUCKET_MESSAGE_SIZE];
     struct bucket *bucket = NULL;
-    if (config->archive.url[0] == '\0') {
-        doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "backup", "the cluster has no backup"),
-                      "set archive (docs/how-to/back-up.md): replication does not undo a deletion, or "
-                      "survive the loss of the site");
-        return;
-    }
     struct env *env = env_uv_create(0);
     struct logger *logger = logger_create(STDERR_FILENO, config->node_id, LOG_ERROR, wall_ms, env);
     const struct bucket_options options = {
         .env = env, .logger = logger, .url = config->archive.url, .config = &config->archive};
-    if (bucket_open(&options, &bucket, message, sizeof(message)) != 0) {
+    if (options.url[0] != '\0' && bucket_open(&options, &bucket, message, sizeof(message)) != 0) {
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", message),
                       "correct this, or run doctor as the node's user if a file is unreadable: the node "
                       "would not start");
-    } else if (strncmp(options.url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0) {
-        check_directory(r, config);
-    } else {
-        check_store(r, env, bucket);
+    } else if (check_location(r, env, config, bucket)) {
+        check_archive(r, env, config, bucket);
     }
     bucket_close(bucket);
     logger_destroy(logger);

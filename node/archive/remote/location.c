@@ -121,13 +121,23 @@ bool location_is_wanted(const struct metadata *m)
 
 /* ---- the copy in a data directory ---- */
 
+static bool has_lines(struct env *env, const char *path, const struct bytes *lines)
+{
+    char *text;
+    if (text_file_read(env, path, FILE_BYTES_MAX, &text) != 0)
+        return false;
+    bool is_same = strlen(text) == lines->size && memcmp(text, lines->data, lines->size) == 0;
+    free(text);
+    return is_same;
+}
+
 int location_file_write(struct env *env, const char *data_dir, const Flotilla__Remote__Location *l)
 {
     char path[FORMAT_PATH_MAX], line[CONFIG_PATH_SIZE + 64];
     struct bytes lines;
     int status;
+    format_path(path, data_dir, FILE_NAME);
     if (l->url[0] == '\0') {
-        format_path(path, data_dir, FILE_NAME);
         status = env_remove(env, path);
         return status == ERR_NOT_FOUND ? 0 : status == 0 ? env_dir_sync(env, data_dir) : status;
     }
@@ -138,20 +148,22 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
         snprintf(line, sizeof line, "key=%08" PRIx32 "\n", l->key_ids[i]);
         bytes_append(&lines, line, strlen(line));
     }
-    status = text_file_write(env, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
+    /* A node that starts on a full disk must be able to evict, so an unchanged copy needs no space. */
+    status = has_lines(env, path, &lines) ? env_dir_sync(env, data_dir)
+                                          : text_file_write(env, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
     bytes_close(&lines);
     return status;
 }
 
-int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
+bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
                         char *message, size_t message_size)
 {
-    char path[FORMAT_PATH_MAX], cause[BUCKET_MESSAGE_SIZE], *text, *position;
+    char path[FORMAT_PATH_MAX], *text, *position;
     uint32_t ids[KEYS_MAX];
     Flotilla__Remote__Location l = FLOTILLA__REMOTE__LOCATION__INIT;
     format_path(path, data_dir, FILE_NAME);
     if (text_file_read(env, path, FILE_BYTES_MAX, &text) != 0)
-        return 0;
+        return true;
     l.key_ids = ids;
     for (char *line = strtok_r(text, "\n", &position); line != NULL; line = strtok_r(NULL, "\n", &position)) {
         if (strncmp(line, "url=", 4) == 0)
@@ -159,15 +171,22 @@ int location_file_check(struct env *env, const char *data_dir, const struct loca
         else if (l.n_key_ids < KEYS_MAX && sscanf(line, "key=%" SCNx32, &ids[l.n_key_ids]) == 1)
             l.n_key_ids++;
     }
-    bool is_readable = location_is_readable(&l, access, cause, sizeof cause);
+    bool is_readable = location_is_readable(&l, access, message, message_size);
     free(text);
-    if (is_readable)
+    return is_readable;
+}
+
+int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
+                        char *message, size_t message_size)
+{
+    char path[FORMAT_PATH_MAX], cause[BUCKET_MESSAGE_SIZE];
+    if (location_file_is_readable(env, data_dir, access, cause, sizeof cause))
         return 0;
-    snprintf(
-        message, message_size,
-        "%s. They have no other copy, so restore the setting. To change it, first delete the topics with "
-        "remote storage, or turn it off; to replace a key, run `flotilla backup restart`. If that was done "
-        "while this node was down, delete %s",
-        cause, path);
+    format_path(path, data_dir, FILE_NAME);
+    snprintf(message, message_size,
+             "%s. They have no other copy, so restore the setting. To change it, first delete the "
+             "topics with remote storage, or turn it off; to replace a key, run `flotilla backup "
+             "restart`. If that was done while this node was down, delete %s",
+             cause, path);
     return ERR_INVALID_CONFIG;
 }

@@ -46,9 +46,11 @@ bool location_is_wanted(const struct metadata *m);
 
 /* Replaces the copy durably, or removes it if the URL is empty. Returns 0 or an I/O error. */
 int location_file_write(struct env *env, const char *data_dir, const Flotilla__Remote__Location *l);
-/* Returns 0 unless the directory has a copy that the node cannot read with `access`. The result is then
- * ERR_INVALID_CONFIG, and `message` gives the cause and the remedy. An unreadable copy counts as none,
- * because the metadata has the original. */
+/* Applies location_is_readable to the copy. A corrupt copy counts as none, because the metadata has the
+ * original. */
+bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
+                        char *message, size_t message_size);
+/* Works likewise, but returns 0 or ERR_INVALID_CONFIG, and adds the remedy to the message. */
 int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
                         char *message, size_t message_size);
 
