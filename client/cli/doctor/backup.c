@@ -70,7 +70,8 @@ static bool check_location(struct doctor_report *r, struct env *env, const struc
     return false;
 }
 
-static void check_archive(struct doctor_report *r, struct env *env, const struct node_config *config, struct bucket *bucket)
+static void check_archive(struct doctor_report *r, struct env *env, const struct node_config *config,
+                          struct bucket *bucket)
 {
     if (bucket == NULL) {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "backup", "the cluster has no backup"),

@@ -210,6 +210,7 @@ const backupReport = (backup, { tone, text, runbook }) => html`
     ${keyFigure('Newest moment', fmt.ago(backup.newest_ms))}
     ${keyFigure('Window', fmt.duration(backup.time_ms - backup.lag_ms - backup.oldest_ms))}
     ${keyFigure('Size of a restore', fmt.bytes(backup.bytes))}
+    ${backup.remote_bytes > 0 && keyFigure('Remote storage', fmt.bytes(backup.remote_bytes))}
     ${keyFigure('Stale partitions', fmt.count(backup.stale_partitions))}
   </dl>
   ${backup.oldest_ms > 0 && restoreWindow(backup)}`;

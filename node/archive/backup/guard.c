@@ -23,7 +23,7 @@ struct guard {
     uint64_t next_write_ms;
     struct env_work job;
     uint64_t topics_version;
-    bool is_wanted;
+    bool is_wanted; /* A topic needs to upload. */
     uint64_t anchor_cut;
     uint64_t anchored_ms; /* The last env_now_ms at which the node had an anchor, or needed none. */
     void (*stopped)(void *data);
@@ -82,6 +82,12 @@ static void set_anchor(struct guard *g, const struct archive_meta *meta)
         g->anchored_ms = env_now_ms(b->options.env);
 }
 
+static void note_topic(void *data, const struct topic_meta *topic)
+{
+    struct guard *g = data;
+    g->is_wanted |= topic_config_is_tiered(&topic->config);
+}
+
 /* The timer rests during a write. */
 static void check(struct env_timer *timer)
 {
@@ -89,8 +95,10 @@ static void check(struct env_timer *timer)
     const struct backup_options *o = &g->backup->options;
     if (cluster_metadata_loaded(o->cluster)) {
         const struct metadata *m = cluster_metadata(o->cluster);
-        if (g->location == NULL || g->topics_version != metadata_version_without_queues(m))
-            g->is_wanted = location_is_wanted(m);
+        if (g->location == NULL || g->topics_version != metadata_version_without_queues(m)) {
+            g->is_wanted = false;
+            metadata_each_stored_topic(m, note_topic, g);
+        }
         g->topics_version = metadata_version_without_queues(m);
         follow_location(g, metadata_archive(m));
         set_anchor(g, metadata_archive(m));

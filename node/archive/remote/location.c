@@ -149,14 +149,15 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
         bytes_append(&lines, line, strlen(line));
     }
     /* A node that starts on a full disk must be able to evict, so an unchanged copy needs no space. */
-    status = has_lines(env, path, &lines) ? env_dir_sync(env, data_dir)
-                                          : text_file_write(env, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
+    status = has_lines(env, path, &lines)
+                 ? env_dir_sync(env, data_dir)
+                 : text_file_write(env, data_dir, FILE_NAME, FILE_NAME ".new", &lines);
     bytes_close(&lines);
     return status;
 }
 
 bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
-                        char *message, size_t message_size)
+                               char *message, size_t message_size)
 {
     char path[FORMAT_PATH_MAX], *text, *position;
     uint32_t ids[KEYS_MAX];

@@ -49,7 +49,7 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
 /* Applies location_is_readable to the copy. A corrupt copy counts as none, because the metadata has the
  * original. */
 bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
-                        char *message, size_t message_size);
+                               char *message, size_t message_size);
 /* Works likewise, but returns 0 or ERR_INVALID_CONFIG, and adds the remedy to the message. */
 int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
                         char *message, size_t message_size);

@@ -209,6 +209,10 @@ static void walk_next_witness(struct remote_sweep *s)
 static bool is_candidate(const struct remote_sweep *s, uint64_t group_id, struct remote_object object)
 {
     const struct witnessed_group *g = id_map_find(&s->witnesses[NEWEST].groups_by_id, group_id);
+    const struct witnessed_group *earlier = id_map_find(&s->witnesses[BOUNDARY].groups_by_id, group_id);
+    /* After the loss of all replicas, the boundary's term proves nothing about the new objects. */
+    if (g != NULL && earlier != NULL && g->leader_term < earlier->leader_term)
+        return false;
     if (g != NULL && env_sabotaged(s->options.env, SABOTAGE_REMOTE_ORPHANS_KEPT))
         return false;
     return is_settled(&s->witnesses[BOUNDARY], group_id, object) &&

@@ -1,0 +1,346 @@
+/* Tests what the backup does for a topic with remote storage: the sweep, the verification, and the guard of
+ * the archive's settings. */
+#include "node/archive/backup/backup.h"
+#include "node/archive/catalog/catalog.h"
+#include "node/archive/remote/location.h"
+#include "node/archive/verify.h"
+#include "node/service/metadata_view.h"
+#include "tests/unit/app/remote/fixture.h"
+#include "tests/unit/seed.h"
+#include <stdio.h>
+
+enum { SWEPT_MS = 2 * ARCHIVE_WINDOW_MS, NOTICED_MS = 7000 };
+
+static int set_up(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    write_batches(150);
+    settle();
+    return 0;
+}
+
+static struct service *service(unsigned node)
+{
+    return &cluster.nodes[node]->service;
+}
+
+static const Flotilla__Archive__Status *status(void)
+{
+    return backup_status(service(0)->backup);
+}
+
+static bool has_location(void)
+{
+    return metadata_archive(view_metadata(service(0)))->remote.len > 0;
+}
+
+static void call(const char *operation, const char *arguments)
+{
+    struct client c;
+    local_nodes_connect(&cluster, 0, &c);
+    if (client_run(&c, NULL, operation, "%s", arguments) != 0)
+        fail_msg("%s", c.message);
+    client_close(&c);
+}
+
+/* Returns the message of the problem remote_storage_failing, or "". */
+static const char *failure_of(unsigned node)
+{
+    static struct problem_list list;
+    list.count = 0;
+    view_problems(service(node), &list);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].code, "remote_storage_failing") == 0)
+            return list.items[i].message;
+    return "";
+}
+
+static void assert_contains(const char *text, const char *part)
+{
+    if (strstr(text, part) == NULL)
+        fail_msg("\"%s\" lacks \"%s\"", text, part);
+}
+
+struct listing {
+    char names[200][BUCKET_NAME_SIZE];
+    unsigned count;
+};
+
+static void add_name(void *data, const char *name, const void *bytes, size_t size)
+{
+    struct listing *l = data;
+    (void)bytes;
+    (void)size;
+    if (strncmp(name, REMOTE_FOLDER, strlen(REMOTE_FOLDER)) == 0 && l->count < 200)
+        snprintf(l->names[l->count++], BUCKET_NAME_SIZE, "%s", name);
+}
+
+static void on_verified(void *is_done)
+{
+    *(bool *)is_done = true;
+}
+
+static struct verify_report verify(void)
+{
+    bool is_done = false;
+    struct archive_verify *v =
+        archive_verify_start(service(0)->env, service(0)->bucket, on_verified, &is_done);
+    WAIT_UNTIL(is_done);
+    struct verify_report report = *archive_verify_report(v);
+    archive_verify_destroy(v);
+    assert_int_equal(report.status, 0);
+    return report;
+}
+
+/* ---- the sweep and the verification ---- */
+
+static void test_idle_cluster_frees_deleted_topic_after_window(void **state)
+{
+    (void)state;
+    unsigned objects = remote_objects();
+    run(SWEPT_MS);
+    assert_int_equal(status()->remote_bytes, partition_remote_bytes(leading()));
+    assert_history(0);
+    call("deleteTopic", "{'topic': 't'}");
+    run(ARCHIVE_WINDOW_MS - 2 * ARCHIVE_INTERVAL_MS);
+    assert_int_equal(remote_objects(), objects);
+    assert_int_equal(verify().damage_count, 0);
+    run(ARCHIVE_WINDOW_MS);
+    assert_int_equal(remote_objects(), 0);
+    assert_int_equal(status()->remote_bytes, 0);
+}
+
+static void on_put(struct bucket_req *req, int error)
+{
+    *(int *)req->data = error;
+}
+
+static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    int error = PENDING;
+    struct bucket_req req = {.data = &error};
+    (void)state;
+    run(2 * SWEPT_MS);
+    unsigned objects = remote_objects();
+    remote_object_name(group_id, (struct remote_object){1, 1, 1}, name);
+    bucket_put(service(0)->bucket, &req, name, slice_copy("x", 1), on_put);
+    WAIT_UNTIL(error == 0);
+    run(SWEPT_MS);
+    assert_int_equal(remote_objects(), objects);
+    assert_history(0);
+}
+
+static void test_every_moment_stays_intact_during_retention_and_failovers(void **state)
+{
+    struct listing before = {0};
+    (void)state;
+    sim_bucket_each(bucket, add_name, &before);
+    ALTER("'retention.bytes': '40000'");
+    for (unsigned round = 0; round < 6; round++) {
+        unsigned node = leader();
+        write_batches(40);
+        crash(node);
+        restart(node, false);
+        run(ARCHIVE_WINDOW_MS / 3);
+        struct verify_report report = verify();
+        assert_int_equal(report.damage_count, 0);
+        assert_int_equal(report.whole_moments, report.moments);
+    }
+    settle();
+    run(SWEPT_MS);
+    assert_history(partition_start_offset(leading()));
+    assert_false(sim_bucket_lose(bucket, before.names[0]));
+}
+
+static void test_verification_reads_each_object_once_and_names_damage(void **state)
+{
+    struct listing l = {0};
+    (void)state;
+    sim_bucket_each(bucket, add_name, &l);
+    assert_in_range(l.count, 13, 100); /* It has a page of pages. */
+    for (unsigned i = 0; i < l.count; i++) {
+        assert_true(sim_bucket_corrupt(bucket, l.names[i], 100));
+        struct verify_report report = verify();
+        assert_int_equal(report.damage_count, 1);
+        assert_string_equal(report.damage[0].name, l.names[i]);
+        assert_true(report.whole_moments < report.moments);
+        assert_true(sim_bucket_corrupt(bucket, l.names[i], 100)); /* This repairs it. */
+    }
+    assert_int_equal(verify().damage_count, 0);
+    assert_true(sim_bucket_lose(bucket, l.names[1]));
+    assert_int_equal(verify().damage[0].status, ERR_NOT_FOUND);
+}
+
+static void test_lost_cuts_stop_uploads_and_restart_keeps_objects(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    unsigned objects = remote_objects();
+    for (uint64_t number = 1; number <= status()->anchor_cut + 1; number++)
+        sim_bucket_lose(bucket, archive_cut_name(number, name));
+    run(NOTICED_MS);
+    write_batches(40);
+    run(NOTICED_MS);
+    assert_contains(failure_of(leader()), "has disappeared");
+    assert_int_equal(remote_objects(), objects);
+    call("restartBackup", "{}");
+    settle();
+    run(2 * SWEPT_MS);
+    assert_true(remote_objects() > objects);
+    assert_history(0);
+    assert_int_equal(verify().damage_count, 0);
+    assert_string_equal(failure_of(leader()), "");
+}
+
+/* ---- the guard ---- */
+
+static void remove_archive(struct archive_config *c)
+{
+    c->url[0] = '\0';
+}
+
+static void change_prefix(struct archive_config *c)
+{
+    *(strchr(c->url, '?') - 1) ^= 1;
+}
+
+static void decline_encryption(struct archive_config *c)
+{
+    c->key_file[0] = '\0';
+    c->is_unencrypted = true;
+}
+
+/* Starts the stopped node 2 with changed settings, and stops it again. Returns the error's message, or "". */
+static const char *try_start(void (*change)(struct archive_config *c))
+{
+    static char message[1024];
+    struct node_config usual = cluster.configs[1];
+    change(&cluster.configs[1].archive);
+    if (node_start(local_nodes_env(&cluster, 1), &cluster.configs[1], &cluster.nodes[1], message,
+                   sizeof message) == 0) {
+        local_nodes_stop_node(&cluster, 1, false);
+        message[0] = '\0';
+    }
+    cluster.nodes[1] = NULL;
+    cluster.configs[1] = usual;
+    run(1000);
+    return message;
+}
+
+static void add_region(struct archive_config *c)
+{
+    strcat(c->url, "&region=other");
+}
+
+static void test_start_needs_same_archive_until_remote_storage_is_off(void **state)
+{
+    (void)state;
+    local_nodes_stop_node(&cluster, 1, true);
+    assert_contains(try_start(remove_archive), "the setting archive is missing");
+    assert_contains(try_start(change_prefix), "the remote records are in s3://backups/");
+    assert_contains(try_start(decline_encryption), "archive-key-file is not set");
+    assert_string_equal(try_start(add_region), "");
+    local_nodes_start_node(&cluster, 1);
+    ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
+    run(NOTICED_MS);
+    assert_true(has_location());
+    ALTER("'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true'");
+    run(NOTICED_MS);
+    local_nodes_stop_node(&cluster, 1, true);
+    assert_string_equal(try_start(remove_archive), "");
+    assert_string_equal(try_start(decline_encryption), "");
+}
+
+static void test_lost_bucket_is_released_by_deletion_and_restart(void **state)
+{
+    (void)state;
+    set_bucket_down(true);
+    call("restartBackup", "{}");
+    run(8 * BUCKET_PATIENCE_MS);
+    assert_true(has_location());
+    call("deleteTopic", "{'topic': 't'}");
+    WAIT_UNTIL(!has_location());
+}
+
+static void test_wiped_node_with_another_prefix_reports_and_evicts_nothing(void **state)
+{
+    (void)state;
+    unsigned node = (leader() + 1) % NODES;
+    crash(node);
+    change_prefix(&cluster.configs[node].archive);
+    restart(node, true);
+    run(NOTICED_MS);
+    int64_t start = partition_local_start_offset(replica(node));
+    write_batches(60);
+    run(NOTICED_MS);
+    assert_contains(failure_of(node), "the remote records are in");
+    assert_false(remote_store_is_writable(service(node)->remote));
+    assert_int_equal(partition_local_start_offset(replica(node)), start);
+    assert_true(partition_local_start_offset(leading()) > start);
+}
+
+static void test_conflict_stops_uploads_and_sweep(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    int error = PENDING;
+    struct bucket_req req = {.data = &error};
+    struct catalog empty;
+    Flotilla__Archive__Header foreign = FLOTILLA__ARCHIVE__HEADER__INIT;
+    (void)state;
+    catalog_init(&empty);
+    foreign.format = ARCHIVE_FORMAT;
+    foreign.owner = 1;
+    foreign.number = foreign.full_cut = status()->anchor_cut + 9;
+    bucket_put(service(0)->bucket, &req, archive_cut_name(foreign.number, name),
+               catalog_pack(&empty, &foreign), on_put);
+    WAIT_UNTIL(status()->has_conflict);
+    run(NOTICED_MS);
+    unsigned objects = remote_objects();
+    write_batches(40);
+    run(NOTICED_MS);
+    assert_contains(failure_of(leader()), "belongs to another cluster");
+    call("deleteTopic", "{'topic': 't'}");
+    run(2 * SWEPT_MS);
+    assert_int_equal(remote_objects(), objects);
+}
+
+static void use_two_cores(struct node_config *config)
+{
+    config->cores = 2;
+}
+
+static void test_every_core_may_upload(void **state)
+{
+    (void)state;
+    adjust_config = use_two_cores;
+    open_topic(unit_seed(), TIERED);
+    local_nodes_await_cores(&cluster);
+    run(NOTICED_MS);
+    for (unsigned i = 0; i < 2 * NODES; i++) {
+        struct node *core = cluster.cores[i / 2][i % 2];
+        assert_true(remote_store_is_writable(core->service.remote));
+        assert_false(location_file_is_readable(core->env, core->config.data_dir, &(struct location_access){0},
+                                               NULL, 0));
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_idle_cluster_frees_deleted_topic_after_window),
+        TEST(test_idle_cluster_frees_orphan_that_arrives_late),
+        TEST(test_every_moment_stays_intact_during_retention_and_failovers),
+        TEST(test_verification_reads_each_object_once_and_names_damage),
+        TEST(test_lost_cuts_stop_uploads_and_restart_keeps_objects),
+        TEST(test_start_needs_same_archive_until_remote_storage_is_off),
+        TEST(test_lost_bucket_is_released_by_deletion_and_restart),
+        TEST(test_wiped_node_with_another_prefix_reports_and_evicts_nothing),
+        TEST(test_conflict_stops_uploads_and_sweep),
+        cmocka_unit_test_teardown(test_every_core_may_upload, close_cluster),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
