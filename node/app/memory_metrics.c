@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PARTS = 13 };
+enum { PARTS = 14 };
 
 struct part {
     const char *name;
@@ -72,6 +72,7 @@ struct memory_metrics *memory_metrics_create(struct env *env, struct metrics *re
          "flotilla_decode_reserved_bytes"},
         {"schemas", c->schema_cache_bytes, "flotilla_schema_cache_bytes"},
         {"fetch_sessions", c->fetch_sessions_bytes, "flotilla_kafka_fetch_sessions_bytes"},
+        {"remote_cache", c->remote_cache_bytes, "flotilla_remote_cache_bytes"},
     };
     struct memory_metrics *m = memory_zalloc(sizeof(*m));
     m->budget_bytes = c->memory_bytes;

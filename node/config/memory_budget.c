@@ -26,7 +26,11 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
 {
     derive(&c->memory_bytes, memory_budget_default(host_bytes));
     const uint64_t total = c->memory_bytes;
-    const uint64_t shared = total - memory_budget_large_jobs(c) * memory_budget_large_job_bytes(c);
+    /* A replay needs room for several downloads even on a small node. Without an archive, the cache is used
+     * only after a restore, so the other shares need not leave room for it. */
+    derive(&c->remote_cache_bytes, max_u64(total / 32, at_most(total / 16, 32 * MIB)));
+    const uint64_t shared = total - memory_budget_large_jobs(c) * memory_budget_large_job_bytes(c) -
+                            (c->archive.url[0] != '\0' ? at_most(c->remote_cache_bytes, total / 4) : 0);
 
     /* These shares add up to 59/64. The rest is for indexes, replicas, connections and malloc. */
     derive(&c->log_cache_bytes, shared / 16 * 3);
@@ -42,9 +46,6 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->queue_publish_bytes, shared / 32);
     derive(&c->queue_delivery_bytes, shared / 32);
     derive(&c->fetch_sessions_bytes, shared / 64);
-
-    /* Only reads of remote logs use this. A replay needs room for several downloads even on a small node. */
-    derive(&c->remote_cache_bytes, max_u64(shared / 32, at_most(total / 16, 32 * MIB)));
 
     /* This rejects clients when it is used up, so even a small node allows tens of thousands of them. */
     derive(&c->subscriptions_bytes, max_u64(total / 16, core_budget_part(c, 64 * MIB, 16 * MIB)));

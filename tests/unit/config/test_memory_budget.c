@@ -34,6 +34,18 @@ static void test_shares_of_any_budget_fit_into_it(void **state)
     }
 }
 
+static void test_remote_cache_reduces_the_other_shares_only_with_an_archive(void **state)
+{
+    (void)state;
+    struct node_config plain = {.memory_bytes = 64 * MIB},
+                       archived = {.memory_bytes = 64 * MIB, .archive.url = "file:///a"};
+    memory_budget_divide(&plain, 0);
+    memory_budget_divide(&archived, 0);
+    assert_int_equal(archived.remote_cache_bytes, 4 * MIB);
+    assert_int_equal(plain.clients_bytes, 48 * MIB / 8);
+    assert_int_equal(archived.clients_bytes, 44 * MIB / 8);
+}
+
 static void test_division_keeps_limits_that_are_set(void **state)
 {
     (void)state;
@@ -49,6 +61,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_default_is_quarter_of_host_within_its_range),
         cmocka_unit_test(test_shares_of_any_budget_fit_into_it),
+        cmocka_unit_test(test_remote_cache_reduces_the_other_shares_only_with_an_archive),
         cmocka_unit_test(test_division_keeps_limits_that_are_set),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
