@@ -17,6 +17,7 @@ enum {
     FAILING_PAUSE_MS = 500,
     FAILED_KEEP_MS = 1000,
     HOLD_MS = 1000,
+    HELD_SEARCH_MAX = 256,
     PREFETCH_STALE_MS = 5000, /* After this time, other ranges may displace an unread prefetch. */
     IDLE_MS = 30000,
     BLOCKED_POLL_MS = 50,
@@ -80,7 +81,7 @@ static uint64_t download_bytes(const struct remote_range *r)
 static void charge(struct range_cache *c, struct range_entry *e, uint64_t bytes)
 {
     c->used_bytes += bytes - e->charge_bytes;
-    if (e->range.kind == RANGE_LISTING)
+    if (e->range.kind == RANGE_LISTING && e->state == RANGE_READY)
         c->listing_bytes += bytes - e->charge_bytes;
     e->charge_bytes = bytes;
 }
@@ -137,6 +138,7 @@ static struct range_entry *look_up(struct remote_store *s, const struct remote_r
 /* `message` is NULL after a success. */
 static void settle(struct remote_store *s, struct range_entry *e, const char *message)
 {
+    charge(&s->cache, e, 0);
     e->state = message == NULL ? RANGE_READY : RANGE_FAILED;
     e->message = message == NULL ? NULL : memory_strdup(message);
     if (message == NULL && e->range.kind == RANGE_BLOCK && !e->is_prefetched)
@@ -419,6 +421,20 @@ struct range_entry *range_cache_find(struct remote_store *s, const struct remote
 {
     struct range_entry *e = look_up(s, range);
     return e != NULL && is_settled(e) ? e : NULL;
+}
+
+const struct range_entry *range_cache_find_held(struct remote_store *s, uint64_t raft_group_id,
+                                                int64_t offset)
+{
+    const uint64_t now_ms = env_now_ms(s->env);
+    const struct list *node = list_last(&s->cache.blocks);
+    for (size_t i = 0; i < HELD_SEARCH_MAX && node != &s->cache.blocks; i++, node = node->prev) {
+        const struct range_entry *e = LIST_ITEM(node, struct range_entry, node);
+        if (e->held_until_ms > now_ms && e->range.raft_group_id == raft_group_id &&
+            e->range.part.first_offset <= offset && offset < e->range.part.end_offset)
+            return e;
+    }
+    return NULL;
 }
 
 bool range_cache_pin(struct remote_store *s, struct range_pin *pin, const struct remote_range *range)

@@ -70,7 +70,8 @@ struct range_pin {
 };
 
 struct range_cache {
-    uint64_t budget_bytes, used_bytes, listing_bytes;
+    uint64_t budget_bytes, used_bytes;
+    uint64_t listing_bytes; /* Of those that are READY. */
     struct range_entry *entries;
     struct list queue, loading;
     struct list listings, blocks, prefetched; /* The settled entries, least recently used first. */
@@ -88,6 +89,9 @@ void range_cache_close(struct remote_store *s); /* No entry may be pinned. */
 /* Returns the entry if it is READY or FAILED, and otherwise NULL. It is valid until the next prefetch or the
  * end of the caller's callback. */
 struct range_entry *range_cache_find(struct remote_store *s, const struct remote_range *range);
+/* Returns the held block that has the offset, or NULL. The listings that lead to it may have been evicted. */
+const struct range_entry *range_cache_find_held(struct remote_store *s, uint64_t raft_group_id,
+                                                int64_t offset);
 /* Pins the range's entry, and downloads it if necessary. Returns true if it is already READY or FAILED. */
 bool range_cache_pin(struct remote_store *s, struct range_pin *pin, const struct remote_range *range);
 /* Has no effect without an entry. A downloaded block is held for a moment until a pin ends with `is_read`,

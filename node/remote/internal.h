@@ -7,7 +7,7 @@
 #include "node/remote/reader.h"
 #include "node/remote/walk.h"
 
-enum { REMOTE_DAMAGES_MAX = 16, REMOTE_STREAMS_MAX = 64, REMOTE_METRICS = 10 };
+enum { REMOTE_DAMAGES_MAX = 16, REMOTE_STREAMS_MAX = 64, REMOTE_METRICS = 9 };
 
 /* A problem that remote_store_health shows. It ends with a success, or when it has not recurred for long. */
 struct remote_problem {

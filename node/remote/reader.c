@@ -406,20 +406,20 @@ static void on_step(struct env_task *task)
 
 /* ---- requests ---- */
 
-/* Returns true if the cache has the block of the offset, or a failure on the way to it. */
-static bool is_cached(struct remote_source source, int64_t offset)
+/* Returns the cached block of the offset, a failure on the way to it, or NULL. */
+static const struct range_entry *find_cached(struct remote_source source, int64_t offset)
 {
     const struct remote_part *parts = source.log->parts;
-    size_t count = offset < source.log->first_offset ? 0 : source.log->count;
+    const struct range_entry *e = NULL;
+    size_t count = source.log->count;
     for (size_t i; (i = count_below(parts, count, offset)) < count;) {
         const struct remote_range range = remote_range_of(source.raft_group_id, &parts[i]);
-        const struct range_entry *e = range_cache_find(source.store, &range);
-        if (e == NULL)
-            return false;
+        if ((e = range_cache_find(source.store, &range)) == NULL)
+            return range_cache_find_held(source.store, source.raft_group_id, offset);
         parts = e->content.listing.parts;
         count = e->content.listing.count;
     }
-    return true;
+    return e;
 }
 
 void remote_find(struct remote_source source, struct remote_req *req, struct remote_query query, remote_cb cb)
@@ -430,21 +430,26 @@ void remote_find(struct remote_source source, struct remote_req *req, struct rem
 void remote_read(struct remote_source source, struct remote_req *req, int64_t offset, int64_t limit_offset,
                  size_t max_bytes, remote_cb cb)
 {
-    const bool is_hit = is_cached(source, offset);
     struct remote_operation *op =
         begin(source, req, GOAL_BATCHES, (struct remote_query){.from_offset = offset}, cb);
     op->limit_offset = limit_offset;
     op->max_bytes = max_bytes;
-    source.store->counts.hits += is_hit;
-    source.store->counts.misses += !is_hit;
-    remote_stream_advance(source, offset, is_hit);
+    if (op->count == 0)
+        return;
+    /* The pin keeps the promise of remote_prepare_read until the operation runs. */
+    const struct range_entry *e = find_cached(source, offset);
+    if (e != NULL)
+        range_cache_pin(source.store, &op->pin, &e->range);
+    source.store->counts.hits += e != NULL && e->state == RANGE_READY;
+    source.store->counts.misses += e == NULL;
+    remote_stream_advance(source, offset, e != NULL);
 }
 
 bool remote_prepare_read(struct remote_source source, int64_t offset)
 {
-    if (is_cached(source, offset))
+    if (offset < source.log->first_offset || offset >= remote_log_end_offset(source.log) ||
+        find_cached(source, offset) != NULL)
         return true;
-    source.store->counts.misses++;
     detach(begin(source, NULL, GOAL_BATCHES, (struct remote_query){.from_offset = offset}, NULL));
     remote_stream_advance(source, offset, false);
     return false;

@@ -190,8 +190,6 @@ static void add_metrics(struct remote_store *s, struct metrics *m)
     metrics_add_gauge(m, next++, "flotilla_remote_cache_bytes",
                       "Memory of the cache of remote logs, including the downloads in flight.", "",
                       read_bytes, &s->cache.used_bytes);
-    metrics_add_gauge(m, next++, "flotilla_remote_cache_limit_bytes",
-                      "The budget of the cache of remote logs.", "", read_bytes, &s->cache.budget_bytes);
     ASSERT(next == s->metrics + REMOTE_METRICS);
     s->has_metrics = true;
 }
