@@ -1,8 +1,10 @@
 /* Fuzzes record batches from the network. Any input must either be rejected or be self-consistent. */
 #include "node/base/assert.h"
 #include "node/partition/validation.h"
+#include "node/remote/chunk.h"
 #include "proto/batch.h"
 #include "proto/crc32c.h"
+#include <stdlib.h>
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -118,12 +120,37 @@ static void check_control(const uint8_t *data, size_t size)
         ASSERT(control.payload_size == size - BATCH_HEADER_SIZE - BATCH_CONTROL_BODY_SIZE);
 }
 
+/* Parses the input as the batches of a remote block, and as each message of a remote log. */
+static void check_remote(const uint8_t *data, size_t size)
+{
+    enum { HEADER_SIZE = 8 };
+    const struct remote_part part = {
+        .size = (uint32_t)(HEADER_SIZE + size), .end_offset = INT64_MAX, .end_byte = size};
+    struct remote_block block;
+    struct remote_listing listing;
+    struct remote_log log = {0};
+    struct bytes bytes = {0};
+
+    bytes_put_u64(&bytes, 0);
+    bytes_append(&bytes, data, size);
+    store_be32(bytes.data, crc32c(0, bytes.data + 4, 4 + (size < ATTRIBUTES_AT ? size : ATTRIBUTES_AT)));
+    if (remote_block_parse(&part, bytes.data, bytes.size, &block) == 0)
+        ASSERT(block.abort_count == 0 && block.batches_position == HEADER_SIZE);
+    bytes_close(&bytes);
+    remote_listing_decode(&part, data, size, &listing);
+    free(listing.parts);
+    remote_log_decode(&log, data, size);
+    remote_log_apply(&log, data, size);
+    remote_log_close(&log);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes copy;
 
     check_walk(data, size);
     check_control(data, size);
+    check_remote(data, size);
     if (size < BATCH_HEADER_SIZE)
         return 0;
 
@@ -136,6 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     store_be32(copy.data + CRC_AT, crc32c(0, copy.data + ATTRIBUTES_AT, size - ATTRIBUTES_AT));
     check_walk(copy.data, size);
     check_control(copy.data, size);
+    check_remote(copy.data, size);
     bytes_close(&copy);
     return 0;
 }
