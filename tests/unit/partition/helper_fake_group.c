@@ -2,6 +2,7 @@
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/cluster/role.h"
+#include "node/consensus/snapshots.h"
 #include "proto/util/memory.h"
 #include <assert.h>
 #include <setjmp.h>
@@ -246,6 +247,18 @@ int raft_group_propose_state(struct raft_group *group, struct proposal *p, const
     add_batch(g, p, slice_copy(encoded.data, encoded.size));
     bytes_close(&encoded);
     return 0;
+}
+
+bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
+{
+    (void)g, (void)index;
+    return false;
+}
+
+int raft_group_failure(const struct raft_group *g, const char **message)
+{
+    (void)message;
+    return of_group(g)->failed_status;
 }
 
 void raft_group_fail(struct raft_group *group, int status, const char *message)

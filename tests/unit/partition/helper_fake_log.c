@@ -1,6 +1,7 @@
 /* Implements the log functions that the broker calls, on the batches of a fake_group. */
 #include "node/storage/log/log_aborts.h"
 #include "node/storage/log/log_cleaning.h"
+#include "node/storage/log/log_offsets.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_fake_group.h"
@@ -39,6 +40,19 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
     (void)retention_bytes;
     g->retention_oldest_ms = oldest_timestamp_ms;
     return g->retention_offset < limit_offset ? g->retention_offset : limit_offset;
+}
+
+/* These two are for remote storage, which is tested on real logs. */
+uint64_t log_bytes_from(const struct log *log, int64_t offset)
+{
+    (void)log, (void)offset;
+    return 0;
+}
+
+uint64_t log_index_near(const struct log *log, int64_t offset)
+{
+    (void)offset;
+    return log_first_index(log);
 }
 
 uint64_t log_bytes_below(const struct log *log, int64_t offset, bool with_active)
