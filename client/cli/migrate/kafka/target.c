@@ -132,6 +132,8 @@ int target_list_offset(const struct migration *m, struct target_partition p, int
     return rc;
 }
 
+enum { BUCKET_WAIT_MS = 5000 }; /* Without min_bytes, a fetch waits only for records in the bucket. */
+
 int target_fetch(const struct migration *m, struct target_partition p, int64_t *offset, struct bytes *batches,
                  struct kafka_error *e)
 {
@@ -142,6 +144,7 @@ int target_fetch(const struct migration *m, struct target_partition p, int64_t *
     message.partition = p.index;
     message.offset = *offset;
     message.max_bytes = FETCH_BYTES;
+    message.max_wait_ms = BUCKET_WAIT_MS;
     const struct client_request request = {to_leader(m, p, FRAME_FETCH), &message.base, &message.topic_id,
                                            &payload};
     int rc = run(m, &request, &arena, &flotilla__fetch_response__descriptor, &response, e);
