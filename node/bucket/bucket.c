@@ -92,6 +92,7 @@ static void complete(struct bucket_operation *op, struct slice content)
     op->bucket->pending--;
     req->operation = NULL;
     req->content = content;
+    req->has_old_key = op->opened.has_old_key;
     req->names = (const char(*)[BUCKET_NAME_SIZE])op->result.names.data;
     req->name_count = status == 0 ? op->result.names.size / BUCKET_NAME_SIZE : 0;
     req->has_more = status == 0 && op->result.has_more;

@@ -55,6 +55,7 @@ void bucket_close(struct bucket *b);
 struct bucket_req {
     void *data;
     struct slice content; /* Result of bucket_get. The callback takes over the reference. */
+    bool has_old_key;     /* Result of bucket_get: a write would now use another key. */
     /* Results of bucket_list. They are valid during the callback, until the request is submitted again. */
     const char (*names)[BUCKET_NAME_SIZE];
     size_t name_count;

@@ -161,6 +161,7 @@ int envelope_open(const struct envelope_keys *k, const char *name, uint64_t firs
     if ((r->reason = select_key(k, name, f.header, &cipher)) != NULL)
         return ERR_WRONG_KEY;
     memcpy(common, f.header, sizeof common);
+    r->has_old_key = load_be32(common + KEY_ID_AT) != (k->keys.ids.count > 0 ? k->keys.ids.items[0] : 0);
     for (size_t left = frames.size; r->reason == NULL;) {
         if (memcmp(common, f.header, sizeof common) != 0 || !open_frame(cipher, name, f)) {
             r->reason = "its checksum does not match; it is corrupt, or was stored under another name";

@@ -25,6 +25,7 @@ void envelope_seal(const struct envelope_keys *k, const char *name, const uint8_
 struct envelope_result {
     size_t size;        /* Of the content. */
     bool has_end;       /* The object's last frame was among the frames. */
+    bool has_old_key;   /* envelope_seal would use another key. */
     const char *reason; /* After an error: a static text. */
 };
 /* Replaces consecutive frames, which begin with number `first_frame`, with their content. Returns 0,

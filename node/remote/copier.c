@@ -1,0 +1,270 @@
+/* Each object takes these steps, and leaves them as soon as the target has it intact with the current key:
+ *
+ *   check the key -> read the target -> read each source until one has it -> write and read back */
+#include "node/remote/copier.h"
+#include "node/env/compute.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { RETRY_MIN_MS = 100, RETRY_MAX_MS = 5000, WRITE_ATTEMPTS = 3 };
+
+struct remote_copy {
+    struct remote_copier *copier; /* NULL once it is canceled. */
+    void (*cb)(struct remote_copier *c, int status);
+    bool is_stopping;
+    uint64_t first_byte;
+    char first_loss[BUCKET_MESSAGE_SIZE];
+    struct remote_walk walk;
+    struct bucket_req get;
+    struct remote_put put;
+    struct env_timer timer;
+
+    /* The current object. */
+    size_t next_source; /* 0 while the target is read. */
+    int failure;        /* The most significant error so far, which the copier's message explains. */
+    bool has_old_key;
+    unsigned writes;
+
+    /* A verification can outlive the copier, and uses only these fields. */
+    struct env_work job;
+    bool has_job;
+    struct remote_part part;
+    struct slice content;
+    int verdict;
+};
+
+static void on_walked(struct remote_walk *w, int status);
+static void read_source(struct remote_copy *k);
+
+static bool is_loss(int status)
+{
+    return status == ERR_NOT_FOUND || status == ERR_CORRUPT || status == ERR_WRONG_KEY;
+}
+
+static void set_message(struct remote_copy *k, const char *message)
+{
+    snprintf(k->copier->message, sizeof k->copier->message, "%s", message);
+}
+
+static void destroy(struct remote_copy *k)
+{
+    slice_unref(&k->content);
+    free(k);
+}
+
+void remote_copier_cancel(struct remote_copier *c)
+{
+    struct remote_copy *k = c->copy;
+    if (k == NULL)
+        return;
+    remote_walk_close(&k->walk);
+    bucket_cancel(&k->get);
+    remote_put_cancel(&k->put);
+    env_timer_stop(c->env, &k->timer);
+    c->copy = NULL;
+    k->copier = NULL;
+    if (!k->has_job)
+        destroy(k);
+}
+
+static void finish(struct remote_copy *k, int status)
+{
+    struct remote_copier *c = k->copier;
+    void (*cb)(struct remote_copier * c, int status) = k->cb;
+    remote_copier_cancel(c);
+    cb(c, status);
+}
+
+static void next_object(struct remote_copy *k)
+{
+    struct remote_copier *c = k->copier;
+    if (k->part.level == REMOTE_CHUNK) {
+        c->checked_offset = max_i64(c->checked_offset, k->part.end_offset);
+        c->done_bytes = k->part.end_byte - k->first_byte;
+    }
+    slice_unref(&k->content);
+    set_message(k, k->first_loss);
+    if (k->is_stopping)
+        finish(k, ERR_CANCELED);
+    else
+        remote_walk_next(&k->walk, on_walked);
+}
+
+/* The copier's message explains the status. */
+static void fail_object(struct remote_copy *k, int status)
+{
+    if (!is_loss(status)) {
+        finish(k, status);
+        return;
+    }
+    if (k->copier->lost_objects++ == 0)
+        snprintf(k->first_loss, sizeof k->first_loss, "%s", k->copier->message);
+    next_object(k);
+}
+
+/* ---- writing ---- */
+
+static void write_object(struct env_timer *timer);
+
+static void on_written(struct remote_put *req, int status)
+{
+    struct remote_copy *k = req->data;
+    bool is_only_copy = k->next_source == 0;
+    if (status == 0) {
+        next_object(k);
+        return;
+    }
+    set_message(k, req->message);
+    if (is_only_copy || k->writes < WRITE_ATTEMPTS) {
+        uint64_t pause_ms = min_u64((uint64_t)RETRY_MIN_MS << min_u64(k->writes, 16), RETRY_MAX_MS);
+        env_timer_start(k->copier->env, &k->timer, pause_ms * NS_PER_MS, write_object);
+        return;
+    }
+    /* The target may now have a damaged object, which the next attempt must not trust. */
+    k->copier->checked_offset = min_i64(k->copier->checked_offset, k->part.first_offset);
+    finish(k, ERR_UNREACHABLE);
+}
+
+static void write_object(struct env_timer *timer)
+{
+    struct remote_copy *k = container_of(timer, struct remote_copy, timer);
+    struct remote_copier *c = k->copier;
+    if (k->writes++ == 0 && !remote_store_is_writable(c->store)) {
+        set_message(k, "the node may not write to the archive yet; see `flotilla backup status`");
+        finish(k, ERR_UNREACHABLE);
+        return;
+    }
+    remote_put(c->store, &k->put, c->target_group, k->part.object, slice_ref(k->content), on_written);
+}
+
+/* ---- reading ---- */
+
+/* An object is lost only if no archive may still deliver it. That the target lacks it explains nothing. */
+static void note_failure(struct remote_copy *k, int status, const char *message)
+{
+    slice_unref(&k->content);
+    if (k->failure == 0 || (is_loss(k->failure) && !is_loss(status)) || k->failure == ERR_NOT_FOUND) {
+        k->failure = status;
+        set_message(k, message);
+    }
+    if (k->next_source == 0 && !is_loss(status))
+        finish(k, status);
+    else
+        read_source(k);
+}
+
+static void verify(struct env_work *job)
+{
+    struct remote_copy *k = container_of(job, struct remote_copy, job);
+    k->verdict = remote_object_verify(&k->part, k->content.data, k->content.size);
+}
+
+static void on_verified(struct env_work *job)
+{
+    struct remote_copy *k = container_of(job, struct remote_copy, job);
+    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    k->has_job = false;
+    if (k->copier == NULL) {
+        destroy(k);
+    } else if (k->verdict != 0) {
+        snprintf(message, sizeof message, "the object %s is corrupt",
+                 remote_object_name(k->copier->source_group, k->part.object, name));
+        note_failure(k, ERR_CORRUPT, message);
+    } else if (k->next_source == 0 && !k->has_old_key) {
+        next_object(k);
+    } else {
+        write_object(&k->timer);
+    }
+}
+
+static void on_read(struct bucket_req *req, int status)
+{
+    struct remote_copy *k = req->data;
+    if (status != 0) {
+        note_failure(k, status, req->message);
+        return;
+    }
+    k->content = req->content;
+    k->has_old_key = req->has_old_key;
+    k->has_job = true;
+    env_compute(k->copier->env, &k->job, verify, on_verified);
+}
+
+static void get(struct remote_copy *k, struct bucket *bucket, uint64_t raft_group_id, uint64_t size,
+                bucket_cb cb)
+{
+    char name[BUCKET_NAME_SIZE];
+    bucket_get(bucket, &k->get, remote_object_name(raft_group_id, k->part.object, name), 0, size, cb);
+}
+
+static void read_source(struct remote_copy *k)
+{
+    struct remote_copier *c = k->copier;
+    while (k->next_source < c->sources.count) {
+        struct bucket *source = c->sources.items[k->next_source++];
+        if (source != c->target || c->source_group != c->target_group) {
+            get(k, source, c->source_group, BUCKET_WHOLE, on_read);
+            return;
+        }
+    }
+    fail_object(k, k->failure);
+}
+
+static void on_key_checked(struct bucket_req *req, int status)
+{
+    struct remote_copy *k = req->data;
+    slice_unref(&req->content);
+    if (status == 0 && !req->has_old_key)
+        next_object(k);
+    else if (status == 0)
+        get(k, k->copier->target, k->copier->target_group, BUCKET_WHOLE, on_read);
+    else
+        note_failure(k, status, req->message);
+}
+
+/* ---- the walk ---- */
+
+static void on_walked(struct remote_walk *w, int status)
+{
+    struct remote_copy *k = w->data;
+    struct remote_copier *c = k->copier;
+    if (status == 0 && w->is_done) {
+        finish(k, c->lost_objects > 0 ? ERR_CORRUPT : 0);
+        return;
+    }
+    k->part = w->part;
+    k->next_source = k->writes = 0;
+    k->failure = 0;
+    if (status != 0) {
+        set_message(k, w->message);
+        fail_object(k, status);
+    } else if (k->part.end_offset <= c->checked_offset) {
+        get(k, c->target, c->target_group, 1, on_key_checked);
+    } else {
+        get(k, c->target, c->target_group, BUCKET_WHOLE, on_read);
+    }
+}
+
+void remote_copier_start(struct remote_copier *c, const struct remote_log *log,
+                         void (*cb)(struct remote_copier *c, int status))
+{
+    struct remote_copy *k = c->copy = memory_zalloc(sizeof *k);
+    k->copier = c;
+    k->cb = cb;
+    k->first_byte = log->first_byte;
+    c->done_bytes = c->lost_objects = 0;
+    c->message[0] = '\0';
+    remote_walk_start(&k->walk, c->env, c->sources, c->source_group, log);
+    k->walk.data = k->get.data = k->put.data = k;
+    remote_walk_next(&k->walk, on_walked);
+}
+
+void remote_copier_stop(struct remote_copier *c)
+{
+    if (c->copy != NULL)
+        c->copy->is_stopping = true;
+}
