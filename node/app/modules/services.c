@@ -159,6 +159,8 @@ static int start_copy_runner(struct module_start *s)
                                                                        .logger = n->logger,
                                                                        .cluster = n->cluster,
                                                                        .config = &n->config.archive,
+                                                                       .bucket = n->service.bucket,
+                                                                       .remote = n->service.remote,
                                                                        .data_dir = n->data_dir,
                                                                        .journal = n->journal,
                                                                        .flusher = n->flusher,

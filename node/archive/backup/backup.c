@@ -1,4 +1,5 @@
 /* Creates the backup, runs the coordinator while this node is the controller, and reports the status. */
+#include "node/archive/backup/adopter.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_archive.h"
@@ -136,6 +137,7 @@ struct backup *backup_create(const struct backup_options *options)
     b->access = location_access_of(options->config, options->bucket);
     b->agent = agent_create(b);
     b->guard = guard_create(b);
+    b->adopter = adopter_create(&b->options);
     backup_set_status(b, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     calls_start(b);
     if (options->bucket != NULL) {
@@ -150,6 +152,7 @@ void backup_destroy(struct backup *b)
     env_timer_stop(b->options.env, &b->role_timer);
     if (b->coordinator != NULL)
         coordinator_destroy(b->coordinator);
+    adopter_destroy(b->adopter);
     guard_destroy(b->guard);
     agent_destroy(b->agent);
     calls_stop(b);

@@ -1,5 +1,6 @@
 /* The controller's rounds. Each one reads the newest cut, checks that the archive belongs to this cluster,
  * holds and releases the nodes, lets them upload, and writes the next cut. */
+#include "node/archive/backup/adopter.h"
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
 #include "node/archive/remote/sweep.h"
@@ -174,6 +175,7 @@ static void publish_status(struct coordinator *c)
         }
     }
     status.anchor_cut = c->anchor_cut;
+    adopter_describe(c->backup->adopter, &status);
     status.stale_groups = c->stale_groups;
     status.has_conflict = c->round.has_conflict;
     status.has_other_owner = c->round.has_other_owner;
@@ -300,6 +302,41 @@ static bool remove_location(struct coordinator *c)
     return true;
 }
 
+static enum key_agreement compare_keys(const struct coordinator *c)
+{
+    enum key_agreement keys = KEYS_AGREE;
+    for (unsigned i = 0; i < c->round.count; i++) {
+        const Flotilla__Archive__Response *response = c->round.participants[i].report;
+        if (response == NULL || response->report == NULL)
+            keys = KEYS_UNKNOWN;
+        else if (response->report->key_id != c->backup->access.keys.items[0])
+            return KEYS_DIFFER;
+    }
+    return keys;
+}
+
+/* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
+ * must be a current moment. */
+static bool reduce_location(struct coordinator *c)
+{
+    struct bytes packed = {0};
+    bool reduces = metadata_archive(metadata(c))->revision == c->round.meta.revision &&
+                   adopter_review(c->backup->adopter, &c->catalog, compare_keys(c), &packed);
+    if (reduces)
+        store_meta_with(c, (ProtobufCBinaryData){packed.size, packed.data});
+    bytes_close(&packed);
+    return reduces;
+}
+
+/* A restored cluster has none before its first cut. */
+static bool has_own_location(const struct coordinator *c)
+{
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
+    bool has_url = l->url[0] != '\0';
+    location_free(l);
+    return has_url;
+}
+
 /* A controller with the wrong settings would begin a second archive, which lacks the remote objects. */
 static bool can_read_location(struct coordinator *c)
 {
@@ -385,7 +422,7 @@ static void complete_round(struct coordinator *c)
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         note_failure(c, "the final moment waits until every node has stopped accepting writes");
-    if (!remove_location(c))
+    if (!remove_location(c) && !reduce_location(c))
         end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
 }
 
@@ -842,7 +879,7 @@ static void begin_round(struct env_timer *timer)
     /* No cut can prove that the remote logs are gone if the bucket is lost for good. `backup restart` then
      * stands for the proof. */
     if (c->round.meta.location == 0 && c->failed_rounds > LEADERLESS_ROUNDS &&
-        !location_is_wanted(metadata(c))) {
+        !location_is_wanted(metadata(c)) && has_own_location(c)) {
         catalog_clear(&c->catalog);
         if (remove_location(c))
             return;
@@ -902,6 +939,7 @@ void coordinator_destroy(struct coordinator *c)
     bucket_cancel(&c->request);
     stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
+    adopter_stop(c->backup->adopter);
     clear_round(c);
     catalog_clear(&c->catalog);
     id_map_close(&c->policy.emptied);

@@ -28,6 +28,7 @@ struct backup {
     struct location_access access;
     struct agent *agent;
     struct guard *guard;
+    struct adopter *adopter;           /* It may have to finish a write after the coordinator is gone. */
     struct coordinator *coordinator;   /* NULL unless this node is the controller. */
     Flotilla__Archive__Status *status; /* Never NULL. */
     uint64_t expected_since_ms;        /* The env_now_ms since which the cluster should have a backup. */

@@ -1,21 +1,22 @@
 /* Writes this node's replicas of a copy, a few at a time. Each gets the archived entries, then markers for
  * the open transactions, a gap and a configuration, and finally a snapshot that covers all of them. Every
  * node writes the same bytes. A replica is complete once the journal has that snapshot; any other starts
- * over. */
+ * over. The first replica of a partition also duplicates its remote objects before that. */
 #include "node/archive/catalog/history.h"
 #include "node/archive/copy/internal.h"
 #include "node/archive/copy/replay.h"
+#include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/consensus/libraft/configuration.h"
+#include "node/remote/copier.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/throttle.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
-#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,6 +68,10 @@ struct copy_builder {
     struct env_work erasure;
     int erasure_status;
     struct journal_wait sealing;
+    struct archived_metadata_req load;
+    struct remote_buckets archives; /* Open once a partition has needed them. */
+    struct remote_copier copier;
+    unsigned next_duplicate; /* A position in `parts`. */
 
     struct bytes commits; /* Of struct commit. */
     size_t next_coordinator, next_partition;
@@ -156,6 +161,7 @@ static void finish(struct copy_builder *b)
     clear_parts(b);
     history_close(&b->history);
     catalog_clear(&b->catalog);
+    inheritance_close(&b->archives);
     bucket_close(b->bucket);
     bytes_close(&b->commits);
     flotilla__copy_job__free_unpacked(b->job, NULL);
@@ -176,6 +182,8 @@ static void advance(struct env_task *task)
     if (b->status != 0) {
         stop_reading(b);
         history_close(&b->history);
+        archived_metadata_cancel(&b->load);
+        remote_copier_cancel(&b->copier);
         if (b->is_waiting && b->sealing.data != NULL)
             journal_wait_cancel(&b->sealing);
         b->is_waiting = false;
@@ -353,8 +361,8 @@ static struct slice pack_snapshot(const struct part *p)
     record.configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
     record.next_offset = log_end_offset(p->log);
     record.log_start_offset = log_start_offset(p->log);
-    int64_t start_offset = max_i64(p->replay.start_offset, p->source != NULL ? p->source->start_offset : 0);
-    replay_encode_copy(&p->replay, start_offset, job->queue != NULL ? job->queue->id : 0, &state);
+    replay_encode_copy(&p->replay, p->source != NULL ? p->source->start_offset : 0,
+                       job->queue != NULL ? job->queue->id : 0, &state);
     record.state = (ProtobufCBinaryData){state.size, state.data};
     struct slice packed = archive_pack(&record.base);
     bytes_close(&state);
@@ -404,10 +412,64 @@ static void seal(struct copy_builder *b)
     journal_wait(j, &b->sealing, sequence, on_sealed);
 }
 
+static void on_duplicated(struct remote_copier *c, int status)
+{
+    end_wait(c->data, status, c->message);
+}
+
+/* The archived cluster may not have adopted all objects of its own restore. */
+static void on_archived_metadata(struct archived_metadata_req *req, int status)
+{
+    struct copy_builder *b = req->data;
+    const struct bucket_options source = copy_bucket_options(b->options, b->job->url);
+    if (status == 0) {
+        Flotilla__Remote__Location *l = location_unpack(metadata_archive(req->metadata)->remote);
+        status = inheritance_open(&b->archives, b->bucket, source, l, req->message);
+        location_free(l);
+        metadata_destroy(req->metadata);
+    }
+    end_wait(b, status, req->message);
+}
+
+static bool needs_duplicates(const struct part *p)
+{
+    return !remote_log_is_empty(&p->replay.remote) &&
+           p->target->replicas[0] == cluster_self(p->builder->options->cluster);
+}
+
+/* The sweep deletes the objects of a Raft group with that group, so the copy cannot share them. */
+static void duplicate_objects(struct copy_builder *b)
+{
+    const struct copy_options *o = b->options;
+    while (b->next_duplicate < b->count && !needs_duplicates(&b->parts[b->next_duplicate]))
+        b->next_duplicate++;
+    if (b->next_duplicate == b->count) {
+        then(b, seal);
+        return;
+    }
+    b->is_waiting = true;
+    if (o->bucket == NULL) {
+        fail(b, ERR_INVALID_CONFIG, "it lacks the setting archive, which the remote records need");
+    } else if (b->archives.count == 0) {
+        archived_metadata_load(&b->load, o->env, b->bucket, &b->catalog, on_archived_metadata);
+    } else {
+        const struct part *p = &b->parts[b->next_duplicate++];
+        b->copier = (struct remote_copier){.data = b,
+                                           .env = o->env,
+                                           .store = o->remote,
+                                           .target = o->bucket,
+                                           .sources = b->archives,
+                                           .source_group = p->source->id,
+                                           .target_group = p->target->raft_group_id};
+        remote_copier_start(&b->copier, &p->replay.remote, on_duplicated);
+    }
+}
+
 static void close_parts(struct copy_builder *b)
 {
     close_logs(b);
-    then(b, seal);
+    b->next_duplicate = 0;
+    then(b, duplicate_objects);
 }
 
 static void end_logs(struct copy_builder *b)
@@ -618,7 +680,7 @@ struct copy_builder *builder_start(const struct copy_options *o, const Flotilla_
     b->job = definition_copy(&job->base);
     b->done = done;
     b->data = data;
-    b->history.data = b;
+    b->history.data = b->load.data = b;
     catalog_init(&b->catalog);
     then(b, load_catalog);
     return b;

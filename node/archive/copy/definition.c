@@ -2,6 +2,7 @@
  * delete the restored data, or connect the copy to anything that is in use. */
 #include "node/archive/copy/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/metadata_archive.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/kafka/migration.h"
@@ -16,6 +17,7 @@ struct definition {
     const struct copy_query *query;
     struct arena *arena;
     Flotilla__CopyJob *job;
+    bool has_archive; /* Of the current cluster. */
 };
 
 static void *allocate(struct definition *d, size_t size)
@@ -71,6 +73,18 @@ static const char *default_of(const struct metadata *m, const struct topic_confi
     return value != NULL ? value : key->default_value;
 }
 
+/* Without a Location, no partition of the archived cluster had remote records. */
+static bool uses_remote_storage(const struct definition *d, const struct topic_meta *source)
+{
+    bool uses = source->config.wants_remote_storage;
+    for (uint32_t i = 0; i < source->partition_count; i++) {
+        const struct catalog_group *g = catalog_group(d->catalog, source->partitions[i].raft_group_id);
+        uses |= g != NULL && !remote_log_is_empty(&g->remote);
+    }
+    return uses && !topic_config_compacts(&source->config) && !topic_config_is_indexed(&source->config) &&
+           (d->has_archive || metadata_archive(d->archived)->remote.len > 0);
+}
+
 static int define_topic_settings(struct definition *d, const struct topic_meta *source)
 {
     struct settings kept = settings_copy(&source->settings), omitted = {0};
@@ -95,8 +109,11 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
     if (config->retention_policy != TOPIC_RETAIN_LIMITS)
         rc |= settings_put(&omitted, "retention.policy", topic_setting(source, "retention.policy"));
     settings_remove(&kept, "retention.policy");
-    if (config->wants_remote_storage && topic_config_compacts(config))
-        settings_remove(&kept, "remote.storage.enable"); /* An older version accepted and ignored it. */
+    if (uses_remote_storage(d, source))
+        rc |= settings_put(&kept, "remote.storage.enable", "true");
+    else
+        settings_remove(&kept, "remote.storage.enable");    /* An older version accepted and ignored it. */
+    settings_remove(&kept, "remote.log.delete.on.disable"); /* The source may have been turning it off. */
     if (config->stops_remote_copy) /* The local limits must equal the total ones, which are now -1. */
         rc |= settings_put(&kept, "local.retention.ms", "-2") |
               settings_put(&kept, "local.retention.bytes", "-2");
@@ -233,12 +250,16 @@ int definition_fill(const struct copy_options *o, const struct metadata *archive
                     const struct catalog *catalog, const struct copy_query *query, struct arena *arena,
                     Flotilla__CopyJob *job, char message[COPY_MESSAGE_SIZE])
 {
-    struct definition d = {archived, cluster_metadata(o->cluster), catalog, query, arena, job};
+    struct definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
+                           o->bucket != NULL};
     const struct queue_meta *queue =
         query->vhost != NULL ? metadata_queue(archived, query->vhost, query->source) : NULL;
     const struct topic_meta *topic = queue != NULL ? metadata_topic_by_id(archived, queue->topic_id)
                                                    : metadata_topic(archived, query->source);
     const char *reason = obstacle(topic, queue, query->name);
+    if (reason == NULL && !d.has_archive && uses_remote_storage(&d, topic))
+        reason = "it uses remote storage, so this cluster needs the setting archive; add that, or restore "
+                 "the whole cluster";
     flotilla__copy_job__init(job);
     job->url = copy_text(&d, query->url);
     job->source = copy_text(&d, query->source);

@@ -29,7 +29,9 @@ struct copy_runner {
     void *stopped_data;
 };
 
-/* Opens the archive at `url`, or for "" the cluster's own. Returns 0, or an error and a message. */
+/* In these two, the URL "" selects the cluster's own archive. */
+struct bucket_options copy_bucket_options(const struct copy_options *o, const char *url);
+/* Returns 0, or an error and a message. */
 int copy_open_bucket(const struct copy_options *o, const char *url, struct bucket **bucket,
                      char message[COPY_MESSAGE_SIZE]);
 

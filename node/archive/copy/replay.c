@@ -13,6 +13,7 @@ void replay_close(struct replay *r)
     queue_table_clear(&r->queues);
     bytes_close(&r->tied);
     removal_state_clear(&r->removals);
+    remote_log_close(&r->remote);
 }
 
 /* ---- transactions ---- */
@@ -128,6 +129,9 @@ static int restore_state(struct replay *r, const Flotilla__PartitionState *state
         return ERR_CORRUPT;
     if (removal_state_decode(&r->removals, state->removals.data, state->removals.len) != 0)
         return ERR_CORRUPT;
+    if (remote_log_decode(&r->remote, state->remote.data, state->remote.len) != 0)
+        return ERR_CORRUPT;
+    r->evicted_offset = state->evicted_offset;
     return compaction_decode(&r->compaction, state->compaction);
 }
 
@@ -152,6 +156,12 @@ static int apply_command(struct replay *r, const struct slice *batch)
         return ERR_CORRUPT;
     if (control.type == BATCH_CONTROL_START)
         r->start_offset = max_i64(r->start_offset, control.offset);
+    if (control.type == BATCH_CONTROL_EVICT)
+        r->evicted_offset = max_i64(r->evicted_offset, control.offset);
+    if (control.type == BATCH_CONTROL_STATE && remote_is_entry(control.payload, control.payload_size)) {
+        (void)remote_log_apply(&r->remote, control.payload, control.payload_size); /* As on a replica. */
+        return 0;
+    }
     if (control.type == BATCH_CONTROL_COMPACT)
         compaction_apply(&r->compaction, &control.compact);
     if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
@@ -187,16 +197,29 @@ int replay_entries(struct replay *r, const struct log_entry *entries, unsigned c
     return status;
 }
 
-void replay_encode_copy(const struct replay *r, int64_t start_offset, uint64_t queue_id, struct bytes *out)
+/* Follows the rule of partition_start_offset. */
+static int64_t start_of_copy(const struct replay *r, int64_t local_start_offset)
+{
+    bool is_adjacent =
+        !remote_log_is_empty(&r->remote) && remote_log_end_offset(&r->remote) >= local_start_offset;
+    return max_i64(r->start_offset,
+                   is_adjacent ? min_i64(local_start_offset, r->remote.first_offset) : local_start_offset);
+}
+
+void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
+                        struct bytes *out)
 {
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     struct compaction_encoder compaction;
-    struct bytes queues = {0}, removals = {0};
+    struct bytes queues = {0}, removals = {0}, remote = {0};
     removal_state_encode(&r->removals, &removals);
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     if (queue_table_find(&r->queues, r->queue_id) != NULL)
         encode_queue(r, queue_id, &queues);
-    state.log_start_offset = start_offset;
+    state.log_start_offset = start_of_copy(r, local_start_offset);
+    remote_log_encode(&r->remote, &remote);
+    state.remote = (ProtobufCBinaryData){remote.size, remote.data};
+    state.evicted_offset = r->evicted_offset;
     state.max_expired_producer_id = -1;
     state.tracks_expired_producers = true;
     /* The archived entries can be less clean than the horizon and the checkpoints claim. */
@@ -205,6 +228,7 @@ void replay_encode_copy(const struct replay *r, int64_t start_offset, uint64_t q
     state.queues = (ProtobufCBinaryData){queues.size, queues.data};
     size_t size = flotilla__partition_state__get_packed_size(&state);
     flotilla__partition_state__pack(&state, bytes_extend(out, size));
+    bytes_close(&remote);
     bytes_close(&removals);
     bytes_close(&queues);
 }

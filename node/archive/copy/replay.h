@@ -6,6 +6,7 @@
 #include "node/partition/cleaner/compaction.h"
 #include "node/partition/removal/removal_state.h"
 #include "node/queue/table/table.h"
+#include "node/remote/remote_log.h"
 #include "node/storage/log/log.h"
 #include "node/transaction/id_table.h"
 
@@ -24,8 +25,10 @@ struct replay {
     int64_t start_offset;
     struct sorted_set transactions; /* Of struct open_transaction, by producer id. */
     struct id_table ids;            /* Only for a coordinator. */
+    struct remote_log remote;
 
     /* Private. */
+    int64_t evicted_offset;
     uint64_t snapshot_index;
     struct compaction compaction;
     struct removal_state removals;
@@ -41,7 +44,9 @@ int replay_snapshot(struct replay *r, struct slice record);
 int replay_entries(struct replay *r, const struct log_entry *entries, unsigned count);
 
 /* Appends the packed PartitionState of a copy. It has no producers, and no queue other than the wanted one,
- * whose id becomes `queue_id` and whose messages have neither a holder nor a move. */
-void replay_encode_copy(const struct replay *r, int64_t start_offset, uint64_t queue_id, struct bytes *out);
+ * whose id becomes `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is
+ * that of the archived leader's log. */
+void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
+                        struct bytes *out);
 
 #endif

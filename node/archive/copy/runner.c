@@ -16,13 +16,18 @@ enum {
     REPORT_MS_PER_NODE = 500, /* Progress thus costs the metadata log two entries per second at most. */
 };
 
+struct bucket_options copy_bucket_options(const struct copy_options *o, const char *url)
+{
+    return (struct bucket_options){.env = o->env,
+                                   .logger = o->logger,
+                                   .url = url[0] != '\0' ? url : o->config->url,
+                                   .config = o->config};
+}
+
 int copy_open_bucket(const struct copy_options *o, const char *url, struct bucket **bucket,
                      char message[COPY_MESSAGE_SIZE])
 {
-    const struct bucket_options options = {.env = o->env,
-                                           .logger = o->logger,
-                                           .url = url[0] != '\0' ? url : o->config->url,
-                                           .config = o->config};
+    const struct bucket_options options = copy_bucket_options(o, url);
     if (options.url[0] != '\0')
         return bucket_open(&options, bucket, message, COPY_MESSAGE_SIZE);
     snprintf(message, COPY_MESSAGE_SIZE, "the setting archive is not set; name the URL of an archive");

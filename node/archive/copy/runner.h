@@ -18,6 +18,7 @@ struct data_dir;
 struct disk_reserve;
 struct flusher;
 struct journal;
+struct remote_store;
 struct throttle;
 
 struct copy_options {
@@ -25,6 +26,8 @@ struct copy_options {
     struct logger *logger;
     struct cluster *cluster;
     const struct archive_config *config;
+    struct bucket *bucket; /* That of the setting `archive`, or NULL. */
+    struct remote_store *remote;
     struct data_dir *data_dir;
     struct journal *journal;
     struct flusher *flusher;

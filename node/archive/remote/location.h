@@ -39,7 +39,8 @@ bool location_is_writable(const Flotilla__Remote__Location *l, const struct loca
 struct slice location_extend(const Flotilla__Remote__Location *l, const struct location_access *access,
                              int64_t restarted_ms);
 
-/* Returns true if any topic has remote.storage.enable=true. It visits all topics. */
+/* Returns true if any topic, or a running copy of one, has remote.storage.enable=true. It visits all topics.
+ */
 bool location_is_wanted(const struct metadata *m);
 
 /* ---- the copy in a data directory; these functions block, and may run on any thread ---- */

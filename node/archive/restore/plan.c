@@ -1,5 +1,6 @@
 /* Derives this node's replicas, and the restored cluster's first snapshot, from the archived metadata and the
  * host's. All nodes get matching results from the same version of the host's. */
+#include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/restored_metadata.h"
@@ -49,6 +50,11 @@ static int prepare_seal(struct planning *p, const cluster_job *job, char *messag
     cluster_job done = *job;
     done.phase = FLOTILLA__RESTORE__PHASE__DONE;
     result.cluster = &done;
+    struct slice location;
+    int status = inheritance_pack(metadata_archive(p->archived), job->url, job->restarted_ms, &location,
+                                  message, message_size);
+    if (status != 0)
+        return status;
     struct slice packed = archive_pack(&result.base);
     const struct archive_meta meta = {.revision = metadata_archive(p->host)->revision,
                                       .owner = job->owner,
@@ -58,15 +64,17 @@ static int prepare_seal(struct planning *p, const cluster_job *job, char *messag
                                       .restarted_ms = job->restarted_ms,
                                       .lineage =
                                           job->is_final ? metadata_archive(p->archived)->lineage : job->owner,
-                                      .job = {packed.size, (uint8_t *)(uintptr_t)packed.data}};
+                                      .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},
+                                      .remote = {location.size, (uint8_t *)(uintptr_t)location.data}};
     metadata_each_node(p->host, add_voter, p);
     p->plan->metadata = (struct fill_target){.group = catalog_group(p->catalog, METADATA_GROUP_ID),
                                              .segment_bytes = METADATA_SEGMENT_BYTES,
                                              .voters = p->voters};
     if (job->stale_groups > 0)
         restored_expect_orphans(p->archived);
-    int status = restored_snapshot(p->archived, p->host, &meta, &p->plan->snapshot, message, message_size);
+    status = restored_snapshot(p->archived, p->host, &meta, &p->plan->snapshot, message, message_size);
     slice_unref(&packed);
+    slice_unref(&location);
     return status;
 }
 
