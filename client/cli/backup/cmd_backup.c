@@ -1,5 +1,6 @@
 /* The `flotilla backup` commands, which show, list, verify and restart the continuous backup. */
 #include "client/cli/backup/archive_url.h"
+#include "client/cli/backup/remote_copy.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/interrupt.h"
@@ -68,6 +69,7 @@ static void print_status(const json_t *r)
     char text[DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
     if (has_state(r, "off")) {
         display_field("State", "off: the node lacks the setting archive; see docs/how-to/back-up.md");
+        remote_copy_print(r);
         return;
     }
     display_field("Archive", "%s", cli_member_text(r, "url"));
@@ -95,6 +97,7 @@ static void print_status(const json_t *r)
         display_field("Stale", "%" PRId64 " partition(s)", cli_member_integer(r, "stale_partitions"));
     if (has(r, "failure"))
         display_field("Last failure", "%s", cli_member_text(r, "failure"));
+    remote_copy_print(r);
 }
 
 static int show_status(const struct cli_command *self, int argc, char **argv)

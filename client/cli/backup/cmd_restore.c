@@ -1,6 +1,7 @@
 /* The commands `flotilla restore` and `flotilla standby`. The cluster does the work, and they only follow it.
  */
 #include "client/cli/backup/archive_url.h"
+#include "client/cli/backup/remote_copy.h"
 #include "client/cli/backup/restore_copy.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
@@ -114,6 +115,7 @@ static void print_status(const json_t *status)
         display_field("Problem", "%s", cli_member_text(status, "obstacle"));
     if (has(status, "promotion_failure"))
         display_field("Promotion", "did not happen: %s", cli_member_text(status, "promotion_failure"));
+    remote_copy_print(status);
     if (has(status, "copy"))
         restore_copy_print_status(cli_member(status, "copy"));
 }
@@ -136,6 +138,9 @@ static void print_outcome(const json_t *status)
         return;
     }
     printf("restored the moment %s\n", moment_of(moment, status));
+    if (json_array_size(json_object_get(json_object_get(status, "remote_copy"), "sources")) > 0)
+        printf("the remote records are still in that archive; keep it while `flotilla restore status` lists "
+               "it\n");
     if (cli_member_is_true(status, "paused"))
         printf("retention, expiry and webhooks are paused; check the data, then run `flotilla restore "
                "finish`\n");

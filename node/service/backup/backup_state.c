@@ -1,12 +1,14 @@
 /* Derives the state of the backup; see backup_state.h. */
 #include "node/service/backup/backup_state.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
 #include "node/remote/store.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include <inttypes.h>
+#include <stdio.h>
 
 static enum backup_state state_of(const struct service *s)
 {
@@ -50,6 +52,40 @@ static void add_remote_problems(const struct service *s, struct problem_list *li
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", health.failure);
     if (health.damage != NULL)
         problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", health.damage);
+}
+
+static const char *remote_copy_obstacle(const struct service *s, const Flotilla__Remote__Location *l)
+{
+    const struct archive_meta *meta = metadata_archive(view_metadata(s));
+    enum backup_state state = state_of(s);
+    if (state == BACKUP_OFF)
+        return "this cluster has no archive of its own; add the setting archive";
+    if (state == BACKUP_CONFLICT)
+        return "the setting archive names the archive of another cluster; give this one its own prefix";
+    if (meta->is_paused)
+        return "the copy begins after `flotilla restore finish`";
+    if (meta->role != ROLE_PRIMARY)
+        return "the cluster is not the primary";
+    if (l->n_inherited_urls == 0 && l->rewritten_ms == meta->restarted_ms)
+        return "`flotilla backup restart` begins to encrypt them again";
+    const char *failure = backup_status(s->backup)->copy_failure;
+    return failure[0] == '\0' && state == BACKUP_BEHIND ? "the backup is behind" : failure;
+}
+
+bool backup_describe_remote_copy(const struct service *s, struct remote_copy_report *r)
+{
+    _Static_assert(sizeof r->sources / sizeof r->sources[0] == INHERITED_URLS_MAX, "room for each URL");
+    if (!view_is_loaded(s) || s->backup == NULL)
+        return false;
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(view_metadata(s))->remote);
+    *r = (struct remote_copy_report){.has_old_keys = l->n_key_ids > 1,
+                                     .done_bytes = backup_status(s->backup)->copied_bytes,
+                                     .total_bytes = backup_status(s->backup)->copy_bytes,
+                                     .obstacle = remote_copy_obstacle(s, l)};
+    for (; r->source_count < l->n_inherited_urls && r->source_count < INHERITED_URLS_MAX; r->source_count++)
+        snprintf(r->sources[r->source_count], CONFIG_PATH_SIZE, "%s", l->inherited_urls[r->source_count]);
+    location_free(l);
+    return r->source_count > 0 || r->has_old_keys;
 }
 
 void backup_add_problems(const struct service *s, struct problem_list *list)

@@ -5,6 +5,7 @@
 
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_archive.h"
+#include "node/config/config.h"
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"
 
@@ -29,6 +30,18 @@ struct backup_report {
 /* Needs `describe` on the cluster. Returns 0, the denial, or ERR_LEADER_NOT_AVAILABLE while the node starts.
  */
 int backup_describe(const struct session *session, struct backup_report *report);
+
+/* What the remote records still need besides the cluster's own archive and its current key. */
+struct remote_copy_report {
+    char sources[4][CONFIG_PATH_SIZE]; /* The URLs of the inherited archives. */
+    size_t source_count;
+    bool has_old_keys;
+    uint64_t done_bytes, total_bytes;
+    const char *obstacle; /* May be "". It is valid until the next loop iteration. */
+};
+/* Returns false if they need nothing else. The caller checks `describe` on the cluster. */
+bool backup_describe_remote_copy(const struct service *s, struct remote_copy_report *report);
+
 void backup_add_problems(const struct service *s, struct problem_list *list);
 /* Returns the name of the cluster's role, "paused" for a paused primary, or NULL for any other primary. Every
  * client may know it, because it explains why its requests are rejected. */

@@ -1,5 +1,6 @@
 /* The operations that show, list, verify and restart the continuous backup. */
 #include "node/api/operations/admin.h"
+#include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/service/backup/backup_state.h"
@@ -61,6 +62,7 @@ static const struct field status_fields[] = {
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no moment."),
+    REMOTE_COPY_FIELD,
     {0},
 };
 
@@ -80,6 +82,7 @@ static void get_backup(struct api_call *call)
                                (json_int_t)r.config->window_ms, "gaps");
     set_text(result, "cluster_mode", backup_cluster_mode(call->service));
     set_text(result, "url", r.config->url);
+    remote_copy_describe(call, result);
     if (r.status != NULL)
         set_text(result, "failure", r.status->failure);
     if (r.status != NULL && (r.status->stale_groups > 0 || r.status->moment != 0))

@@ -1,6 +1,7 @@
 /* The operations that restore a cluster, keep and promote a standby, and demote a primary. */
 #include "node/service/admin/restore.h"
 #include "node/api/operations.h"
+#include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/values.h"
 
 static const struct field status_fields[] = {
@@ -26,6 +27,7 @@ static const struct field status_fields[] = {
     INTEGER("earlier_moment_ms", OPTIONAL,
             "After a failure, the newest moment that does not need the object."),
     STRING("promotion_failure", OPTIONAL, "The reason why the last promotion did not happen."),
+    REMOTE_COPY_FIELD,
     {0},
 };
 
@@ -66,6 +68,7 @@ static void get_restore(struct api_call *call)
     set_text(result, "obstacle", s.obstacle);
     set_integer(result, "earlier_moment_ms", s.whole_ms, s.whole_ms > 0);
     set_text(result, "promotion_failure", s.promotion_failure);
+    remote_copy_describe(call, result);
     api_respond(call, result);
 }
 
