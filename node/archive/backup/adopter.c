@@ -213,7 +213,8 @@ static bool review(struct adopter *a, const struct catalog *moment, enum key_agr
         return release(a, *l, drops_keys ? &key_id : NULL, restarted_ms, out);
     if (!adopts && keys != KEYS_AGREE) {
         snprintf(a->failure, sizeof a->failure,
-                 "not all nodes are up with the same first key in archive-key-file");
+                 "it needs all nodes up with the same first key in archive-key-file, and no running restore "
+                 "of a topic");
         return false;
     }
     if (!a->has_pass) {

@@ -302,9 +302,10 @@ static bool remove_location(struct coordinator *c)
     return true;
 }
 
+/* A running copy of a topic may have written objects with an earlier key, which no catalog has yet. */
 static enum key_agreement compare_keys(const struct coordinator *c)
 {
-    enum key_agreement keys = KEYS_AGREE;
+    enum key_agreement keys = c->round.copy_id == 0 ? KEYS_AGREE : KEYS_UNKNOWN;
     for (unsigned i = 0; i < c->round.count; i++) {
         const Flotilla__Archive__Response *response = c->round.participants[i].report;
         if (response == NULL || response->report == NULL)

@@ -696,6 +696,11 @@ uint64_t builder_done_bytes(const struct copy_builder *b)
     return b->done_bytes;
 }
 
+bool builder_is_duplicating(const struct copy_builder *b)
+{
+    return b->copier.copy != NULL;
+}
+
 bool builder_is_complete(const struct copy_options *o, const Flotilla__CopyJob *job)
 {
     for (size_t i = 0; i < job->n_source_groups; i++)

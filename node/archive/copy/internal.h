@@ -53,6 +53,7 @@ struct copy_builder *builder_start(const struct copy_options *o, const Flotilla_
                                    void (*done)(void *data, int status, const char *message), void *data);
 void builder_cancel(struct copy_builder *b);
 uint64_t builder_done_bytes(const struct copy_builder *b); /* Includes those of earlier attempts. */
+bool builder_is_duplicating(const struct copy_builder *b); /* That adds nothing to the above. */
 /* Returns true if the node has completed all of its replicas. */
 bool builder_is_complete(const struct copy_options *o, const Flotilla__CopyJob *job);
 

@@ -69,6 +69,8 @@ static void report_progress(struct copy_runner *r, const Flotilla__CopyJob *job,
         r->done_bytes = builder_done_bytes(r->builder);
         r->message[0] = '\0';
     }
+    if (r->builder != NULL && builder_is_duplicating(r->builder))
+        snprintf(r->message, sizeof r->message, "it is duplicating the remote records, which the sizes omit");
     node.done_bytes = r->done_bytes;
     node.is_done = r->has_result && r->status == 0;
     node.obstacle = r->message;

@@ -371,6 +371,22 @@ static void test_promotion_and_failback_keep_the_objects(void **state)
     expect_history(&other, "t");
 }
 
+static void test_standby_drops_what_the_primary_evicts(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1, NULL);
+    succeed(&host, "startStandby", "{}");
+    for (unsigned i = 0; i < RECORDS / 5; i++) {
+        write_records(&primary, 5);
+        run_ms(&host, (uint64_t)(cluster_time_ms(primary.nodes[0]->cluster) -
+                                 cluster_time_ms(host.nodes[0]->cluster)));
+    }
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_history(&host, "t");
+    assert_true(partition_local_start_offset(replica(&host, "t")) > RECORDS + RECORDS / 2);
+}
+
 /* ---- one topic ---- */
 
 static int copy_topic(struct local_nodes *c, int64_t at_ms)
@@ -401,6 +417,28 @@ static void test_copy_of_deleted_topic_outlives_its_objects(void **state)
     restart_nodes(&primary);
     expect_history(&primary, "back");
     assert_true(metadata_topic(metadata(&primary), "back")->config.wants_remote_storage);
+}
+
+static void test_copy_of_queue_delivers_its_remote_backlog(void **state)
+{
+    json_t *result;
+    (void)state;
+    succeed(&primary, "putQueue",
+            "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest', 'lease': '1h'}}");
+    run_ms(&primary, SETTLE_MS);
+    succeed(&primary, "startCopy", "{'queue': 'q', 'name': 'back'}");
+    WAIT(&primary, metadata_topic(metadata(&primary), "back") != NULL);
+    run_ms(&primary, SETTLE_MS);
+    for (json_int_t offset = 0; offset < RECORDS; json_decref(result)) {
+        assert_int_equal(
+            call(&primary, &result, "receiveMessages", "{'queue': 'back', 'wait_ms': 5000, 'limit': 10}"), 0);
+        const json_t *messages = json_object_get(result, "messages");
+        assert_true(json_array_size(messages) > 0);
+        for (size_t i = 0; i < json_array_size(messages); i++)
+            assert_int_equal(json_integer_value(json_object_get(json_array_get(messages, i), "offset")),
+                             offset++);
+    }
+    expect_history(&primary, "back");
 }
 
 static void test_copy_without_archive_or_with_lost_object_fails_clearly(void **state)
@@ -483,7 +521,9 @@ int main(int argc, char **argv)
         TEST(test_restore_of_restored_cluster_inherits_both_archives),
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
         TEST(test_promotion_and_failback_keep_the_objects),
+        TEST(test_standby_drops_what_the_primary_evicts),
         TEST(test_copy_of_deleted_topic_outlives_its_objects),
+        TEST(test_copy_of_queue_delivers_its_remote_backlog),
         TEST(test_copy_without_archive_or_with_lost_object_fails_clearly),
         TEST(test_restart_encrypts_again_and_repairs_a_bad_write),
         TEST(test_old_key_stays_while_a_node_writes_with_it),
