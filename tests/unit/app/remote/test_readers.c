@@ -1,6 +1,7 @@
 /* Tests that readers notice only latency when their records are in the bucket. */
 #include "node/service/data/positions.h"
 #include "node/service/groups/lag.h"
+#include "node/service/queues/stream_reader.h"
 #include "node/service/trace/tracer.h"
 #include "proto/kafka/errors.h"
 #include "proto/queue/message.h"
@@ -556,6 +557,50 @@ static void test_queue_that_starts_in_the_past_outlasts_an_outage(void **state)
     }
 }
 
+static void on_stream_opened(void *data)
+{
+    (void)data;
+}
+
+static bool on_stream_record(void *next_offset, const struct record *record, struct buf *owner)
+{
+    (void)owner;
+    assert_int_equal(record->offset, (*(int64_t *)next_offset)++);
+    return true;
+}
+
+static void on_stream_ended(void *data, int status, const char *message)
+{
+    (void)data;
+    fail_msg("%s: %s", error_name(status), message);
+}
+
+static void test_stream_consumer_on_another_node_pauses_during_an_outage(void **state)
+{
+    (void)state;
+    struct visitor visitor;
+    int64_t next_offset = 0;
+    open_topic(16, TIERED);
+    push_out();
+    visitor_init(&visitor, &cluster, (leader() + 1) % NODES, NULL);
+    const struct stream_reader_options options = {.queue_id =
+                                                      visitor_declare(&visitor, "s", "stream=true topic=t"),
+                                                  .start = STREAM_START_OFFSET,
+                                                  .prefetch = 10000,
+                                                  .name = "",
+                                                  .data = &next_offset,
+                                                  .opened = on_stream_opened,
+                                                  .deliver = on_stream_record,
+                                                  .ended = on_stream_ended};
+    set_bucket_down(true);
+    struct stream_reader *reader = stream_reader_open(&visitor.session, &options);
+    run(6 * BUCKET_WAIT_MS);
+    assert_int_equal(next_offset, 0);
+    set_latency(LATENCY_MS);
+    WAIT_UNTIL(next_offset == leading()->high_watermark);
+    stream_reader_close(reader);
+}
+
 static bool is_duplicate(const char *id)
 {
     static struct test_publisher p;
@@ -602,6 +647,7 @@ int main(void)
         TEST(test_api_read_without_wait_returns_records_or_error),
         TEST(test_trace_reads_only_matching_chunks_and_reports_an_outage),
         TEST(test_queue_that_starts_in_the_past_outlasts_an_outage),
+        TEST(test_stream_consumer_on_another_node_pauses_during_an_outage),
         TEST(test_new_leader_finds_recent_ids_in_the_bucket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
