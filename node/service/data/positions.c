@@ -129,9 +129,10 @@ static void find_block(struct epoch_search *search, struct partition *partition)
 {
     const struct remote_query query = {
         .level = REMOTE_BLOCK, .from_offset = search->from, .epoch = search->call->wanted_epoch + 1};
+    uint32_t wait_ms = search->call->bucket_wait_ms > 0 ? search->call->bucket_wait_ms : BUCKET_WAIT_MS;
     search->has_block = true;
-    remote_find(remote_call_begin(partition, &search->find, BUCKET_WAIT_MS, on_block_found),
-                &search->find.req, query, remote_call_end);
+    remote_find(remote_call_begin(partition, &search->find, wait_ms, on_block_found), &search->find.req,
+                query, remote_call_end);
 }
 
 /* The first batch on the disk is read first, so the bucket is needed only if the epoch ends there. */
@@ -206,6 +207,7 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     struct epoch_search *search = memory_zalloc(sizeof(*search));
     search->call = call;
     search->fetch.shows_removed = true;
+    search->fetch.source.bucket_wait_ms = call->bucket_wait_ms;
     search->to = search->end = partition_high_watermark(partition);
     search->from = partition_start_offset(partition);
     /* An epoch that is older than every retained batch ends at the log start offset. */

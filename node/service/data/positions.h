@@ -15,6 +15,10 @@ enum {
     POSITION_LAST_REMOTE = -5, /* The last offset in the bucket, if there is one. */
 };
 
+/* The `bucket_wait_ms` for a request's remaining partitions once the bucket has failed, so that the delays do
+ * not add up. It suffices for what is cached. */
+enum { POSITION_SHORT_WAIT_MS = 10 };
+
 struct list_offset_call {
     /* Set by the caller. */
     void *data;
@@ -42,6 +46,7 @@ struct epoch_end_call {
     void *data;
     struct partition_call partition;
     int32_t wanted_epoch;
+    uint32_t bucket_wait_ms; /* Limits each read from the bucket. 0 selects the default. */
 
     /* Results; both are -1 if `wanted_epoch` is negative or later than the leader's. */
     int32_t epoch;      /* The highest epoch that is at most `wanted_epoch`. */

@@ -26,6 +26,7 @@ struct kafka_list {
     unsigned pending, searching;
     bool may_search;
     bool has_failed;
+    uint32_t bucket_wait_ms;
     struct list_item *free_items;
     unsigned item_count;
     struct list_item items[];
@@ -77,6 +78,8 @@ static void on_listed(struct list_offset_call *call, int status)
         p->leader_epoch = call->offset >= 0 ? call->leader_epoch : -1;
     }
     list->has_failed |= status != 0;
+    if (status == ERR_REMOTE_UNAVAILABLE)
+        list->bucket_wait_ms = POSITION_SHORT_WAIT_MS;
     list->pending--;
     list->searching -= is_search(call->target_ms);
     release_item(list, item);
@@ -103,6 +106,7 @@ static void start_call(struct request *r, struct kafka_string topic,
     call->partition.expected_epoch = requested->current_leader_epoch;
     /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !list->has_failed;
+    call->bucket_wait_ms = list->bucket_wait_ms;
     call->data = r;
     call->target_ms = target_of(r, requested);
     call->isolation = kafka_isolation(m->isolation_level);

@@ -24,6 +24,8 @@ static void on_found(struct epoch_end_call *call, int status)
     p->leader_epoch = status == 0 ? call->epoch : -1;
     p->end_offset = status == 0 ? call->end_offset : -1;
     epochs->has_failed |= status != 0;
+    if (status == ERR_REMOTE_UNAVAILABLE)
+        call->bucket_wait_ms = POSITION_SHORT_WAIT_MS;
     search_next(r);
 }
 

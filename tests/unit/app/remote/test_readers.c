@@ -218,6 +218,38 @@ static void test_list_offsets_searches_both_parts(void **state)
     kafka_client_close(&kafka);
 }
 
+static void test_lookups_of_many_partitions_wait_for_an_outage_once(void **state)
+{
+    enum { PARTITIONS = 200 };
+    (void)state;
+    static struct kafka_list_offsets_request_partition times[PARTITIONS];
+    static struct kafka_offset_for_leader_epoch_request_partition epochs[PARTITIONS];
+    for (int i = 0; i < PARTITIONS; i++)
+        times[i].current_leader_epoch = epochs[i].current_leader_epoch = -1;
+    struct kafka_list_offsets_request_topic time_topic = {kafka_string_of("t"), {times, PARTITIONS}};
+    struct kafka_offset_for_leader_epoch_request_topic epoch_topic = {kafka_string_of("t"),
+                                                                      {epochs, PARTITIONS}};
+    struct kafka_list_offsets_request by_time = kafka_list_offsets_request_default;
+    struct kafka_offset_for_leader_epoch_request by_epoch = kafka_offset_for_leader_epoch_request_default;
+    struct kafka_list_offsets_response listed;
+    struct kafka_offset_for_leader_epoch_response found;
+    SET_ITEMS(by_time.topics, &time_topic, 1);
+    SET_ITEMS(by_epoch.topics, &epoch_topic, 1);
+    open_topic(17, TIERED);
+    push_out();
+    set_bucket_down(true);
+    connect_kafka();
+    uint64_t began_ms = now_ms();
+    kafka_client_call(&kafka, KAFKA_API_LIST_OFFSETS, 9, &by_time, &listed);
+    assert_int_equal(listed.topics.items[0].partitions.items[PARTITIONS - 1].error_code,
+                     KAFKA_ERR_KAFKA_STORAGE_ERROR);
+    kafka_client_call(&kafka, KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4, &by_epoch, &found);
+    assert_int_equal(found.topics.items[0].partitions.items[PARTITIONS - 1].error_code,
+                     KAFKA_ERR_KAFKA_STORAGE_ERROR);
+    assert_in_range(now_ms() - began_ms, 0, 3 * BUCKET_WAIT_MS);
+    kafka_client_close(&kafka);
+}
+
 /* ---- the partition and the service ---- */
 
 static void on_listed(struct list_offset_req *req, int status)
@@ -638,6 +670,7 @@ int main(void)
         TEST(test_fetch_progresses_although_the_cache_keeps_nothing),
         TEST(test_fetch_during_outage_keeps_max_wait_and_fails_retriably),
         TEST(test_list_offsets_searches_both_parts),
+        TEST(test_lookups_of_many_partitions_wait_for_an_outage_once),
         TEST(test_searches_during_outage_leave_local_places_free_and_end_with_replica),
         TEST(test_read_committed_hides_aborts_across_the_boundary),
         TEST(test_read_and_search_that_eviction_overtakes_continue_in_the_bucket),
