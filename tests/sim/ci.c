@@ -329,7 +329,24 @@ static const char *const required_counters[] = {"elections",
                                                 "promotions",
                                                 "switchovers",
                                                 "primaries_superseded",
-                                                "relayed_messages"};
+                                                "relayed_messages",
+                                                "bucket corruption",
+                                                "remote_chunks_filled",
+                                                "remote_pages_of_pages_verified",
+                                                "remote_evictions",
+                                                "remote_trims_inside_pages",
+                                                "remote_retentions_measured",
+                                                "remote_records_deleted",
+                                                "remote_logs_emptied",
+                                                "remote_copies_disabled",
+                                                "remote_parts_not_copied",
+                                                "remote_fetches_served",
+                                                "remote_fetches_unavailable",
+                                                "remote_fetches_below_start",
+                                                "remote_fetches_mixed",
+                                                "remote_reads_garbled",
+                                                "remote_objects_swept",
+                                                "archive_remote_logs_checked"};
 
 /* Seeds that have failed in the past. They are cheap to run but prove little, because a seed's events change
  * with the code. Each bug also has its own regression test (see "Bugs found" in

@@ -95,6 +95,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->log_cache_bytes = options->storage.log_cache_bytes;
     c->memory_bytes = UINT64_C(1) << 30;
     memory_budget_divide(c, 0); /* The checkers read the derived limits. */
+    if (options->remote_cache_bytes != 0)
+        c->remote_cache_bytes = options->remote_cache_bytes;
     snprintf(c->data_dir, sizeof(c->data_dir), DATA_DIR);
     if (options->replace_delay_ms != 0)
         c->replica_refill_delay_ms = c->voter_replace_delay_ms = options->replace_delay_ms;

@@ -118,6 +118,7 @@ struct sim_cluster_options {
     uint64_t leader_return_delay_ms;
     struct sim_bucket *bucket; /* NULL if the cluster has no backup. */
     uint64_t archive_interval_ms, archive_window_ms;
+    uint64_t remote_cache_bytes; /* 0 keeps the default. */
 };
 
 struct sim_cluster {

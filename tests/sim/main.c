@@ -41,6 +41,8 @@ static const char help[] =
     "  --backup           lose the site and restore a moment in every run (default: one seed in eleven);\n"
     "                     with --pauses, only add a backup with a faulty bucket\n"
     "  --no-backup        have a backup in no run\n"
+    "  --remote           give the topics remote storage in every run, and keep the runs short\n"
+    "  --no-remote        do that in no run (default: half of the runs with a backup)\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
     "  --duration-ms N    duration of the fault phase\n"
     "  --profile N        1: fast disks and network, 2: slow disks, 3: slow network\n"
@@ -170,6 +172,10 @@ static bool parse_switch(struct command *c, const char *name)
     }
     if (strcmp(name, "--backup") == 0 || strcmp(name, "--no-backup") == 0) {
         o->run.backup = strcmp(name, "--backup") == 0 ? RUN_BACKUP_ON : RUN_BACKUP_OFF;
+        return true;
+    }
+    if (strcmp(name, "--remote") == 0 || strcmp(name, "--no-remote") == 0) {
+        o->run.remote = strcmp(name, "--remote") == 0 ? RUN_REMOTE_ON : RUN_REMOTE_OFF;
         return true;
     }
     bool *field = strcmp(name, "--verbose") == 0     ? &o->run.verbose

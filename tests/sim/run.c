@@ -9,6 +9,7 @@
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -34,6 +35,7 @@ void run_init_node_checks(struct run *r)
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     stop_checks_init(&r->stop_checks, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
+    r->checks.has_remote_logs = r->remote != NULL;
     if (r->queues != NULL || r->protocols != NULL)
         r->checks.queue_bytes = 1024 * 1024;
 }
@@ -47,6 +49,7 @@ void run_check_nodes(struct run *r)
     quiescent_groups_step(&r->quiescent_groups);
     stop_checks_step(&r->stop_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
+    remote_workload_check_nodes(r->remote);
 }
 
 bool run_step(struct run *r)
@@ -69,6 +72,7 @@ bool run_step(struct run *r)
     protocol_workload_step(r->protocols);
     archive_workload_step(r->archive);
     run_check_nodes(r);
+    remote_workload_step(r->remote);
     return r->history.violation[0] == '\0';
 }
 
@@ -113,7 +117,8 @@ void run_close(struct run *r)
 void run_seed(const struct run_options *options, struct run_result *result)
 {
     static void (*const phases[])(struct run * r) = {
-        run_start, run_fault_phase, run_settle, backup_check_archive, run_audit_events, lose_majority, NULL};
+        run_start,        run_fault_phase, run_settle, remote_convert_compacted, backup_check_archive,
+        run_audit_events, lose_majority,   NULL};
     struct run_options chosen = *options;
     run_complete_options(&chosen);
     struct run *r = run_create(&chosen, &result->counters);

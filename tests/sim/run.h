@@ -16,6 +16,7 @@ enum run_membership { RUN_MEMBERSHIP_OF_SEED, RUN_MEMBERSHIP_ON, RUN_MEMBERSHIP_
 enum run_protocols { RUN_PROTOCOLS_OF_SEED, RUN_PROTOCOLS_ON, RUN_PROTOCOLS_OFF };
 enum run_compaction { RUN_COMPACTION_OF_SEED, RUN_COMPACTION_ON, RUN_COMPACTION_OFF };
 enum run_backup { RUN_BACKUP_OF_SEED, RUN_BACKUP_ON, RUN_BACKUP_OFF };
+enum run_remote { RUN_REMOTE_OF_SEED, RUN_REMOTE_ON, RUN_REMOTE_OFF };
 enum run_recovery { RUN_RECOVERY_RESTORE, RUN_RECOVERY_PROMOTION, RUN_RECOVERY_SWITCHOVER };
 
 struct run_options {
@@ -36,6 +37,7 @@ struct run_options {
     enum run_membership membership;     /* Selects whether an operator changes the nodes and replicas. */
     enum run_security security;         /* Selects whether access control is enforced. */
     enum run_backup backup;             /* Selects whether the run has a backup, and loses its site. */
+    enum run_remote remote;             /* Selects whether the topics have remote storage. */
     enum run_recovery recovery;         /* How it gets a new site. run_seed derives this from the seed. */
     /* 0 derives the nemesis profile from the seed. N selects the profile with index N - 1. */
     unsigned profile;

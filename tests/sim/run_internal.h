@@ -39,6 +39,7 @@ struct run {
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
     struct protocol_workload *protocols;    /* NULL if the run has none. */
     struct archive_workload *archive;       /* NULL if the run has no backup. */
+    struct remote_workload *remote;         /* NULL if the run has no remote storage. */
     struct relay_workload *relay;           /* NULL if the run has none. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;

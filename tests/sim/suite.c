@@ -213,6 +213,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->security == RUN_SECURITY_ON ? " --secure" : " --no-secure");
     if (o->backup != RUN_BACKUP_OF_SEED)
         printf(o->backup == RUN_BACKUP_ON ? " --backup" : " --no-backup");
+    if (o->remote != RUN_REMOTE_OF_SEED)
+        printf(o->remote == RUN_REMOTE_ON ? " --remote" : " --no-remote");
     if (o->judges_pauses)
         printf(" --pauses");
     if (o->profile != 0)

@@ -55,7 +55,8 @@ uint64_t tiering_segment_bytes(const struct partition *p)
 
 uint64_t tiering_segment_ms(const struct partition *p)
 {
-    return capped(p, p->config.segment_ms, p->config.local_retention_ms, SEGMENT_MS_MIN);
+    return capped(p, p->config.segment_ms, p->config.local_retention_ms,
+                  env_limit(p->broker->env, SCALED_LIMIT_REMOTE, SEGMENT_MS_MIN, 100));
 }
 
 /* ---- views ---- */

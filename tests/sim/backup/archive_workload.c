@@ -7,9 +7,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { FAULT_GAP_MAX_MS = 1200, PERCENT = 10000 /* Of a million. */ };
+enum { FAULT_GAP_MAX_MS = 1200, RESET_MS = 1500, PERCENT = 10000 /* Of a million. */ };
 
-enum bucket_fault { HEALTHY, SLOW, ERRORS, LOST_RESPONSES, LATE_WRITES, OUTAGE, BUCKET_FAULTS };
+enum bucket_fault { HEALTHY, SLOW, ERRORS, LOST_RESPONSES, LATE_WRITES, OUTAGE, CORRUPTION, BUCKET_FAULTS };
 
 static uint64_t draw(const struct archive_workload *a, uint64_t limit)
 {
@@ -73,9 +73,9 @@ static void on_node_stopping(void *data, struct sim_node *n)
 
 static void inject(struct archive_workload *a, enum bucket_fault fault)
 {
-    static const char *const names[BUCKET_FAULTS] = {"bucket healthy",     "bucket slow",
-                                                     "bucket errors",      "bucket lost responses",
-                                                     "bucket late writes", "bucket outage"};
+    static const char *const names[BUCKET_FAULTS] = {
+        "bucket healthy",     "bucket slow",   "bucket errors",    "bucket lost responses",
+        "bucket late writes", "bucket outage", "bucket corruption"};
     unsigned rate = (unsigned)(2 + draw(a, 30)) * PERCENT;
     sim_bucket_set_faults(
         a->cluster->options.bucket,
@@ -84,6 +84,8 @@ static void inject(struct archive_workload *a, enum bucket_fault fault)
                                    .errors = fault == ERRORS ? 2 * rate : 0,
                                    .lost_responses = fault == LOST_RESPONSES ? rate : 0,
                                    .late_writes = fault == LATE_WRITES ? rate : 0,
+                                   .corruptions = fault == CORRUPTION ? rate : 0,
+                                   .reset_ns = a->has_remote_logs ? RESET_MS * NS_PER_MS : 0,
                                    .is_down = fault == OUTAGE});
     a->had_late_writes |= fault == LATE_WRITES;
     counters_add(a->history->counters, names[fault], 1);
@@ -91,9 +93,14 @@ static void inject(struct archive_workload *a, enum bucket_fault fault)
         fprintf(stderr, "[%7" PRIu64 " ms] %s\n", (uint64_t)(now_ns(a) / NS_PER_MS), names[fault]);
 }
 
+static enum bucket_fault draw_fault(const struct archive_workload *a)
+{
+    return (enum bucket_fault)draw(a, a->has_remote_logs ? BUCKET_FAULTS : CORRUPTION);
+}
+
 void archive_workload_inject(struct archive_workload *a)
 {
-    inject(a, (enum bucket_fault)draw(a, BUCKET_FAULTS));
+    inject(a, draw_fault(a));
 }
 
 void archive_workload_start(struct archive_workload *a)
@@ -107,7 +114,7 @@ void archive_workload_end(struct archive_workload *a, bool may_stay_down)
     if (a == NULL)
         return;
     a->next_fault_ns = UINT64_MAX;
-    inject(a, may_stay_down && draw(a, 4) == 0 ? OUTAGE : HEALTHY);
+    inject(a, may_stay_down && !a->has_remote_logs && draw(a, 4) == 0 ? OUTAGE : HEALTHY);
 }
 
 /* ---- running ---- */
@@ -158,7 +165,7 @@ void archive_workload_step(struct archive_workload *a)
             read_clock(a, n);
     if (now_ns(a) < a->next_fault_ns)
         return;
-    inject(a, draw(a, 2) == 0 ? HEALTHY : (enum bucket_fault)draw(a, BUCKET_FAULTS));
+    inject(a, draw(a, a->has_remote_logs ? 3 : 2) == 0 ? HEALTHY : draw_fault(a));
     archive_workload_start(a);
 }
 

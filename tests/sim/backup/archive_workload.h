@@ -21,6 +21,9 @@ struct archive_workload {
     struct history *history;
     struct cluster_observer next_observer;
     bool verbose;
+    /* If true, the clients need the bucket, so an outage ends with the other faults, and delays a request
+     * only briefly. The bucket also corrupts objects. */
+    bool has_remote_logs;
 
     struct cut_instant *instants;
     size_t instant_count;

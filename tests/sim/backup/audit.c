@@ -74,6 +74,8 @@ static void open_bucket(struct archive_audit *a, const struct sim_bucket *origin
                                            .url = a->config.archive.url,
                                            .config = &a->config.archive};
     ASSERT(bucket_open(&options, &a->bucket, message, sizeof(message)) == 0);
+    a->copy = copy;
+    remote_objects_init(&a->remote, a->history);
     a->objects = json_object();
     sim_bucket_each(copy, add_name, a->objects);
 }
@@ -140,7 +142,23 @@ static void check_present(struct archive_audit *a, const struct catalog_group *g
                      catalog_number(catalog), name);
 }
 
-static void check_restorable(struct archive_audit *a, struct catalog *catalog)
+static void check_remote_log(struct archive_audit *a, const struct catalog *catalog,
+                             const struct catalog_group *g, json_t *sequences)
+{
+    char owner[64], key[24];
+    snprintf(key, sizeof(key), "%" PRIu64, g->id);
+    snprintf(owner, sizeof(owner), "Raft group %s of cut %" PRIu64, key, catalog_number(catalog));
+    const struct remote_visit visit = {
+        a->copy,     true, g->id, owner, (uint64_t)json_integer_value(json_object_get(sequences, key)),
+        .each = NULL};
+    remote_objects_visit(&a->remote, &g->remote, &visit);
+    json_object_set_new(sequences, key, json_integer((json_int_t)g->remote.sequence));
+    counters_add(a->history->counters, "archive_remote_logs_checked", 1);
+}
+
+/* `sequences` has, for each group, the sequence number up to which earlier cuts have shown the objects. */
+static void check_restorable(struct archive_audit *a, struct catalog *catalog, json_t *sequences,
+                             bool is_in_window)
 {
     LIST_FOR_EACH (node, &catalog->groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
@@ -149,13 +167,26 @@ static void check_restorable(struct archive_audit *a, struct catalog *catalog)
             history_fail(a->history, "Raft group %" PRIu64 " of the moment %" PRIu64 " is not whole", g->id,
                          catalog_number(catalog));
         each_extent(a, g, check_present, catalog);
+        if (is_in_window && !remote_log_is_empty(&g->remote))
+            check_remote_log(a, catalog, g, sequences);
     }
+}
+
+/* Returns the position of the moment at the window's start. The cuts before it only carry its catalog. */
+static size_t window_position(const struct archive_audit *a, int64_t window_start_ms)
+{
+    size_t position = 0;
+    for (size_t i = 0; i < a->count; i++)
+        if (archive_audit_is_moment(a, i) && a->cuts[i]->header->time_ms <= window_start_ms)
+            position = i;
+    return position;
 }
 
 static bool check_cuts(struct archive_audit *a)
 {
     static const char *const kinds[] = {"archive_cuts_incomplete", "archive_cuts_stale", "archive_moments"};
     struct catalog catalog;
+    json_t *sequences = json_object();
     catalog_init(&catalog);
     for (size_t i = 0; i < a->count && a->history->violation[0] == '\0'; i++) {
         const Flotilla__Archive__Header *h = a->cuts[i]->header;
@@ -164,7 +195,7 @@ static bool check_cuts(struct archive_audit *a)
         if (!is_linked || catalog_apply(&catalog, a->cuts[i]) != 0)
             history_fail(a->history, "cut %" PRIu64 " does not continue the one before it", h->number);
         else
-            check_restorable(a, &catalog);
+            check_restorable(a, &catalog, sequences, i >= a->window_position);
         counters_add(a->history->counters, kinds[h->consistency], 1);
     }
     catalog_clear(&catalog);
@@ -177,7 +208,9 @@ struct archive_audit *archive_audit(const struct sim_bucket *bucket, int64_t win
     struct archive_audit *a = memory_zalloc(sizeof(*a));
     a->history = history;
     open_bucket(a, bucket);
-    if (!read_cuts(a, window_start_ms) || !check_cuts(a))
+    bool has_cuts = read_cuts(a, window_start_ms);
+    a->window_position = window_position(a, window_start_ms);
+    if (!has_cuts || !check_cuts(a))
         a->count = 0;
     counters_add(history->counters, "archive_windows_swept", a->count > 0 && a->cuts[0]->header->number > 1);
     return a;
@@ -243,7 +276,46 @@ static void spare(struct archive_audit *a, const struct catalog_group *g, const 
     json_object_del(garbage, archive_object_name(e, name));
 }
 
-json_t *archive_audit_garbage(const struct archive_audit *a)
+struct spared_log {
+    uint64_t raft_group_id;
+    json_t *garbage;
+};
+
+static void spare_part(void *data, const struct remote_part *part)
+{
+    const struct spared_log *log = data;
+    char name[BUCKET_NAME_SIZE];
+    json_object_del(log->garbage, remote_object_name(log->raft_group_id, part->object, name));
+}
+
+/* An object may yet be committed if it has the leader's term and a later sequence number, or a later term. */
+static void add_remote_garbage(struct archive_audit *a, const struct catalog *catalog, json_t *garbage)
+{
+    const char *name;
+    json_t *value;
+    uint64_t id;
+    struct remote_object object;
+    size_t others = json_object_size(garbage);
+    json_object_foreach (a->objects, name, value) {
+        if (!remote_parse_name(name, &id, &object))
+            continue;
+        const struct catalog_group *g = catalog_group(catalog, id);
+        if (g == NULL ? id < catalog->header->settled_group_id
+                      : object.term < g->leader_term ||
+                            (object.term == g->leader_term && object.sequence <= g->remote.sequence))
+            json_object_set_new(garbage, name, json_true());
+    }
+    LIST_FOR_EACH (node, &catalog->groups) {
+        const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+        struct spared_log log = {g->id, garbage};
+        remote_objects_visit(
+            &a->remote, &g->remote,
+            &(struct remote_visit){a->copy, true, g->id, "the newest cut", 0, spare_part, &log});
+    }
+    counters_add(a->history->counters, "remote_garbage_awaited", json_object_size(garbage) - others);
+}
+
+json_t *archive_audit_garbage(struct archive_audit *a)
 {
     json_t *garbage = json_object(), *value;
     const char *name;
@@ -255,6 +327,7 @@ json_t *archive_audit_garbage(const struct archive_audit *a)
             json_object_set_new(garbage, name, json_true());
     LIST_FOR_EACH (node, &catalog.groups)
         each_extent(NULL, LIST_ITEM(node, struct catalog_group, node), spare, garbage);
+    add_remote_garbage(a, &catalog, garbage);
     catalog_clear(&catalog);
     return garbage;
 }

@@ -254,6 +254,10 @@ static void replace_machines(struct site *s, const struct site_plan *plan)
     sim_freeze_all(r->sim);
     sim_run_for(r->sim, 100 * NS_PER_MS); /* The clients' packets must not reach the empty cluster. */
     cluster_use_bucket(&r->cluster, plan->earlier_count > 0 ? plan->earlier[0] : plan->bucket);
+    if (plan->has_own_archive) {
+        cluster_use_bucket(&r->cluster, sim_bucket_create());
+        sim_bucket_set_origin(r->cluster.options.bucket, plan->bucket);
+    }
     archive_workload_end(r->archive, false);
     cluster_bootstrap_again(&r->cluster, count);
     r->cluster_operator = NULL;
@@ -267,9 +271,12 @@ bool site_replace(struct run *r, const struct site_plan *plan)
     struct site s = {.run = r, .heal_ms = UINT64_MAX};
     replace_machines(&s, plan);
     s.faults_left = r->options->faults != 0 ? (unsigned)draw(&s, FAULTS_MAX + 1) : 0;
-    bool is_ordered = plan->is_standby
-                          ? follow_and_promote(&s, plan)
-                          : submit(&s, (struct restore_req){.action = RESTORE_START, .at_ms = plan->at_ms});
+    bool is_ordered =
+        plan->is_standby
+            ? follow_and_promote(&s, plan)
+            : submit(&s, (struct restore_req){.action = RESTORE_START,
+                                              .url = plan->has_own_archive ? sim_bucket_origin_url : NULL,
+                                              .at_ms = plan->at_ms});
     if (!is_ordered || !await_switch(&s, plan) || !await_convergence(&s))
         return false;
     counters_add(r->counters,

@@ -12,6 +12,7 @@ struct site_plan {
     int64_t moment_ms; /* The moment that the new cluster must report. */
     int64_t at_ms;     /* For a restore. */
     bool is_standby, is_planned;
+    bool has_own_archive; /* If true, the new cluster gets an empty bucket, and restores from another URL. */
     /* A standby follows some of these earlier states of the bucket first. The bucket is its only connection
      * to the primary, so this equals following the run. */
     struct sim_bucket *const *earlier;

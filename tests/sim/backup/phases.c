@@ -93,7 +93,7 @@ static void find_garbage(void *data, const char *name, const void *bytes, size_t
         snprintf(g->left, sizeof(g->left), "%s", name);
 }
 
-static void await_sweep(struct run *r, const struct archive_audit *audit)
+static void await_sweep(struct run *r, struct archive_audit *audit)
 {
     struct garbage g = {.names = archive_audit_garbage(audit)};
     uint64_t end_ms = run_now_ms(r) + CATCH_UP_MS;
@@ -272,7 +272,8 @@ static void choose_moment(struct past *p)
             p->position = i;
             p->instant = instant;
         }
-        if (r->options->recovery != RUN_RECOVERY_RESTORE)
+        if (r->options->recovery != RUN_RECOVERY_RESTORE ||
+            (r->remote != NULL && i <= p->audit->window_position && p->instant != NULL))
             break;
     }
     if (p->instant == NULL)
@@ -382,6 +383,7 @@ static bool recover(const struct past *p, struct run *r)
     const Flotilla__Archive__Header *moment = p->audit->cuts[p->position]->header;
     struct site_plan plan = {.bucket = p->run->cluster.options.bucket, .moment_ms = moment->moment_ms};
     if (r->options->recovery == RUN_RECOVERY_RESTORE) {
+        plan.has_own_archive = r->remote != NULL;
         plan.at_ms = p->position + 1 == p->audit->count && draw(r, 2) == 0 ? INT64_MAX : moment->time_ms;
     } else {
         plan.is_standby = true;
@@ -404,7 +406,7 @@ static void continue_after_disaster(const struct past *p, struct run *r)
     txn_workload_restored(r->transactions, producer_id);
     compaction_workload_restored(r->compaction, producer_id);
     members_restored(&r->members);
-    if (r->options->recovery == RUN_RECOVERY_RESTORE)
+    if (r->options->recovery == RUN_RECOVERY_RESTORE && r->remote == NULL)
         cluster_use_bucket(&r->cluster, sim_bucket_create());
     run_note(r, "the clients continue");
     sim_thaw_all(r->sim);

@@ -245,8 +245,8 @@ static void check_node_limits(struct checks *c, const struct sim_node *n)
  * queues: a segment that holds only state entries is deleted together with the records before it. */
 static void check_retention(struct checks *c, const struct checked_group *k, const struct raft_group *g)
 {
-    if (k->topic != HISTORY_RETAINED || c->queue_bytes > 0 || !raft_group_is_ready_leader(g) ||
-        log_start_offset(raft_group_log(g)) == 0)
+    if (k->topic != HISTORY_RETAINED || c->queue_bytes > 0 || c->has_remote_logs ||
+        !raft_group_is_ready_leader(g) || log_start_offset(raft_group_log(g)) == 0)
         return;
     counters_add(c->history->counters, "retained_partitions_checked", 1);
     if (log_size_bytes(raft_group_log(g)) < HISTORY_RETENTION_BYTES / 4)

@@ -24,6 +24,7 @@ struct checks {
     struct history *history;
     /* The bytes by which queues may exceed a memory limit, with a large batch and their state entries. */
     size_t queue_bytes;
+    bool has_remote_logs;          /* If true, remote/replicas.h checks the size limit instead. */
     const struct sim_node *faulty; /* The argument of the current checks_step. */
     struct checked_group *groups;
     uint64_t visits;         /* The number of checks of any node so far. */

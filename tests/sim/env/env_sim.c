@@ -792,6 +792,7 @@ void sim_destroy(struct sim *sim)
     for (unsigned i = 0; i < sim->host_count; i++)
         host_destroy(sim->hosts[i]);
     ASSERT(list_empty(&sim->connections));
+    free(sim->bucket_observer);
     free(sim->events);
     free(sim->immediate.ring);
     free(sim);

@@ -37,6 +37,7 @@ struct sim_due {
 };
 
 struct sim {
+    struct sim_bucket_observer *bucket_observer; /* May be NULL. */
     struct prng prng;
     uint64_t now_ns;
     uint64_t hash;

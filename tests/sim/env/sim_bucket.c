@@ -12,11 +12,15 @@
 #include <stdlib.h>
 
 #define ENDPOINT "http://bucket.test"
+#define ORIGIN   "http://origin.test"
 #define PREFIX   "shop/"
 #define KEY_PATH "/archive.key"
 #define KEY_TEXT "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"
 
 enum { NAME_SIZE = 128, PAGE_KEYS = 50, MILLION = 1000000, HOP_NS = 100000, LATE_MAX_S = 60 };
+
+const char sim_bucket_origin_url[] = "s3://backups/" PREFIX "?endpoint=" ORIGIN;
+_Static_assert(sizeof ENDPOINT == sizeof ORIGIN, "both servers have the same paths");
 
 struct object {
     char name[NAME_SIZE];
@@ -28,6 +32,7 @@ struct sim_bucket {
     size_t count, capacity;
     struct sim_bucket_faults faults;
     struct sim_bucket_counts counts;
+    struct sim_bucket *origin;
 };
 
 enum verb { PUT, GET, LIST, DELETE };
@@ -38,7 +43,7 @@ struct http_transfer {
     struct sim_bucket *bucket;
     enum verb verb;
     char name[NAME_SIZE], after[NAME_SIZE];
-    bool is_conditional, has_range, loses_response;
+    bool is_conditional, has_range, loses_response, is_corrupted;
     uint64_t first, last;
     struct slice body;
     uint64_t response_ns;
@@ -67,6 +72,12 @@ static struct object *find(const struct sim_bucket *b, const char *name)
 {
     size_t i = lower_bound(b, name);
     return i < b->count && strcmp(b->objects[i].name, name) == 0 ? &b->objects[i] : NULL;
+}
+
+const struct slice *sim_bucket_find(const struct sim_bucket *b, const char *name)
+{
+    const struct object *o = find(b, name);
+    return o != NULL ? &o->bytes : NULL;
 }
 
 bool sim_bucket_lose(struct sim_bucket *b, const char *name)
@@ -122,7 +133,23 @@ struct sim_bucket *sim_bucket_clone(const struct sim_bucket *b)
     struct sim_bucket *clone = sim_bucket_create();
     for (size_t i = 0; i < b->count; i++)
         store(clone, b->objects[i].name, b->objects[i].bytes);
+    clone->origin = b->origin;
     return clone;
+}
+
+void sim_bucket_set_origin(struct sim_bucket *b, struct sim_bucket *origin)
+{
+    b->origin = origin;
+}
+
+struct sim_bucket *sim_bucket_origin(const struct sim_bucket *b)
+{
+    return b->origin;
+}
+
+void sim_bucket_observe(struct sim *sim, struct sim_bucket_observer observer)
+{
+    sim->bucket_observer = memory_dup(&observer, sizeof observer);
 }
 
 void sim_bucket_destroy(struct sim_bucket *b)
@@ -212,6 +239,29 @@ static struct http_outcome serve(struct sim_bucket *b, const struct http_transfe
     return (struct http_outcome){.status = 200};
 }
 
+/* Half of the corrupt reads pass the checks of the envelope, as after a fault of a node's memory. */
+static struct http_outcome serve_observed(const struct http_transfer *t)
+{
+    struct sim *sim = t->process->host->sim;
+    const struct sim_bucket_observer *o = sim->bucket_observer;
+    if (o == NULL || strncmp(t->name, "remote/", strlen("remote/")) != 0)
+        return serve(t->bucket, t);
+    if (t->verb == PUT)
+        o->writing(o->data, t->name, t->body);
+    if (t->verb == DELETE && find(t->bucket, t->name) != NULL)
+        o->deleted(o->data, t->name);
+    struct http_outcome outcome = serve(t->bucket, t);
+    if (!t->is_corrupted || outcome.status >= 300)
+        return outcome;
+    if (t->verb == PUT)
+        sim_bucket_corrupt(t->bucket, t->name, sim_random(sim, t->body.size));
+    else if (t->verb == GET && sim_random(sim, 2) == 0)
+        o->garble(o->data, t->name, outcome.body);
+    else if (t->verb == GET)
+        outcome.body.data[sim_random(sim, outcome.body.size)] ^= 0x10;
+    return outcome;
+}
+
 /* ---- the network ---- */
 
 static void drop(struct sim_event *event)
@@ -239,7 +289,7 @@ static void respond_after(struct http_transfer *t, uint64_t delay_ns)
 static void on_arrival(struct sim_event *event)
 {
     struct http_transfer *t = container_of(event, struct http_transfer, event);
-    t->outcome = serve(t->bucket, t);
+    t->outcome = serve_observed(t);
     if (t->loses_response) {
         slice_unref(&t->outcome.body);
         t->outcome = (struct http_outcome){.error = "the connection was reset"};
@@ -306,7 +356,8 @@ static void route(struct http_transfer *t, uint64_t patience_ns)
     ++*counters[t->verb];
     b->counts.put_bytes += t->body.size;
     if (f->is_down) {
-        respond_after(t, patience_ns);
+        respond_after(t, f->reset_ns > 0 ? min_u64(HOP_NS + sim_random(sim, f->reset_ns), patience_ns)
+                                         : patience_ns);
     } else if (latency_ns > patience_ns) {
         arrive_unobserved(t, arrival_ns);
         respond_after(t, patience_ns);
@@ -319,6 +370,7 @@ static void route(struct http_transfer *t, uint64_t patience_ns)
         respond_after(t, latency_ns);
     } else {
         t->loses_response = fate - f->errors - f->late_writes < f->lost_responses;
+        t->is_corrupted = MILLION - fate <= f->corruptions;
         t->response_ns = latency_ns - arrival_ns;
         arrive_after(t, arrival_ns);
     }
@@ -334,9 +386,11 @@ static struct http_transfer *send_request(struct http_client *client, const stru
                                 .outcome = {.error = "timed out"},
                                 .done = r->done,
                                 .data = r->data};
-    if (t->bucket == NULL || p->dead || strncmp(r->url, ENDPOINT "/", strlen(ENDPOINT "/")) != 0) {
+    if (t->bucket != NULL && strncmp(r->url, ENDPOINT "/", strlen(ENDPOINT "/")) != 0)
+        t->bucket = strncmp(r->url, ORIGIN "/", strlen(ORIGIN "/")) == 0 ? t->bucket->origin : NULL;
+    if (t->bucket == NULL || p->dead) {
         respond_after(t, patience_ns);
-    } else if (strncmp(r->url, ENDPOINT "/backups/" PREFIX, strlen(ENDPOINT "/backups/" PREFIX)) != 0 &&
+    } else if (strncmp(r->url + strlen(ENDPOINT), "/backups/" PREFIX, strlen("/backups/" PREFIX)) != 0 &&
                strstr(r->url, "/backups?list-type=2&prefix=shop%2F") == NULL) {
         t->outcome = error_response(404, "NoSuchBucket");
         respond_after(t, HOP_NS);

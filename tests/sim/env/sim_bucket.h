@@ -3,6 +3,7 @@
 #ifndef SIM_ENV_SIM_BUCKET_H
 #define SIM_ENV_SIM_BUCKET_H
 
+#include "node/base/buf.h"
 #include "node/config/config.h"
 #include "tests/sim/env/env_sim.h"
 
@@ -19,12 +20,28 @@ void sim_bucket_attach(struct sim_bucket *b, struct sim_host *host);
 /* Sets the URL, the credentials and the key file that an attached host needs. */
 void sim_bucket_configure(struct archive_config *config);
 
+/* Lets the hosts that reach `b` also reach `origin`, under a URL of its own. Clones keep the origin. */
+void sim_bucket_set_origin(struct sim_bucket *b, struct sim_bucket *origin);
+struct sim_bucket *sim_bucket_origin(const struct sim_bucket *b); /* Returns NULL without one. */
+extern const char sim_bucket_origin_url[];
+
+/* Follows the requests of one simulation for the objects of remote logs. */
+struct sim_bucket_observer {
+    void *data;
+    void (*writing)(void *data, const char *name, struct slice stored); /* Runs before any corruption. */
+    void (*deleted)(void *data, const char *name);
+    void (*garble)(void *data, const char *name, struct slice stored); /* May change a response in place. */
+};
+void sim_bucket_observe(struct sim *sim, struct sim_bucket_observer observer);
+
 /* The rates are per million requests. */
 struct sim_bucket_faults {
     uint64_t latency_min_ns, latency_max_ns;
     unsigned errors;         /* The request has no effect, and gets the status 500 or 503. */
     unsigned lost_responses; /* The request takes effect, and gets no response. */
     unsigned late_writes;    /* The request gets no response, and takes effect up to a minute later. */
+    unsigned corruptions;    /* A write or a read of an object of a remote log succeeds with wrong bytes. */
+    uint64_t reset_ns;       /* If not 0, a request to a bucket that is down fails after at most this time. */
     bool is_down;            /* Requests time out. */
     bool ignores_conditions; /* If-None-Match has no effect. */
 };
@@ -41,6 +58,8 @@ struct sim_bucket_counts sim_bucket_counts(const struct sim_bucket *b);
 /* Calls `each` for the objects in name order, with their stored bytes. */
 void sim_bucket_each(const struct sim_bucket *b,
                      void (*each)(void *data, const char *name, const void *bytes, size_t size), void *data);
+/* Returns the stored bytes, or NULL. The pointer is valid until the bucket changes. */
+const struct slice *sim_bucket_find(const struct sim_bucket *b, const char *name);
 /* These two return false if the object does not exist. `position` wraps around its size. */
 bool sim_bucket_corrupt(struct sim_bucket *b, const char *name, uint64_t position);
 bool sim_bucket_lose(struct sim_bucket *b, const char *name);

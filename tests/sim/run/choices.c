@@ -20,6 +20,11 @@ static bool needs_cores(enum sabotage sabotage)
     return is_between(sabotage, SABOTAGE_HOST_IGNORED, SABOTAGE_SURPLUS_CORE_KEPT);
 }
 
+static bool needs_remote(enum sabotage sabotage)
+{
+    return is_between(sabotage, SABOTAGE_CHUNK_UNVERIFIED, SABOTAGE_REMOTE_SWEPT_EARLY);
+}
+
 /* Returns true if the run loses its site. By default, one in eleven without a deliberate bug does. */
 bool run_is_disaster(const struct run_options *o)
 {
@@ -33,17 +38,25 @@ bool run_is_disaster(const struct run_options *o)
 /* Returns true if the cluster has a backup. By default, two more of those eleven runs have one. */
 bool run_has_backup(const struct run_options *o)
 {
+    if (o->remote == RUN_REMOTE_ON || needs_remote(o->sabotage))
+        return true;
     if (o->backup != RUN_BACKUP_OF_SEED)
         return o->backup == RUN_BACKUP_ON;
     return run_is_disaster(o) ||
            (o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses && o->seed % 11 >= 9);
 }
 
-/* Returns true if a workload that the seed has selected takes part. A disaster runs its seed twice, so it
- * omits half of them. A switchover omits all, because their clients take a rejection for a fault. */
+/* Returns true if the run is kept short and small, so that thousands of seeds are affordable. */
+bool run_is_short(const struct run_options *o)
+{
+    return run_is_disaster(o) || o->remote == RUN_REMOTE_ON;
+}
+
+/* Returns true if a workload that the seed has selected takes part. A short run omits half of them. A
+ * switchover omits all, because their clients take a rejection for a fault. */
 static bool takes_part(const struct run_options *o, unsigned workload)
 {
-    return !run_is_disaster(o) || (o->recovery != RUN_RECOVERY_SWITCHOVER && one_run_in(o, 2, workload));
+    return !run_is_short(o) || (o->recovery != RUN_RECOVERY_SWITCHOVER && one_run_in(o, 2, workload));
 }
 
 enum {
@@ -62,6 +75,16 @@ enum {
     RELAY,
     FIRST_OTHER_CHOICE
 };
+
+/* Returns true if the topics have remote storage. By default, they do in half of the runs with a backup. */
+bool run_has_remote(const struct run_options *o)
+{
+    if (o->remote != RUN_REMOTE_OF_SEED)
+        return o->remote == RUN_REMOTE_ON;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return needs_remote(o->sabotage);
+    return run_has_backup(o) && !o->judges_pauses && o->seed / 11 % 2 == 0;
+}
 
 /* Returns the number of native group members. By default, a run with a deliberate bug (sabotage) has none. */
 unsigned run_member_count(const struct run_options *o)
@@ -128,7 +151,7 @@ bool run_has_subjects(const struct run_options *o)
     const bool is_own = o->sabotage == SABOTAGE_INTEREST_NOT_RESENT ||
                         o->sabotage == SABOTAGE_GROUP_SERVED_TWICE ||
                         o->sabotage == SABOTAGE_GROUP_MESSAGE_DROPPED;
-    if (o->protocols == RUN_PROTOCOLS_ON || run_is_disaster(o)) /* Subjects store nothing. */
+    if (o->protocols == RUN_PROTOCOLS_ON || run_is_short(o)) /* Subjects store nothing. */
         return false;
     return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 >= 3;
 }
@@ -147,7 +170,7 @@ bool run_has_migration(const struct run_options *o)
 {
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_COPY_MISPLACED, SABOTAGE_MIGRATION_UNGUARDED);
-    return (o->seed % 7 == 2 || o->seed % 7 == 3) && !o->judges_pauses && !run_is_disaster(o);
+    return (o->seed % 7 == 2 || o->seed % 7 == 3) && !o->judges_pauses && !run_is_short(o);
 }
 
 /* Returns true if the run has transactions. By default, half of the runs without a deliberate bug do. */
@@ -157,7 +180,7 @@ bool run_has_transactions(const struct run_options *o)
         return o->transactions == RUN_TRANSACTIONS_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_BATCH_UNVERIFIED, SABOTAGE_PENDING_OFFSET_VISIBLE) ||
-               o->sabotage == SABOTAGE_ABORTED_QUEUED;
+               o->sabotage == SABOTAGE_ABORTED_QUEUED || o->sabotage == SABOTAGE_REMOTE_ABORTS_LOST;
     return o->seed / 8 % 2 == 0 && takes_part(o, TRANSACTIONS);
 }
 
@@ -168,7 +191,8 @@ bool run_has_compaction(const struct run_options *o)
         return o->compaction == RUN_COMPACTION_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_HORIZON_BY_TIME, SABOTAGE_TOMBSTONE_REMOVED_EARLY) ||
-               is_between(o->sabotage, SABOTAGE_COMPRESSED_UNTRACED, SABOTAGE_TRACE_FAILURE_HIDDEN);
+               is_between(o->sabotage, SABOTAGE_COMPRESSED_UNTRACED, SABOTAGE_TRACE_FAILURE_HIDDEN) ||
+               o->sabotage == SABOTAGE_REMOTE_HOLE_FAILS;
     return o->seed / 16 % 2 == 0 && takes_part(o, COMPACTION);
 }
 
@@ -199,7 +223,7 @@ bool run_has_events(const struct run *r)
     const struct run_options *o = r->options;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return o->sabotage == SABOTAGE_EVENTS_UNREAD;
-    return !o->judges_pauses && !run_is_disaster(o) && !run_has_membership(o) && r->cluster.count >= 3 &&
+    return !o->judges_pauses && !run_is_short(o) && !run_has_membership(o) && r->cluster.count >= 3 &&
            r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
@@ -334,4 +358,6 @@ void run_complete_options(struct run_options *o)
         choose_for_pauses(o);
     if (run_is_disaster(o))
         choose_for_disaster(o);
+    if (o->remote == RUN_REMOTE_ON && o->duration_ms == 0)
+        o->duration_ms = one_run_in(o, 8, FIRST_OTHER_CHOICE + 1) ? 6000 : 1500 + o->seed * 137 % 1500;
 }

@@ -10,6 +10,8 @@ void run_complete_options(struct run_options *o);
 
 bool run_is_disaster(const struct run_options *o);
 bool run_has_backup(const struct run_options *o);
+bool run_has_remote(const struct run_options *o);
+bool run_is_short(const struct run_options *o);
 bool run_has_kafka_clients(const struct run_options *o);
 bool run_has_queues(const struct run_options *o);
 bool run_has_webhooks(const struct run_options *o);

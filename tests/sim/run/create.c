@@ -7,6 +7,7 @@
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/transactions/transaction_workload.h"
 #include "tests/sim/webhooks/webhook_workload.h"
@@ -64,6 +65,10 @@ static void draw_archive(struct run *r, struct sim_cluster_options *o)
     o->archive_window_ms = 500 + sim_random(r->sim, 2000);
     if (sim_random(r->sim, 4) != 0)
         o->small_limits |= 1u << SCALED_LIMIT_ARCHIVE;
+    if (run_has_remote(r->options)) {
+        o->small_limits |= 1u << SCALED_LIMIT_REMOTE;
+        o->remote_cache_bytes = sim_random(r->sim, 2) == 0 ? (16 * 1024u) << sim_random(r->sim, 4) : 0;
+    }
 }
 
 struct run *run_create(const struct run_options *run_options, struct counters *counters)
@@ -142,6 +147,10 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
         r->protocols = protocol_workload_create(&r->cluster, &r->workload);
     if (options.bucket != NULL)
         r->archive = archive_workload_create(&r->cluster, &r->history, r->options->verbose);
+    if (run_has_remote(r->options)) {
+        r->remote = remote_workload_create(r);
+        r->archive->has_remote_logs = true;
+    }
     run_init_node_checks(r);
     return r;
 }

@@ -9,6 +9,7 @@
 #include "tests/sim/faults/single_fault.h"
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -75,6 +76,7 @@ static void start_load(struct run *r)
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     archive_workload_start(r->archive);
+    remote_workload_start(r->remote);
     if (run_has_relay(r->options))
         r->relay = relay_workload_create(&r->workload);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);

@@ -7,6 +7,7 @@
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -59,7 +60,7 @@ static void heal(struct run *r)
     api_workload_end(r->api);
     protocol_workload_end(r->protocols);
     run_restart_failed(r);
-    uint64_t end_ms = run_now_ms(r) + (run_is_disaster(r->options) ? HEAL_MS / 10 : HEAL_MS);
+    uint64_t end_ms = run_now_ms(r) + (run_is_short(r->options) ? HEAL_MS / 10 : HEAL_MS);
     while (run_now_ms(r) < end_ms && run_step(r))
         cluster_operator_finish(r->cluster_operator, why, sizeof(why));
     workload_end(&r->workload);
@@ -72,6 +73,7 @@ static void heal(struct run *r)
     migration_workload_end(r->migration);
     txn_workload_end(r->transactions);
     relay_workload_end(r->relay);
+    remote_workload_end(r->remote);
 }
 
 /* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
@@ -113,6 +115,7 @@ static void converge(struct run *r)
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  relay_workload_is_settled(r->relay, why, sizeof(why)) &&
                  migration_workload_is_settled(r->migration, why, sizeof(why)) &&
+                 remote_workload_is_settled(r->remote, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&

@@ -4,6 +4,7 @@
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/transactions/transaction_workload.h"
 
@@ -101,6 +102,14 @@ static void await_compacted_topic(struct run *r)
     history_fail(&r->history, "no progress: the compacted topic does not exist after %d s", START_MS / 1000);
 }
 
+static void turn_remote_storage_on(struct run *r)
+{
+    for (uint64_t end_ms = run_now_ms(r) + START_MS; run_now_ms(r) < end_ms && run_step(r);)
+        if (remote_workload_set_up(r->remote))
+            return;
+    history_fail(&r->history, "no progress: the topics have no remote storage after %d s", START_MS / 1000);
+}
+
 void run_await_events(struct run *r, bool (*done)(struct alert_events *e), const char *expectation)
 {
     for (uint64_t end_ms = run_now_ms(r) + RUN_CONVERGE_MS; run_now_ms(r) < end_ms && run_step(r);)
@@ -135,4 +144,6 @@ void run_start(struct run *r)
         run_await_events(r, alert_events_set_up, "exist");
     if (r->protocols != NULL)
         prepare_for_protocols(r);
+    if (r->remote != NULL)
+        turn_remote_storage_on(r);
 }

@@ -80,6 +80,9 @@ const struct acl *accounts_rules(size_t *count)
     static const struct acl rules[] = {
         ALLOW("operator", CREATE, TOPIC, "topic"),
         ALLOW("operator", ALTER, TOPIC, "topic"),
+        ALLOW("operator", ALTER_CONFIGS, TOPIC, "topic"),
+        ALLOW("operator", ALTER_CONFIGS, TOPIC, "api"),
+        ALLOW("operator", DELETE, TOPIC, "topic-compact"),
         ALLOW("operator", CREATE, TOPIC, "churn"),
         ALLOW("operator", DELETE, TOPIC, "churn"),
         {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:operator", ACL_WILDCARD, ACL_ALTER, ACL_ALLOW},
