@@ -33,8 +33,28 @@ def install():
 
 
 class S3:
-    def __init__(self, port):
-        self.endpoint = f"http://127.0.0.1:{port}"
+    def __init__(self, program, directory):
+        services = ["s3.port", "s3.port.grpc"] + [f"{part}.port{kind}" for part in ("master", "volume", "filer") for kind in ("", ".grpc")]
+        ports = dict(zip(services, free_ports(len(services))))
+        self.directory, self.port, self.process = directory, ports["s3.port"], None
+        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.command = [program, "server", "-s3", "-s3.config=identities.json", "-s3.port.iceberg=0", "-dir=.",
+                        "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=1024",
+                        "-volume.max=100", *(f"-{name}={port}" for name, port in ports.items())]
+
+    def start(self):
+        """Returns when the server stores objects. It keeps those of its earlier runs."""
+        with open(self.directory + "/log", "a") as log:
+            self.process = subprocess.Popen(self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while not self.is_ready():
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise RuntimeError("SeaweedFS did not start:\n" + open(log.name).read()[-2000:])
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
 
     def url(self, prefix):
         return f"s3://{BUCKET}/{prefix}?endpoint={self.endpoint}"
@@ -48,6 +68,13 @@ class S3:
         """Returns the first 1,000."""
         listing = self.curl(["?list-type=2&prefix=" + urllib.parse.quote(prefix, safe="")], check=True, capture_output=True, text=True)
         return re.findall("<Key>(.*?)</Key>", listing.stdout)
+
+    def get(self, key):
+        return self.curl(["/" + key], check=True, stdout=subprocess.PIPE).stdout
+
+    def put(self, key, content):
+        self.curl(["/" + key], "--request", "PUT", "--header", "Content-Type: application/octet-stream", "--data-binary", "@-",
+                  input=content, check=True)
 
     def delete(self, prefix):
         while keys := self.keys(prefix):
@@ -67,23 +94,14 @@ class S3:
 @contextlib.contextmanager
 def s3_server(program):
     """Yields an S3 with an empty bucket. Meanwhile, new processes inherit its credentials."""
-    services = ["s3.port", "s3.port.grpc"] + [f"{part}.port{kind}" for part in ("master", "volume", "filer") for kind in ("", ".grpc")]
-    ports = dict(zip(services, free_ports(len(services))))
     identity = {"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin", "Read", "Write", "List"]}
-    with tempfile.TemporaryDirectory() as directory, open(directory + "/log", "w") as log:
+    with tempfile.TemporaryDirectory() as directory:
         with open(directory + "/identities.json", "w") as file:
             json.dump({"identities": [identity]}, file)
-        server = subprocess.Popen([program, "server", "-s3", "-s3.config=identities.json", "-s3.port.iceberg=0", "-dir=.",
-                                   "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=1024",
-                                   "-volume.max=100", *(f"-{name}={port}" for name, port in ports.items())],
-                                  cwd=directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        s3 = S3(program, directory)
         try:
-            s3, deadline = S3(ports["s3.port"]), time.monotonic() + START_TIMEOUT_S
-            while not s3.is_ready():
-                if server.poll() is not None or time.monotonic() > deadline:
-                    raise RuntimeError("SeaweedFS did not start:\n" + open(log.name).read()[-2000:])
+            s3.start()
             with mock.patch.dict(os.environ, AWS_ACCESS_KEY_ID=KEY_ID, AWS_SECRET_ACCESS_KEY=SECRET, AWS_SESSION_TOKEN=""):
                 yield s3
         finally:
-            server.kill()
-            server.wait()
+            s3.kill()
