@@ -1,26 +1,32 @@
 #!/usr/bin/env python3
-"""Measures the backup, a restore and a promotion against their targets, with three local nodes and SeaweedFS as the S3 server.
+"""Measures the backup, a restore, a promotion and remote storage against their targets, with three local nodes and SeaweedFS as the S3 server.
 
 docs/performance.md describes the method. The exit status is 0 even if a target is missed, and 77 if SeaweedFS cannot be installed."""
 import argparse
 import contextlib
 import json
 import os
+import random
 import re
+import shutil
+import socket
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
-STEPS = ("loss", "cost", "requests", "restore", "promotion")
+STEPS = ("loss", "cost", "requests", "restore", "promotion", "remote")
 parser = argparse.ArgumentParser(description=__doc__.split("\n")[0], formatter_class=argparse.ArgumentDefaultsHelpFormatter)
 parser.add_argument("build")
 parser.add_argument("--only", action="append", choices=STEPS, help="run only this step; repeatable")
 parser.add_argument("--seconds", type=int, default=30, help="measured time of each load")
 parser.add_argument("--rounds", type=int, default=3, help="pairs of loads with and without a backup")
-parser.add_argument("--mebibytes", type=int, default=1024, help="size of the topic to restore")
+parser.add_argument("--mebibytes", type=int, default=1024, help="size of the topic to restore, to replay and to copy")
 parser.add_argument("--partitions", type=int, default=1000, help="partitions of the large topic")
 parser.add_argument("--interval", help="the nodes' archive-interval, instead of its default")
 parser.add_argument("--directory", action="store_true", help="measure the cost with a file:// archive, whose server uses no CPU time")
@@ -36,11 +42,12 @@ from install import NotInstalled  # noqa: E402
 from report import Report, Target  # noqa: E402
 
 SKIPPED, PATIENCE_S, DOWNLOADS = 77, 600, 8
+HISTORY_PARTITIONS, LOCAL_SHARE, SEEKS, BUCKET_DELAY_S = 3, 0.05, 30, 0.03
 US = "Flotilla"
 
 
-def site(url=None, nodes=3):
-    return cluster("--nodes", str(nodes), *(["--archive", url] if url else []), "--archive-key", key_file,
+def site(url=None, *more, nodes=3):
+    return cluster("--nodes", str(nodes), *(["--archive", url] if url else []), "--archive-key", key_file, *more,
                    *([f"--node-option=--archive-interval={options.interval}"] if options.interval else []))
 
 
@@ -55,8 +62,27 @@ def await_backup(c):
     eventually(lambda: (s := ask(c, "backup", "status"))["time_ms"] - s.get("lag_ms", s["time_ms"]) > now_ms, PATIENCE_S)
 
 
-def create_topic(c, name, partitions):
-    c.tool("topic", "create", name, "--partitions", str(partitions), "--timeout", "120s")
+def create_topic(c, name, partitions, *settings):
+    c.tool("topic", "create", name, "--partitions", str(partitions), "--timeout", "120s", *(f"--config={setting}" for setting in settings))
+
+
+def fill(c, topic):
+    subprocess.run(f"head -c {options.mebibytes * 768}K /dev/urandom | base64 -w 1024 | flotilla produce {topic}", shell=True, check=True,
+                   env=c.environment, stdout=subprocess.DEVNULL)
+    await_backup(c)
+
+
+def download(prefix):
+    """Returns the MB/s at which curl gets the objects."""
+    paths = ["/" + key for key in s3.keys(prefix)]
+    start = time.monotonic()
+    sizes = s3.curl(paths, "--parallel", "--parallel-max", str(DOWNLOADS), "--write-out", "%{size_download} ",
+                    *["--output", os.devnull] * len(paths), check=True, stdout=subprocess.PIPE).stdout
+    return sum(map(int, sizes.split())) / (time.monotonic() - start) / 1e6
+
+
+def read_metrics(addresses):
+    return "".join(urllib.request.urlopen(f"http://{address}/metrics").read().decode() for address in addresses)
 
 
 @contextlib.contextmanager
@@ -88,12 +114,16 @@ def measure_loss():
     report.add(US, "data lost with the site, at worst", max(ages), "s", Target("at most", 15))
 
 
-def run_bench(url, command, pattern, unit):
+def bench_figure(c, command, pattern, unit, *more):
+    rows = map(json.loads, c.tool("bench", command, "--duration", f"{options.seconds}s", "--json", *more).splitlines())
+    return next(row["figure"] for row in rows if re.search(pattern, row["name"]) and row["unit"] == unit)
+
+
+def run_bench(url, *bench):
     with site(url) as c:
         if url:
             await_backup(c)
-        rows = map(json.loads, c.tool("bench", command, "--duration", f"{options.seconds}s", "--json").splitlines())
-        return next(row["figure"] for row in rows if re.search(pattern, row["name"]) and row["unit"] == unit)
+        return bench_figure(c, *bench)
 
 
 def compare(*bench):
@@ -119,8 +149,7 @@ def measure_cost():
 def count_requests(c):
     """Returns the requests per minute that change the bucket, and the others."""
     def totals():
-        text = "".join(urllib.request.urlopen(f"http://{address}/metrics").read().decode() for address in c.addresses)
-        counts = re.findall(r'^flotilla_bucket_requests_total{operation="(\w+)"} (\d+)', text, re.M)
+        counts = re.findall(r'^flotilla_bucket_requests_total{operation="(\w+)"} (\d+)', read_metrics(c.addresses), re.M)
         return [sum(int(n) for operation, n in counts if (operation in ("get", "list")) == reads) for reads in (False, True)]
 
     await_backup(c)
@@ -144,15 +173,9 @@ def measure_requests():
 def measure_restore():
     with site(s3.url("restore")) as c:
         create_topic(c, "data", 12)
-        subprocess.run(f"head -c {options.mebibytes * 768}K /dev/urandom | base64 -w 1024 | flotilla produce data", shell=True, check=True,
-                       env=c.environment, stdout=subprocess.DEVNULL)
-        await_backup(c)
+        fill(c, "data")
         size = ask(c, "backup", "status")["bytes"]
-    paths = ["/" + key for key in s3.keys("restore/data/")]
-    start = time.monotonic()
-    sizes = s3.curl(paths, "--parallel", "--parallel-max", str(DOWNLOADS), "--write-out", "%{size_download} ",
-                    *["--output", os.devnull] * len(paths), check=True, stdout=subprocess.PIPE).stdout
-    download_rate = sum(map(int, sizes.split())) / (time.monotonic() - start) / 1e6
+    download_rate = download("restore/data/")
     for nodes in (1, 3):
         with site(nodes=nodes) as c:
             start = time.monotonic()
@@ -176,6 +199,123 @@ def measure_promotion():
         standby.tool("produce", "load", "first", "--timeout", "120s")
         report.add(US, f"promotion until the first acknowledgement, {options.partitions:,} partitions", time.monotonic() - start, "s",
                    Target("at most", 10))
+
+
+def sum_metric(addresses, name):
+    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)", read_metrics(addresses), re.M)))
+
+
+def history(c):
+    return ask(c, "topic", "describe", "history")["partition_details"]
+
+
+def await_eviction(c, local_bytes):
+    eventually(lambda: sum(partition["size_bytes"] for partition in history(c)) <= local_bytes, PATIENCE_S)
+
+
+def replace_disk(c, subject):
+    c.local("kill", "3")
+    eventually(lambda: all(partition["in_sync"] and 3 not in partition["in_sync"] for partition in history(c)), PATIENCE_S)
+    shutil.rmtree(c.directory + "/node-3/data")
+    os.sync()
+    start = time.monotonic()
+    c.local("restart", "3")
+    eventually(lambda: all(3 in partition["in_sync"] for partition in history(c)), PATIENCE_S)
+    report.add(subject, "replacement of a node", time.monotonic() - start, "s", Target("at most", 0.1, is_ratio=True))
+    report.add(subject, "  copied", sum_metric(c.addresses[2:], "flotilla_raft_catchup_bytes_total") / 1e6, "MB")
+
+
+def restart(c, endpoint):
+    """Empties the nodes' caches."""
+    c.local("stop")
+    with mock.patch.dict(os.environ, AWS_ENDPOINT_URL_S3=endpoint):
+        c.local("start")
+    eventually(lambda: ask(c, "cluster", "status")["healthy"], PATIENCE_S)
+
+
+def replay(c, name, download_rate, is_done=lambda: True):
+    """Reads the topic until `is_done`. Bytes that a node's cache has served do not count."""
+    def received_bytes():
+        return sum_metric(c.addresses, "flotilla_bucket_received_bytes_total")
+
+    before, start, read_bytes = received_bytes(), time.monotonic(), 0
+    while not read_bytes or not is_done():
+        records = len(c.tool("consume", "history", "--exit-at-end", "--format", "."))
+        assert records == options.mebibytes * 1024, f"the replay has {records} records"
+        read_bytes += records * 1024
+    seconds = time.monotonic() - start
+    for subject, rate in [(US, min(read_bytes, received_bytes() - before) / seconds / 1e6), ("download", download_rate)]:
+        report.add(subject, name, rate, "MB/s", Target("at least", 0.7, is_ratio=True))
+
+
+@contextlib.contextmanager
+def distant_s3():
+    """Yields the endpoint of a proxy that delays each request."""
+    def forward(source, target, has_response, is_client):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(1 << 20):
+                if not is_client:
+                    has_response.set()
+                elif has_response.is_set():
+                    has_response.clear()
+                    time.sleep(BUCKET_DELAY_S)
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+    def serve():
+        with contextlib.suppress(OSError):
+            while True:
+                client, server, has_response = listener.accept()[0], socket.create_connection(("127.0.0.1", s3.port)), threading.Event()
+                has_response.set()
+                for source, target in [(client, server), (server, client)]:
+                    target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    threading.Thread(target=forward, args=(source, target, has_response, source is client), daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        yield f"http://127.0.0.1:{listener.getsockname()[1]}"
+
+
+def seek(c, partition):
+    """Returns the milliseconds from the start of a new consumer until it has exited with one record."""
+    offset, start = str(random.randrange(partition["end_offset"])), time.monotonic()
+    assert c.tool("consume", "history", "--partition", str(partition["partition"]), "--from", offset, "--count", "1", "--format", "%o") == offset
+    return (time.monotonic() - start) * 1000
+
+
+def measure_remote():
+    size = options.mebibytes << 20
+    with site(s3.url("local")) as c:
+        create_topic(c, "history", HISTORY_PARTITIONS)
+        fill(c, "history")
+        replace_disk(c, "all local")
+    s3.delete("local/")
+    # The URL has no endpoint, so that the nodes can later reach the same bucket through the proxy.
+    with mock.patch.dict(os.environ, AWS_ENDPOINT_URL_S3=s3.endpoint), site(f"s3://{s3_server.BUCKET}/remote", "--node-option=--retention-check=1s") as c:
+        create_topic(c, "history", HISTORY_PARTITIONS, "remote.storage.enable=true", f"local.retention.bytes={int(size * LOCAL_SHARE / HISTORY_PARTITIONS)}")
+        fill(c, "history")
+        await_eviction(c, 1.5 * LOCAL_SHARE * size + (HISTORY_PARTITIONS << 21))
+        replace_disk(c, US)
+
+        c.tool("topic", "alter", "history", "--config", "local.retention.ms=1000")
+        await_eviction(c, 1 << 16)
+        download_rate = statistics.median(download("remote/remote/") for _ in range(options.rounds))
+        restart(c, s3.endpoint)
+        replay(c, "replay from the bucket", download_rate)
+
+        restart(c, s3.endpoint)
+        bench, name = (c, "e2e", "ack.*p99$", "ms", "--rate", "1000"), "p99 of an acknowledgement at 1,000 records/s during a replay"
+        report.add("no replay", name, bench_figure(*bench), "ms", Target("at most", 2, is_ratio=True))
+        with ThreadPoolExecutor() as pool:
+            p99_ms = pool.submit(bench_figure, *bench)
+            replay(c, "  the replay meanwhile", download_rate, p99_ms.done)
+        report.add(US, name, p99_ms.result(), "ms")
+
+        with distant_s3() as endpoint:
+            restart(c, endpoint)
+            times_ms = [seek(c, partition) for partition in random.choices([p for p in history(c) if p["end_offset"]], k=SEEKS)]
+        for name, summarize in [("median", statistics.median), ("at worst", max)]:
+            report.add(US, f"first record at an old offset with 30 ms per request, {name}", summarize(times_ms), "ms", Target("at most", 200))
 
 
 try:
