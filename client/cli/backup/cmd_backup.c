@@ -203,8 +203,9 @@ static void print_verification(const json_t *r)
     if (omitted > 0)
         display_field("", "and %" PRId64 " more", omitted);
     if (has_state(r, "damaged"))
-        puts("\nIf the key is right and the cluster still runs, `flotilla backup restart` uploads everything "
-             "again.");
+        puts(
+            "\nIf the key is right and the cluster still runs, `flotilla backup restart` uploads everything "
+            "again,\nexcept the objects under remote/, which have no other copy; see docs/how-to/topics.md.");
 }
 
 /* Replaces `job` until it has ended. A signal cancels it. Returns 0 or a library error. */
