@@ -46,6 +46,9 @@ struct raft_group_callbacks {
      * `next_offset` is the first offset after the snapshot; all earlier ones are committed. Returns 0, or
      * nonzero if the state is invalid. */
     int (*restore)(void *data, const void *state, size_t size, int64_t next_offset);
+    /* Returns the offset below which a snapshot's state has the records outside the log, or 0. An only
+     * replica that has lost its log up to that offset continues there. May be NULL. */
+    int64_t (*remote_end)(const void *state, size_t size);
     /* Reports that a wiped replica has applied everything that was committed before its disk was replaced.
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */
@@ -130,6 +133,9 @@ uint64_t raft_group_applied_index(const struct raft_group *g);
 uint64_t raft_group_snapshot_index(const struct raft_group *g);
 /* Returns the index of the newest snapshot that would survive a crash, or 0. A pin (image.h) can lower it. */
 uint64_t raft_group_durable_snapshot_index(struct raft_group *g);
+/* Returns true if a durable snapshot covers the applied entry `index`. Otherwise it hastens that snapshot,
+ * without waking the Raft group, and the caller polls. Must not be called from a callback of the group. */
+bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index);
 /* Returns the lowest offset that this replica could send to a follower from memory, where compaction does not
  * reach, or INT64_MAX. The next snapshot releases the entries below the log's cleaned offset. */
 int64_t raft_group_memory_start_offset(const struct raft_group *g);

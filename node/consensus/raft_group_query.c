@@ -2,7 +2,6 @@
 #include "node/consensus/leader/replica_progress.h"
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/snapshots.h"
 #include "node/storage/journal/stagger.h"
 #include "proto/node_id.h"
 

@@ -162,6 +162,8 @@ void partition_state_encode(const struct partition *p, struct bytes *out);
 /* Replaces the producer table and the states of the state machine and the extension with those of a
  * snapshot. A `size` of 0 selects the empty state. Returns 0, or ERR_CORRUPT with all of them left empty. */
 int partition_state_decode(struct partition *p, const void *data, size_t size);
+/* Returns the end of a snapshot's remote log, but at least its start offset, or 0 without a remote log. */
+int64_t partition_state_remote_end(const void *data, size_t size);
 
 /* ---- waking watchers and throttled fetches (watch.c, fetch.c) ---- */
 

@@ -242,6 +242,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
     .restore = on_restore,
+    .remote_end = partition_state_remote_end,
     .members_changed = on_members_changed,
     .failed = on_failed,
 };

@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 /* Storage for the messages that a PartitionState points to while it is packed. */
@@ -209,4 +210,17 @@ int partition_state_decode(struct partition *p, const void *data, size_t size)
     if (status != 0)
         (void)restore(p, &empty);
     return status;
+}
+
+int64_t partition_state_remote_end(const void *data, size_t size)
+{
+    Flotilla__PartitionState *state = size > 0 ? flotilla__partition_state__unpack(NULL, size, data) : NULL;
+    struct remote_log remote = {0};
+    int64_t end = 0;
+    if (state != NULL && remote_log_decode(&remote, state->remote.data, state->remote.len) == 0 &&
+        !remote_log_is_empty(&remote))
+        end = max_i64(remote_log_end_offset(&remote), state->log_start_offset);
+    remote_log_close(&remote);
+    flotilla__partition_state__free_unpacked(state, NULL);
+    return end;
 }

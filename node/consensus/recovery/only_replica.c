@@ -4,7 +4,10 @@
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
- * ones are applied. If no usable entries remain, the log restarts after the snapshot. */
+ * ones are applied. If no usable entries remain, the log restarts after the snapshot.
+ *
+ * With remote storage, the log restarts at the end of the remote log if it would not reach that. Any earlier,
+ * offsets would have two different records. Any later, the gap would cost all remote records. */
 #include "node/consensus/raft_group_internal.h"
 
 static void accept_corruption(struct raft_group *g)
@@ -28,7 +31,15 @@ static void put_snapshot(struct raft_group *g, const Flotilla__SnapshotRecord *r
 static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
 {
     uint64_t last = log_last_index(g->log);
-    if (last < log_first_index(g->log) || log_first_index(g->log) > record->index + 1) {
+    bool is_usable = last >= log_first_index(g->log) && log_first_index(g->log) <= record->index + 1;
+    int64_t remote_end = g->callbacks->remote_end != NULL
+                             ? g->callbacks->remote_end(record->state.data, record->state.len)
+                             : 0;
+    if (remote_end > 0 && (!is_usable || log_end_offset(g->log) < remote_end)) {
+        record->next_offset = remote_end;
+        put_snapshot(g, record);
+        log_reset(g->log, record->index + 1, record->term, record->next_offset);
+    } else if (!is_usable) {
         log_reset(g->log, record->index + 1, record->term, record->next_offset);
     } else if (last < record->index) {
         record->index = last;

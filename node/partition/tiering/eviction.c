@@ -2,10 +2,10 @@
  *
  * The durable snapshot must cover the command, and with it the chunks. After a crash, the replica would
  * otherwise start with neither the records nor the knowledge that the bucket has them. */
-#include "node/consensus/snapshots.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
 /* A backup can pin the segments for long. The periodic retention check takes over from the polls. */
@@ -32,6 +32,8 @@ void tiering_note_restore(struct partition *p)
     if (p->tiering.work == NULL && p->tiering.evicted_offset == 0)
         return;
     struct tiering_work *w = tiering_work(p);
+    /* An only replica can have lost its last records, whose offsets are then used again. */
+    p->tiering.evicted_offset = min_i64(p->tiering.evicted_offset, p->high_watermark);
     w->oldest = w->newest = (struct uncovered_eviction){0};
     w->covered_offset = p->tiering.evicted_offset;
     w->polls_left = POLLS_MAX;

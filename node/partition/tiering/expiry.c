@@ -159,8 +159,9 @@ static int64_t age_offset(const struct partition *p, int64_t oldest_ms, int64_t 
         const struct remote_part *part = &remote->parts[i];
         if (part->max_timestamp_ms >= oldest_ms)
             return offset;
+        /* The part may end with blocks without timestamps, so only the search can delete it. */
         if (part->max_timestamp_ms >= 0)
-            offset = part->end_offset;
+            offset = part->first_offset;
     }
     return raise_by_segments(p, offset, -1, oldest_ms, held_offset);
 }

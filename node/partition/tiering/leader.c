@@ -141,6 +141,16 @@ static bool start_page(struct tiering_work *w)
     return first < remote->count;
 }
 
+/* A stream that has become a tiered topic may still have to erase records, which the bucket would keep. */
+static bool awaits_erasure(const struct partition *p)
+{
+    const struct removals *r = &p->removals;
+    return remote_log_is_empty(&p->tiering.log) && partition_has_removals(p) &&
+           r->state.erased_end > partition_start_offset(p) &&
+           (r->state.has_erasure || p->cleaner.pass != NULL ||
+            offset_set_from(&r->reclaimable, partition_start_offset(p)).first < r->state.erased_end);
+}
+
 static void start_chunk(struct tiering_work *w)
 {
     struct partition *p = w->partition;
@@ -148,7 +158,7 @@ static void start_chunk(struct tiering_work *w)
     int64_t start = partition_start_offset(p), stable = partition_last_stable_offset(p);
     int64_t from = remote_log_is_empty(remote_of(w)) ? start : remote_log_end_offset(remote_of(w));
     /* The start offset is committed first. The remote log could otherwise move it backwards. */
-    if (start > p->start_offset || from >= stable || from < log_start_offset(log))
+    if (start > p->start_offset || from >= stable || from < log_start_offset(log) || awaits_erasure(p))
         return;
     uint64_t rest = log_bytes_from(log, from);
     size_t full = leader_full_chunk_bytes(p);

@@ -109,6 +109,51 @@ uint64_t partition_upload_backlog_bytes(const struct partition *p)
     return from < w->due_offset ? log_bytes_from(log, from) - log_bytes_from(log, w->due_offset) : 0;
 }
 
+/* ---- metrics ---- */
+
+static double read_local_bytes(void *p)
+{
+    return (double)log_size_bytes(partition_storage(p));
+}
+
+static double read_remote_bytes(void *p)
+{
+    return (double)partition_remote_bytes(p);
+}
+
+static double read_local_start(void *p)
+{
+    return (double)partition_local_start_offset(p);
+}
+
+static double read_backlog_bytes(void *p)
+{
+    return (double)partition_upload_backlog_bytes(p);
+}
+
+static void add_metrics(struct tiering_work *w)
+{
+    static const struct {
+        const char *name, *help;
+        double (*read)(void *p);
+    } gauges[TIERING_METRICS] = {
+        {"flotilla_partition_local_bytes", "Size of this replica's segments, with remote storage",
+         read_local_bytes},
+        {"flotilla_partition_remote_bytes", "Size of the records in the bucket", read_remote_bytes},
+        {"flotilla_partition_local_start_offset", "Offset of the first record on this replica's disk",
+         read_local_start},
+        {"flotilla_partition_upload_backlog_bytes",
+         "Records beyond the local retention that are not in the bucket yet", read_backlog_bytes},
+    };
+    struct partition *p = w->partition;
+    w->has_metrics = true;
+    for (unsigned i = 0; i < TIERING_METRICS; i++) {
+        metrics_add_gauge(p->broker->options.metrics, &w->metrics[i], gauges[i].name, gauges[i].help, NULL,
+                          gauges[i].read, p);
+        metrics_borrow_labels(&w->metrics[i], p->metrics.labels);
+    }
+}
+
 /* ---- scheduling ---- */
 
 struct tiering_work *tiering_work(struct partition *p)
@@ -153,13 +198,17 @@ static bool expires_soon(const struct tiering_work *w)
 
 static void step(struct tiering_work *w, bool with_active)
 {
+    if (!w->has_metrics)
+        add_metrics(w);
     follow_term(w);
     eviction_step(w);
     if (w->term == 0)
         return;
     leader_measure(w, with_active);
     leader_step(w);
-    if (w->retry_ns > env_now_ns(w->partition->broker->env) || expires_soon(w))
+    /* A backlog may wait for the metadata or the store, which report no event. */
+    if (w->retry_ns > env_now_ns(w->partition->broker->env) || expires_soon(w) ||
+        partition_upload_backlog_bytes(w->partition) > 0)
         tick_later(w);
 }
 
@@ -219,6 +268,9 @@ void tiering_note_change(struct partition *p)
     env_task_cancel(p->broker->env, &w->step);
     env_timer_stop(p->broker->env, &w->tick);
     env_timer_stop(p->broker->env, &w->poll);
+    for (unsigned i = 0; i < TIERING_METRICS && w->has_metrics; i++)
+        metrics_remove(&w->metrics[i]);
+    w->has_metrics = false;
 }
 
 void tiering_check(struct partition *p)

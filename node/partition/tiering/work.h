@@ -24,11 +24,15 @@ struct expiry {
     struct remote_part young; /* Becomes kept_by_age once the search has succeeded. */
 };
 
+enum { TIERING_METRICS = 4 };
+
 struct tiering_work {
     struct partition *partition;
     struct env_task step;
     struct env_timer tick; /* Runs while records arrive, or a change waits to be repeated. */
     uint64_t unchecked_bytes;
+    bool has_metrics;
+    struct metric metrics[TIERING_METRICS];
 
     /* Eviction, on every replica. */
     struct uncovered_eviction oldest, newest;

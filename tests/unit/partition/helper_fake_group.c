@@ -2,7 +2,6 @@
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/cluster/role.h"
-#include "node/consensus/snapshots.h"
 #include "proto/util/memory.h"
 #include <assert.h>
 #include <setjmp.h>

@@ -57,15 +57,21 @@ void crash(unsigned node)
     cluster.nodes[node] = NULL;
 }
 
-void restart(unsigned node, bool wipes)
+void start_again(unsigned node, bool wipes)
 {
-    char reason[256];
+    run(1000); /* The peers must first notice that the process has ended. */
     if (wipes)
         sim_disk_wipe(cluster.hosts[node]);
     struct env *env = sim_host_restart(cluster.hosts[node]);
     if (wipes)
         assert_int_equal(env_dir_create(env, cluster.directory), 0);
     start_node(node);
+}
+
+void restart(unsigned node, bool wipes)
+{
+    char reason[256];
+    start_again(node, wipes);
     WAIT_UNTIL(cluster_ready(cluster.nodes[node]->cluster, reason, sizeof reason));
 }
 
@@ -230,12 +236,17 @@ static int64_t check_next(struct partition *p, int64_t offset)
     return check_records(req.slices, req.n, offset);
 }
 
-void assert_history(int64_t start)
+void assert_records_from(int64_t offset)
 {
     struct partition *p = leading();
-    assert_int_equal(partition_start_offset(p), start);
-    while (start < p->high_watermark)
-        start = check_next(p, start);
+    while (offset < p->high_watermark)
+        offset = check_next(p, offset);
+}
+
+void assert_history(int64_t start)
+{
+    assert_int_equal(partition_start_offset(leading()), start);
+    assert_records_from(start);
 }
 
 static void count_object(void *count, const char *name, const void *bytes, size_t size)

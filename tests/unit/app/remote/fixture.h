@@ -69,7 +69,8 @@ struct partition *replica(unsigned node); /* NULL unless it runs. */
 unsigned leader(void);                    /* Waits for one. */
 struct partition *leading(void);          /* Returns the leader's replica. */
 void crash(unsigned node);
-void restart(unsigned node, bool wipes); /* Waits until the node is ready. */
+void start_again(unsigned node, bool wipes);
+void restart(unsigned node, bool wipes); /* Also waits until the node is ready. */
 void set_bucket_down(bool is_down);
 
 /* ---- records ---- */
@@ -83,6 +84,7 @@ void settle(void);
 /* Checks that the leader starts at `start`, and has every record from there on in its remote log or on its
  * disk. It reads both directly, and not as a client does. */
 void assert_history(int64_t start);
-unsigned remote_objects(void); /* Counts them in the bucket. */
+void assert_records_from(int64_t offset); /* Checks only the records. */
+unsigned remote_objects(void);            /* Counts them in the bucket. */
 
 #endif

@@ -1,0 +1,532 @@
+/* Tests uploads, eviction and retention of a partition with remote storage. */
+#include "node/cluster/archive_changes.h"
+#include "node/env/env_ops.h"
+#include "node/partition/tiering/work.h"
+#include "node/storage/log/log_cleaning.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/app/remote/fixture.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/transaction_producer.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { LOCAL_BYTES = 16384, SEGMENT_BYTES = LOCAL_BYTES / 4, BATCH_BYTES = 501, HOUR_MS = 3600000 };
+
+static const struct remote_log *remote(void)
+{
+    return &leading()->tiering.log;
+}
+
+static int64_t start(void)
+{
+    return partition_start_offset(leading());
+}
+
+static uint64_t disk_bytes(unsigned node)
+{
+    return log_size_bytes(partition_storage(replica(node)));
+}
+
+static void assert_disks_meet_limit(void)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        assert_in_range(disk_bytes(node), LOCAL_BYTES - SEGMENT_BYTES, LOCAL_BYTES + 3 * SEGMENT_BYTES);
+}
+
+static void open_with_history(const char *settings, unsigned batches)
+{
+    open_topic(unit_seed(), settings);
+    write_batches(batches);
+    settle();
+}
+
+static void on_done(struct cluster_op *op)
+{
+    *(int *)op->data = op->status;
+}
+
+static void delete_records(int64_t offset)
+{
+    int status = PENDING;
+    struct cluster_op op = {.data = &status};
+    cluster_delete_records(cluster.nodes[leader()]->cluster, &op, topic_id,
+                           &(struct cluster_partition_start){0, offset}, 1, 0, on_done);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+}
+
+/* Returns with an object on its way to a slow bucket. */
+static void write_until_uploading(void)
+{
+    sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_min_ns = 200 * NS_PER_MS,
+                                                             .latency_max_ns = 200 * NS_PER_MS});
+    while (leading()->tiering.work->upload == NULL)
+        write_batches(1);
+    run(50);
+    assert_non_null(leading()->tiering.work->upload);
+}
+
+/* ---- uploading and evicting ---- */
+
+static void test_old_records_leave_the_disks_and_stay_in_the_partition(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 400);
+    assert_disks_meet_limit();
+    assert_history(0);
+    assert_true(remote()->parts->level >= 4);
+    assert_in_range(remote()->count, 1, 10);
+    for (unsigned node = 0; node < NODES; node++)
+        assert_int_equal(partition_start_offset(replica(node)), 0);
+    assert_in_range(partition_retained_bytes(leading()), 400 * BATCH_BYTES - SEGMENT_BYTES,
+                    400 * BATCH_BYTES + SEGMENT_BYTES);
+    assert_int_equal(local_nodes_metric(&cluster, leader(),
+                                        "flotilla_partition_remote_bytes{topic=\"t\",partition=\"0\"}"),
+                     remote_log_end_offset(remote()) / BATCH_RECORDS * BATCH_BYTES);
+}
+
+static void test_records_within_half_of_local_retention_are_not_uploaded(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, LOCAL_BYTES / 2 / BATCH_BYTES);
+    assert_int_equal(remote_objects(), 0);
+    write_batches(SEGMENT_BYTES / BATCH_BYTES + 2);
+    settle();
+    assert_int_equal(remote_objects(), 1);
+    assert_int_equal(partition_local_start_offset(leading()), 0);
+}
+
+static void check_rarely(struct node_config *config)
+{
+    config->retention_check_ms = HOUR_MS;
+}
+
+static void test_appends_drive_eviction_without_the_periodic_check(void **state)
+{
+    (void)state;
+    adjust_config = check_rarely;
+    open_topic(unit_seed(), TIERED);
+    for (unsigned i = 0; i < 400; i++, run(20)) {
+        write_batches(1);
+        assert_in_range(disk_bytes(i % NODES), 0, 3 * LOCAL_BYTES);
+    }
+    settle();
+    assert_disks_meet_limit();
+    assert_history(0);
+}
+
+static void test_idle_partition_evicts_everything_and_then_rests(void **state)
+{
+    (void)state;
+    open_with_history("'remote.storage.enable': 'true', 'local.retention.ms': '3000'", 50);
+    run(5000);
+    settle();
+    for (unsigned node = 0; node < NODES; node++) {
+        assert_int_equal(partition_local_start_offset(replica(node)), 50 * BATCH_RECORDS);
+        assert_in_range(disk_bytes(node), 0, SEGMENT_BYTES);
+    }
+    WAIT_UNTIL(raft_group_is_quiescent(leading()->group));
+    uint64_t index = raft_group_applied_index(leading()->group), sequence = remote()->sequence;
+    for (unsigned i = 0; i < 100; i++, run(100))
+        assert_true(raft_group_is_quiescent(leading()->group));
+    assert_int_equal(raft_group_applied_index(leading()->group), index);
+    assert_int_equal(remote()->sequence, sequence);
+    for (unsigned node = 0; node < NODES; node++) {
+        const struct tiering_work *w = replica(node)->tiering.work;
+        assert_false(env_timer_running(&w->tick) || env_timer_running(&w->poll));
+    }
+    assert_history(0);
+}
+
+static void test_outage_keeps_records_local_until_the_bucket_returns(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 60);
+    set_bucket_down(true);
+    int64_t end = remote_log_end_offset(remote());
+    write_batches(200);
+    run(20000);
+    for (unsigned node = 0; node < NODES; node++)
+        assert_true(partition_local_start_offset(replica(node)) <= end);
+    assert_true(partition_upload_backlog_bytes(leading()) > 150 * BATCH_BYTES);
+    set_bucket_down(false);
+    settle();
+    assert_disks_meet_limit();
+    assert_history(0);
+}
+
+static void test_crashes_and_bucket_faults_lose_nothing(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_max_ns = 20 * NS_PER_MS,
+                                                             .errors = 50000,
+                                                             .lost_responses = 5000,
+                                                             .late_writes = 5000});
+    for (unsigned round = 0; round < 12; round++) {
+        write_batches(20 + (unsigned)sim_random(cluster.sim, 40));
+        run(sim_random(cluster.sim, 100));
+        unsigned victim = leader();
+        for (unsigned node = 0; node < NODES; node++)
+            if (node == victim || round % 3 == 0)
+                crash(node);
+        for (unsigned node = 0; node < NODES; node++)
+            if (cluster.nodes[node] == NULL)
+                start_again(node, false);
+        assert_int_equal(start(), 0);
+    }
+    set_bucket_down(false);
+    settle();
+    assert_disks_meet_limit();
+    assert_history(0);
+}
+
+static void test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    unsigned node = (leader() + 1) % NODES;
+    sim_disk_latency(cluster.hosts[node], 20 * NS_PER_MS, 20 * NS_PER_MS);
+    for (unsigned round = 0; round < 3; round++) {
+        int64_t before = partition_local_start_offset(replica(node));
+        while (partition_local_start_offset(replica(node)) == before)
+            write_batches(1);
+        crash(node);
+        start_again(node, false);
+        WAIT_UNTIL(replica(node) != NULL);
+        assert_int_equal(partition_start_offset(replica(node)), 0);
+        settle();
+    }
+}
+
+static void on_transferred(void *data, int status)
+{
+    (void)data;
+    assert_int_equal(status, 0);
+}
+
+static void test_wiped_replica_copies_only_the_local_part_and_can_lead(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 400);
+    unsigned node = (leader() + 1) % NODES;
+    crash(node);
+    restart(node, true);
+    write_batches(1);
+    WAIT_UNTIL(raft_group_replica_can_take_over(leading()->group, node + 1));
+    assert_in_range(local_nodes_metric(&cluster, node, "flotilla_raft_catchup_bytes_total"), 1,
+                    3 * LOCAL_BYTES);
+    assert_int_equal(raft_group_transfer(leading()->group, node + 1, on_transferred, NULL), 0);
+    WAIT_UNTIL(leader() == node);
+    assert_history(0);
+    write_batches(60);
+    settle();
+    assert_history(0);
+}
+
+static void on_read(struct remote_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    *(int *)req->data = (int)req->abort_count + 100;
+    slice_unref(&req->bytes);
+}
+
+static void test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_block(void **state)
+{
+    struct test_producer producer;
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    test_producer_open(&producer, &cluster, "x", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&producer, 600000), 0);
+    assert_int_equal(test_producer_add(&producer, "t", 0), 0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    write_batches(100);
+    run(3000);
+    assert_int_equal(remote_objects(), 0);
+    assert_int_equal(test_producer_end(&producer, false), 0);
+    write_batches(60);
+    settle();
+    int aborts = PENDING;
+    struct remote_req req = {.data = &aborts};
+    remote_read(partition_remote(leading()), &req, 0, 1, 1000, on_read);
+    WAIT_UNTIL(aborts != PENDING);
+    assert_int_equal(aborts, 101);
+    assert_history(0);
+}
+
+static void test_formerly_compacted_log_is_uploaded_with_its_holes(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), "'cleanup.policy': 'compact', 'segment.bytes': '65536', 'segment.ms': '1000'");
+    write_batches(300);
+    int64_t end = leading()->high_watermark;
+    WAIT_UNTIL(log_cleaning(partition_storage(leading())).cleaned_offset == end);
+    ALTER("'cleanup.policy': 'delete'");
+    ALTER(TIERED);
+    write_batches(100);
+    run(3000);
+    settle();
+    assert_true(partition_local_start_offset(leading()) > end);
+    assert_in_range(remote_log_bytes(remote()), 0, 101 * BATCH_BYTES);
+    assert_int_equal(start(), 0);
+    assert_records_from(end - 1);
+}
+
+static void set_paused(bool is_paused)
+{
+    int status = PENDING;
+    struct cluster_op op = {.data = &status};
+    struct cluster *c = cluster.nodes[leader()]->cluster;
+    struct archive_meta meta = *metadata_archive(cluster_metadata(c));
+    meta.is_paused = is_paused;
+    cluster_set_archive(c, &op, &meta, 0, on_done);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+}
+
+static void test_paused_cluster_evicts_nothing(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    set_paused(true);
+    write_batches(100);
+    run(5000);
+    assert_int_equal(partition_local_start_offset(leading()), 0);
+    set_paused(false);
+    settle();
+    assert_disks_meet_limit();
+}
+
+/* ---- total retention ---- */
+
+static void test_size_limit_counts_each_record_once_and_trims_inside_pages(void **state)
+{
+    enum { BATCHES = 400, LIMIT = 150000 };
+    (void)state;
+    open_with_history(TIERED ", 'retention.bytes': '150000'", BATCHES);
+    assert_in_range((BATCHES - start() / BATCH_RECORDS) * BATCH_BYTES, LIMIT - 1000, LIMIT + SEGMENT_BYTES);
+    assert_true(remote()->parts->first_offset < remote()->first_offset);
+    assert_in_range(start() - remote()->first_offset, 0, 12 * BATCH_RECORDS);
+    assert_history(start());
+}
+
+static void test_age_limit_deletes_only_expired_blocks(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    int64_t now_ms = partition_time_ms(leading());
+    write_batches_at(100, now_ms - 2 * HOUR_MS);
+    write_batches_at(200, now_ms);
+    settle();
+    ALTER("'retention.ms': '3600000'");
+    run(3000);
+    assert_in_range(start(), 98 * BATCH_RECORDS, 100 * BATCH_RECORDS);
+    assert_history(start());
+    ALTER("'retention.ms': '1'");
+    run(3000);
+    assert_true(remote_log_is_empty(remote()));
+    assert_history(300 * BATCH_RECORDS);
+}
+
+static void on_appended(struct proposal *proposal, int status)
+{
+    *(int *)proposal->data = status;
+}
+
+/* Bypasses the produce path, which would set a timestamp. Compaction leaves such batches behind. */
+static void append_without_timestamps(void)
+{
+    int status = PENDING;
+    struct proposal proposal = {.data = &status};
+    struct bytes bytes = {0};
+    make_batch(&bytes, "r", 1, BATCH_NO_TIMESTAMP);
+    struct slice batch = slice_copy(bytes.data, bytes.size);
+    assert_int_equal(raft_group_propose(leading()->group, &proposal, &batch, on_appended), 0);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+    slice_unref(&batch);
+    bytes_close(&bytes);
+}
+
+static void test_records_without_timestamps_expire_only_with_their_successors(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    int64_t now_ms = partition_time_ms(leading());
+    write_batches_at(50, now_ms - 2 * HOUR_MS);
+    for (unsigned i = 0; i < 600; i++)
+        append_without_timestamps();
+    write_batches_at(150, now_ms);
+    settle();
+    ALTER("'retention.ms': '3600000'");
+    run(3000);
+    assert_in_range(start(), 50 * BATCH_RECORDS, 50 * BATCH_RECORDS + 16);
+}
+
+static void test_attached_queue_holds_back_age_limit_but_not_eviction(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest'}}");
+    write_batches(200);
+    settle();
+    assert_disks_meet_limit();
+    ALTER("'retention.ms': '1'");
+    run(3000);
+    assert_history(0);
+}
+
+static void test_size_limit_applies_during_an_outage(void **state)
+{
+    (void)state;
+    open_with_history(TIERED ", 'retention.bytes': '50000'", 80);
+    set_bucket_down(true);
+    write_batches(200);
+    run(5000);
+    assert_in_range((280 - start() / BATCH_RECORDS) * BATCH_BYTES, 49000, 50000 + 2 * SEGMENT_BYTES);
+    set_bucket_down(false);
+    settle();
+    assert_disks_meet_limit();
+    assert_history(start());
+}
+
+static void test_deleting_records_during_uploads_keeps_the_rest(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 100);
+    for (unsigned round = 0; round < 8; round++) {
+        write_until_uploading();
+        /* The offset lies inside a batch, and alternately inside and beyond the remote log. */
+        int64_t offset = (round % 2 == 0 ? remote_log_end_offset(remote()) : leading()->high_watermark) - 2;
+        delete_records(offset);
+        set_bucket_down(false);
+        write_batches(80);
+        settle();
+        assert_in_range(offset - remote()->first_offset, 0, 12 * BATCH_RECORDS);
+        assert_history(offset);
+    }
+}
+
+static void test_full_disk_does_not_apply_total_limits_to_its_segments(void **state)
+{
+    (void)state;
+    open_with_history(TIERED ", 'retention.ms': '3600000'", 0);
+    int64_t now_ms = partition_time_ms(leading());
+    write_batches_at(10, now_ms);
+    write_batches_at(100, now_ms - 2 * HOUR_MS); /* The local segments look expired. */
+    settle();
+    unsigned node = (leader() + 1) % NODES;
+    sim_disk_capacity(cluster.hosts[node], 1);
+    while (!raft_group_disk_is_full(replica(node)->group))
+        write_batches_at(1, now_ms - 2 * HOUR_MS);
+    run(3000);
+    assert_int_equal(partition_start_offset(replica(node)), 0);
+    sim_disk_capacity(cluster.hosts[node], UINT64_C(1) << 40);
+    settle();
+    assert_history(0);
+}
+
+/* ---- turning it off ---- */
+
+#define OFF "'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true'"
+
+static void test_turning_off_keeps_local_records_and_can_be_reversed(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 200);
+    write_until_uploading();
+    ALTER(OFF);
+    WAIT_UNTIL(remote_log_is_empty(remote()));
+    int64_t evicted = leading()->tiering.evicted_offset;
+    run(3000);
+    assert_true(remote_log_is_empty(remote()));
+    assert_in_range(evicted, 150 * BATCH_RECORDS, 190 * BATCH_RECORDS);
+    assert_history(evicted);
+    set_bucket_down(false);
+    ALTER(TIERED);
+    write_batches(100);
+    settle();
+    assert_disks_meet_limit();
+    assert_history(evicted);
+}
+
+static void test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 100);
+    ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
+    run(100);
+    uint64_t sequence = remote()->sequence;
+    int64_t local_start = partition_local_start_offset(leading());
+    write_batches(100);
+    run(3000);
+    assert_int_equal(remote()->sequence, sequence);
+    assert_int_equal(partition_local_start_offset(leading()), local_start);
+    assert_history(0);
+}
+
+/* ---- the only replica ---- */
+
+static void on_range(struct log_range_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, ERR_CORRUPT);
+}
+
+static void test_only_replica_that_loses_uploaded_records_continues_after_them(void **state)
+{
+    char directory[256], path[300];
+    (void)state;
+    open_topic_with_replicas(unit_seed(), 1, TIERED);
+    write_batches(200);
+    settle();
+    WAIT_UNTIL(raft_group_secure_snapshot(leading()->group, raft_group_applied_index(leading()->group)));
+    unsigned node = leader();
+    int64_t end = remote_log_end_offset(remote());
+    assert_true(partition_local_start_offset(leading()) < end - BATCH_RECORDS);
+    partition_directory(leading(), directory, sizeof directory);
+    snprintf(path, sizeof path, "%s/%020" PRIu64 ".log", directory,
+             log_first_index(partition_storage(leading())));
+    assert_int_equal(sim_disk_flip(cluster.hosts[node], path, 2 * BATCH_BYTES), 0);
+    struct log_range_req range;
+    struct log *log = partition_storage(leading());
+    assert_int_equal(log_read_range(log, &range, log_first_index(log), log_last_index(log), 4096, on_range),
+                     0);
+    WAIT_UNTIL(replica(node) != NULL && replica(node)->high_watermark < 200 * BATCH_RECORDS);
+    assert_int_equal(leading()->high_watermark, end);
+    write_batches(100);
+    settle();
+    assert_history(0);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_old_records_leave_the_disks_and_stay_in_the_partition),
+        TEST(test_records_within_half_of_local_retention_are_not_uploaded),
+        TEST(test_appends_drive_eviction_without_the_periodic_check),
+        TEST(test_idle_partition_evicts_everything_and_then_rests),
+        TEST(test_outage_keeps_records_local_until_the_bucket_returns),
+        TEST(test_crashes_and_bucket_faults_lose_nothing),
+        TEST(test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote),
+        TEST(test_wiped_replica_copies_only_the_local_part_and_can_lead),
+        TEST(test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_block),
+        TEST(test_formerly_compacted_log_is_uploaded_with_its_holes),
+        TEST(test_paused_cluster_evicts_nothing),
+        TEST(test_size_limit_counts_each_record_once_and_trims_inside_pages),
+        TEST(test_age_limit_deletes_only_expired_blocks),
+        TEST(test_records_without_timestamps_expire_only_with_their_successors),
+        TEST(test_attached_queue_holds_back_age_limit_but_not_eviction),
+        TEST(test_size_limit_applies_during_an_outage),
+        TEST(test_deleting_records_during_uploads_keeps_the_rest),
+        TEST(test_full_disk_does_not_apply_total_limits_to_its_segments),
+        TEST(test_turning_off_keeps_local_records_and_can_be_reversed),
+        TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
+        TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
