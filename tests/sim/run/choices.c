@@ -358,6 +358,8 @@ void run_complete_options(struct run_options *o)
         choose_for_pauses(o);
     if (run_is_disaster(o))
         choose_for_disaster(o);
+    if (o->remote == RUN_REMOTE_ON && o->clients == 0)
+        o->clients = one_run_in(o, 3, FIRST_OTHER_CHOICE + 2) ? WORKLOAD_MACHINES : 2;
     if (o->remote == RUN_REMOTE_ON && o->duration_ms == 0)
         o->duration_ms = one_run_in(o, 8, FIRST_OTHER_CHOICE + 1) ? 6000 : 1500 + o->seed * 137 % 1500;
 }

@@ -44,7 +44,7 @@ static unsigned draw_cluster(struct run *r)
     r->scenario = scenario_choose(r->sim, o->faults, (enum scenario_kind)o->scenario);
     if (run_is_disaster(o) && r->scenario == SCENARIO_LOST_MAJORITY)
         r->scenario = NO_SCENARIO;
-    if (run_is_disaster(o) && count > 3)
+    if (run_is_short(o) && count > 3)
         count -= 2;
     if (!run_has_membership(o))
         return o->nodes != 0 ? o->nodes : count;

@@ -149,13 +149,19 @@ static void await_members(struct run *r)
                      AUDIT_MS / 1000);
 }
 
+/* A search of the tiny blocks of a remote log takes a request for each, so only a standstill fails. */
 static void audit_searches(struct run *r)
 {
     search_audit_start(&r->cluster, &r->history, &r->pending_searches);
-    for (uint64_t end_ms = run_now_ms(r) + AUDIT_MS; run_now_ms(r) < end_ms && run_step(r);)
-        if (r->pending_searches == 0)
+    for (uint64_t found = UINT64_MAX; found != counters_get(r->counters, "records_searched");) {
+        found = counters_get(r->counters, "records_searched");
+        for (uint64_t end_ms = run_now_ms(r) + AUDIT_MS; run_now_ms(r) < end_ms && run_step(r);)
+            if (r->pending_searches == 0)
+                return;
+        if (r->history.violation[0] != '\0')
             return;
-    history_fail(&r->history, "no progress: a search did not end within %d s", AUDIT_MS / 1000);
+    }
+    history_fail(&r->history, "no progress: a search has found nothing for %d s", AUDIT_MS / 1000);
 }
 
 static void audit(struct run *r)
@@ -168,7 +174,7 @@ static void audit(struct run *r)
                      AUDIT_MS / 1000);
     workload_check_complete(&r->workload);
     await_members(r);
-    if (r->options->seed % 5 == 0)
+    if (r->options->seed % (r->remote != NULL ? 25 : 5) == 0)
         audit_searches(r);
 }
 

@@ -155,12 +155,18 @@ static void compare_aborts(struct txn_replicas *r, unsigned partition)
 {
     const struct sim_node *first = NULL;
     struct abort_digest expected = {0};
+    int64_t from_offset = 0; /* Replicas evict at different times. */
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
+        const struct partition *p = replica_of(r, n, partition);
+        if (p != NULL && log_start_offset(raft_group_log(partition_group(p))) > from_offset)
+            from_offset = log_start_offset(raft_group_log(partition_group(p)));
+    }
     CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         struct partition *p = replica_of(r, n, partition);
         struct abort_digest d = {0};
         if (p == NULL)
             continue;
-        log_each_abort(raft_group_log(partition_group(p)), 0, INT64_MAX, add_abort, &d);
+        log_each_abort(raft_group_log(partition_group(p)), from_offset, INT64_MAX, add_abort, &d);
         if (first == NULL) {
             first = n;
             expected = d;
