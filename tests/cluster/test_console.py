@@ -729,6 +729,7 @@ def check_backup(c, tab):
     api = Client(c.addresses[0])
     api("POST", "/topics", {"name": "orders", "partitions": 1})
     api("POST", "/topics/orders/records", {"value": "a lamp"})
+    api("POST", "/topics", {"name": "history", "partitions": 1, "settings": {"remote.storage.enable": "true"}})
     written_ms = api("GET", "/backup")["time_ms"]
     eventually(lambda: (status := api("GET", "/backup"))["time_ms"] - status.get("lag_ms", written_ms) > written_ms)
     tab.open("backup")
@@ -752,6 +753,8 @@ def check_restore(c, tab, url):
     tab.click("Finish restore")
     tab.submit("Finish restore")
     expect(tab.main).not_to_contain_text("paused")
+    tab.shows("This cluster still depends on " + url)
+    tab.shows("no archive of its own")
 
 
 def check_standby(c, tab):

@@ -157,6 +157,26 @@ const ClusterRestore = component(() => {
   };
 });
 
+/** What the remote records still need besides the cluster's own archive and its current key. */
+const remoteCopyReport = ({ sources, old_keys, done_bytes, total_bytes, obstacle }) => html`
+  <section class="stack">
+    <h2>Remote records</h2>
+    ${sources.length > 0 && html`
+      <p class="note warn" role="status">
+        This cluster still depends on ${sources.join(' and ')}. Keep what is listed here, and its keys.
+        <a href=${manualLink(`${GUIDE}#restore-remote-records`)}>Guide</a>
+      </p>`}
+    ${old_keys && html`<p class="note warn" role="status">Some remote records may still need an old key. Keep it in the key file.</p>`}
+    ${(total_bytes > 0 || obstacle) && html`
+      <div class="card stack">
+        <dl class="pairs">
+          ${total_bytes > 0 && html`<dt>Copied</dt><dd>${fmt.bytes(done_bytes)} of ${fmt.bytes(total_bytes)}</dd>`}
+          ${obstacle && html`<dt>Copy delayed</dt><dd>${obstacle}</dd>`}
+        </dl>
+        ${done_bytes < total_bytes && html`<progress aria-label="Remote copy" value=${done_bytes} max=${total_bytes}/>`}
+      </div>`}
+  </section>`;
+
 function copyReport(job) {
   const { topic, queue, vhost, state } = job;
   const href = state === 'done' && (queue ? link('queues', queue, { vhost }) : link('topics', topic));
@@ -221,6 +241,7 @@ export const Backup = component(() => {
     ${pageHeader({ title: 'Backup', summary: backup.data?.url })}
     ${whenLoaded(backup, data => html`
       ${ClusterRestore()}
+      ${data.remote_copy && remoteCopyReport(data.remote_copy)}
       ${data.state === 'off' && !data.cluster_mode && emptyState('This cluster has no backup',
         html`Give all nodes this setting, and any recent moment can be restored. <a href=${manualLink(GUIDE)}>Read the guide</a>.`,
         'archive: s3://BUCKET/PREFIX')}
