@@ -330,6 +330,11 @@ struct archive_verify *archive_verify_start(struct env *env, struct bucket *b, v
     return v;
 }
 
+void archive_verify_follow_inheritance(struct archive_verify *v, const struct bucket_options *options)
+{
+    remote_check_follow_inheritance(v->remote, options);
+}
+
 const struct verify_report *archive_verify_report(const struct archive_verify *v)
 {
     return &v->report;

@@ -35,6 +35,9 @@ struct archive_verify;
  * check. The bucket must stay open until one of the two has happened. */
 struct archive_verify *archive_verify_start(struct env *env, struct bucket *b, void (*done)(void *data),
                                             void *data);
+/* Makes a check that has just been started look for remote objects also in the archives from which the
+ * cluster was restored, while it depends on them. `options` describe its bucket; their pointers are kept. */
+void archive_verify_follow_inheritance(struct archive_verify *v, const struct bucket_options *options);
 /* Returns the results so far. The pointer is valid until the check is destroyed. */
 const struct verify_report *archive_verify_report(const struct archive_verify *v);
 /* Cancels the check if it is running, and frees it. Accepts NULL. */

@@ -2,7 +2,9 @@
  * have been read. Each part of the remote log is walked by itself, and only if it is new. */
 #include "node/archive/remote/check.h"
 #include "node/archive/catalog/fetch.h"
-#include "node/remote/walk.h"
+#include "node/archive/catalog/history.h"
+#include "node/archive/remote/inheritance.h"
+#include "node/archive/restore/reader.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -32,12 +34,19 @@ struct remote_check {
     struct checked_group *groups;
     struct id_map groups_by_id;
 
+    struct remote_buckets archives;
+    struct bucket_options inheritance; /* It has a URL until the inherited archives have been looked up. */
+    struct history_req history;
+    struct catalog newest;
+    struct archived_metadata_req load;
+
     const struct catalog *catalog;
     const struct list *position; /* Of the current group in the catalog. */
     size_t next_part;
     struct remote_walk walk;
     uint64_t reported_sequence; /* That of the last damaged object. The walk fails at such a page too. */
     struct bucket_req request;
+    size_t next_archive;
     struct parsing *parsing;
 };
 
@@ -108,9 +117,22 @@ static void on_parsed(struct env_work *job)
     end_object(c, status, message);
 }
 
+static void on_read(struct bucket_req *req, int status);
+
+static void read_object(struct remote_check *c)
+{
+    char name[BUCKET_NAME_SIZE];
+    bucket_get(c->archives.items[c->next_archive++], &c->request,
+               remote_object_name(current(c)->id, c->walk.part.object, name), 0, BUCKET_WHOLE, on_read);
+}
+
 static void on_read(struct bucket_req *req, int status)
 {
     struct remote_check *c = req->data;
+    if (status == ERR_NOT_FOUND && c->next_archive < c->archives.count) {
+        read_object(c);
+        return;
+    }
     if (status != 0) {
         end_object(c, status, req->message);
         return;
@@ -119,6 +141,49 @@ static void on_read(struct bucket_req *req, int status)
     *c->parsing = (struct parsing){.check = c, .part = c->walk.part, .content = req->content};
     req->content = slice_none();
     env_work(c->options.env, &c->parsing->job, parse, on_parsed);
+}
+
+/* ---- inherited archives ---- */
+
+static bool walk_next_part(struct remote_check *c);
+
+/* The check of the cuts reports damage in the newest moment, so that is no failure here. */
+static void end_lookup(struct remote_check *c, int status, const char *message)
+{
+    history_close(&c->history);
+    catalog_clear(&c->newest);
+    c->inheritance.url = NULL;
+    if (status != 0 && !fetch_status_is_damage(status))
+        c->options.done(c->options.data, status, message);
+    else if (!walk_next_part(c))
+        c->options.done(c->options.data, 0, "");
+}
+
+static void on_metadata(struct archived_metadata_req *req, int status)
+{
+    struct remote_check *c = req->data;
+    if (status == 0) {
+        Flotilla__Remote__Location *l = location_unpack(metadata_archive(req->metadata)->remote);
+        status = inheritance_open(&c->archives, c->options.bucket, c->inheritance, l, req->message);
+        location_free(l);
+        metadata_destroy(req->metadata);
+    }
+    end_lookup(c, status, req->message);
+}
+
+/* An earlier moment's list could hide that the archive has lost an object after adopting it. */
+static void on_newest_moment(struct history_req *req, int status)
+{
+    struct remote_check *c = req->data;
+    if (status == 0)
+        archived_metadata_load(&c->load, c->options.env, c->options.bucket, &c->newest, on_metadata);
+    else
+        end_lookup(c, status, strcpy(c->load.message, req->message));
+}
+
+void remote_check_follow_inheritance(struct remote_check *c, const struct bucket_options *options)
+{
+    c->inheritance = *options;
 }
 
 /* ---- one moment ---- */
@@ -130,6 +195,12 @@ static bool walk_next_part(struct remote_check *c)
         const struct catalog_group *group = current(c);
         if (group->remote.sequence == 0)
             continue;
+        if (c->inheritance.url != NULL) {
+            history_load(&c->history, c->options.bucket,
+                         (struct history_query){.target = HISTORY_MOMENT, .at_ms = INT64_MAX}, &c->newest,
+                         on_newest_moment);
+            return true;
+        }
         struct checked_group *g = progress(c);
         while (c->next_part < group->remote.count) {
             struct remote_log one = group->remote;
@@ -141,8 +212,7 @@ static bool walk_next_part(struct remote_check *c)
             one.first_byte = max_u64(one.first_byte, one.parts->first_byte);
             c->walk.data = c;
             c->reported_sequence = 0;
-            remote_walk_start(&c->walk, c->options.env, (struct remote_buckets){{c->options.bucket}, 1},
-                              group->id, &one);
+            remote_walk_start(&c->walk, c->options.env, c->archives, group->id, &one);
             remote_walk_next(&c->walk, on_walked);
             return true;
         }
@@ -156,7 +226,6 @@ static bool walk_next_part(struct remote_check *c)
 static void on_walked(struct remote_walk *w, int status)
 {
     struct remote_check *c = w->data;
-    char name[BUCKET_NAME_SIZE];
     if (status == 0 && w->is_done) {
         remote_walk_close(w);
         if (!walk_next_part(c))
@@ -165,8 +234,8 @@ static void on_walked(struct remote_walk *w, int status)
                (status == 0 || progress(c)->damaged_end >= w->part.end_offset)) {
         remote_walk_next(w, on_walked);
     } else if (status == 0) {
-        bucket_get(c->options.bucket, &c->request, remote_object_name(current(c)->id, w->part.object, name),
-                   0, BUCKET_WHOLE, on_read);
+        c->next_archive = 0;
+        read_object(c);
     } else if (c->reported_sequence == w->part.object.sequence && fetch_status_is_damage(status)) {
         remote_walk_next(w, on_walked);
     } else {
@@ -212,7 +281,9 @@ struct remote_check *remote_check_create(const struct remote_check_options *opti
 {
     struct remote_check *c = memory_zalloc(sizeof *c);
     c->options = *options;
-    c->request.data = c;
+    c->request.data = c->history.data = c->load.data = c;
+    c->archives = (struct remote_buckets){{options->bucket}, 1};
+    catalog_init(&c->newest);
     return c;
 }
 
@@ -222,6 +293,10 @@ void remote_check_destroy(struct remote_check *c)
         return;
     remote_walk_close(&c->walk);
     bucket_cancel(&c->request);
+    archived_metadata_cancel(&c->load);
+    history_close(&c->history);
+    catalog_clear(&c->newest);
+    inheritance_close(&c->archives);
     if (c->parsing != NULL)
         c->parsing->check = NULL;
     while (c->groups != NULL) {

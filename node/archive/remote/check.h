@@ -20,6 +20,10 @@ struct remote_check_options {
 struct remote_check *remote_check_create(const struct remote_check_options *options);
 void remote_check_destroy(struct remote_check *c); /* Accepts NULL. */
 
+/* Makes the check fall back on the archives that the newest moment has inherited. `options` are those of the
+ * check's bucket, and what they point to must outlive the check. Call it before the first moment. */
+void remote_check_follow_inheritance(struct remote_check *c, const struct bucket_options *options);
+
 /* Starts to check a moment, whose catalog must stay unchanged until `done`. Returns false, and does not call
  * `done`, if there is nothing to read. */
 bool remote_check_moment(struct remote_check *c, const struct catalog *catalog);

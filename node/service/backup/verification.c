@@ -96,6 +96,9 @@ static int start(struct service *s, const char *url, char message[INSPECTOR_MESS
     v = s->inspector->verification = memory_alloc(sizeof *v);
     *v = (struct verification){s, memory_strdup(effective), cluster_time_ms(s->cluster), .bucket = bucket};
     v->check = archive_verify_start(s->env, bucket, end_check, v);
+    archive_verify_follow_inheritance(
+        v->check, &(struct bucket_options){
+                      .env = s->env, .logger = s->logger, .url = v->url, .config = &s->config->archive});
     return 0;
 }
 
