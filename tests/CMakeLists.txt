@@ -162,6 +162,7 @@ target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA
 foreach(layer net config bucket remote archive service frontend app)
   unit_tests(${layer} test_support)
 endforeach()
+test(unit/archive/remote_restore_long LONG SIMULATED COMMAND unit_archive_remote_restore --long)
 add_library(login_attempt OBJECT unit/service/login/attempt.c)
 target_link_libraries(login_attempt PRIVATE test_support)
 foreach(name imported passwords sessions signatures tokens)

@@ -1,14 +1,19 @@
 /* Each object takes these steps, and leaves them as soon as the target has it intact with the current key:
  *
- *   check the key -> read the target -> read each source until one has it -> write and read back */
+ *   check the key -> read the target -> read each source, then its spares, until one has it -> write and read
+ * back
+ *
+ * If the target has the only copy, a spare is written and read back before it, and deleted afterwards. */
 #include "node/remote/copier.h"
 #include "node/env/compute.h"
+#include "node/remote/spare.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { RETRY_MIN_MS = 100, RETRY_MAX_MS = 5000, WRITE_ATTEMPTS = 3 };
 
@@ -24,10 +29,13 @@ struct remote_copy {
     struct env_timer timer;
 
     /* The current object. */
-    size_t next_source; /* 0 while the target is read. */
+    size_t next_source; /* 0 while the target is read. It counts the sources again for their spares. */
     int failure;        /* The most significant error so far, which the copier's message explains. */
     bool has_old_key;
     unsigned writes;
+    bool lacks_children;          /* The walk could not read this page. */
+    char spare[BUCKET_NAME_SIZE]; /* The one that is written, or the last one that was read. */
+    bool has_spare;               /* It has been verified. */
 
     /* A verification can outlive the copier, and uses only these fields. */
     struct env_work job;
@@ -110,16 +118,37 @@ static void fail_object(struct remote_copy *k, int status)
 
 static void write_object(struct env_timer *timer);
 
+static bool needs_spare(const struct remote_copy *k)
+{
+    return k->next_source == 0 && !k->has_spare;
+}
+
+/* After a failure, the spare is left to the keeper. */
+static void on_spare_deleted(struct bucket_req *req, int status)
+{
+    (void)status;
+    next_object(req->data);
+}
+
 static void on_written(struct remote_put *req, int status)
 {
     struct remote_copy *k = req->data;
-    bool is_only_copy = k->next_source == 0;
     if (status == 0) {
-        next_object(k);
+        if (needs_spare(k)) {
+            k->has_spare = true;
+            write_object(&k->timer);
+        } else if (k->has_spare) {
+            bucket_delete(k->copier->target, &k->get, k->spare, on_spare_deleted);
+        } else if (k->lacks_children) {
+            set_message(k, "a page has been restored from its spare; the next attempt copies what it lists");
+            finish(k, ERR_UNREACHABLE);
+        } else {
+            next_object(k);
+        }
         return;
     }
     set_message(k, req->message);
-    if (is_only_copy || k->writes < WRITE_ATTEMPTS) {
+    if (k->has_spare || k->writes < WRITE_ATTEMPTS) {
         uint64_t pause_ms = min_u64((uint64_t)RETRY_MIN_MS << min_u64(k->writes, 16), RETRY_MAX_MS);
         env_timer_start(k->copier->env, &k->timer, pause_ms * NS_PER_MS, write_object);
         return;
@@ -138,7 +167,12 @@ static void write_object(struct env_timer *timer)
         finish(k, ERR_UNREACHABLE);
         return;
     }
-    remote_put(c->store, &k->put, c->target_group, k->part.object, slice_ref(k->content), on_written);
+    if (needs_spare(k) && k->writes == 1)
+        spare_name(c->env, c->target_group, k->part.object, k->spare);
+    if (needs_spare(k))
+        remote_put_named(c->store, &k->put, k->spare, slice_ref(k->content), on_written);
+    else
+        remote_put(c->store, &k->put, c->target_group, k->part.object, slice_ref(k->content), on_written);
 }
 
 /* ---- reading ---- */
@@ -201,6 +235,36 @@ static void get(struct remote_copy *k, struct bucket *bucket, uint64_t raft_grou
     bucket_get(bucket, &k->get, remote_object_name(raft_group_id, k->part.object, name), 0, size, cb);
 }
 
+static void on_spares_listed(struct bucket_req *req, int status)
+{
+    struct remote_copy *k = req->data;
+    struct remote_copier *c = k->copier;
+    char prefix[BUCKET_NAME_SIZE];
+    spare_prefix(c->source_group, k->part.object, prefix);
+    if (req->name_count > 0 && strncmp(req->names[0], prefix, strlen(prefix)) == 0) {
+        strcpy(k->spare, req->names[0]);
+        bucket_get(c->sources.items[k->next_source - c->sources.count], req, k->spare, 0, BUCKET_WHOLE,
+                   on_read);
+        return;
+    }
+    k->next_source++;
+    k->spare[0] = '\0';
+    if (status == ERR_UNREACHABLE)
+        note_failure(k, status, req->message);
+    else
+        read_source(k);
+}
+
+/* The site of a source may have been lost while it was overwriting the object. */
+static void read_spare(struct remote_copy *k)
+{
+    struct remote_copier *c = k->copier;
+    if (k->spare[0] == '\0')
+        spare_prefix(c->source_group, k->part.object, k->spare);
+    bucket_list(c->sources.items[k->next_source - c->sources.count], &k->get, SPARE_FOLDER, k->spare,
+                on_spares_listed);
+}
+
 static void read_source(struct remote_copy *k)
 {
     struct remote_copier *c = k->copier;
@@ -211,7 +275,10 @@ static void read_source(struct remote_copy *k)
             return;
         }
     }
-    fail_object(k, k->failure);
+    if (is_loss(k->failure) && k->next_source < 2 * c->sources.count)
+        read_spare(k);
+    else
+        fail_object(k, k->failure);
 }
 
 static void on_key_checked(struct bucket_req *req, int status)
@@ -238,10 +305,15 @@ static void on_walked(struct remote_walk *w, int status)
     }
     k->part = w->part;
     k->next_source = k->writes = 0;
-    k->failure = 0;
+    k->failure = status;
+    k->has_spare = false;
+    k->lacks_children = status != 0;
+    k->spare[0] = '\0';
     if (status != 0) {
+        /* The next walk would not find a restored page under another Raft group's id. */
+        k->next_source = c->sources.count * (c->source_group == c->target_group ? 1 : 2);
         set_message(k, w->message);
-        fail_object(k, status);
+        read_source(k);
     } else if (k->part.end_offset <= c->checked_offset) {
         get(k, c->target, c->target_group, 1, on_key_checked);
     } else {

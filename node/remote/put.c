@@ -149,17 +149,24 @@ static void on_start(struct env_timer *timer)
         check_anchor(op);
 }
 
-void remote_put(struct remote_store *s, struct remote_put *req, uint64_t raft_group_id,
-                struct remote_object object, struct slice content,
-                void (*cb)(struct remote_put *req, int status))
+void remote_put_named(struct remote_store *s, struct remote_put *req, const char *name, struct slice content,
+                      void (*cb)(struct remote_put *req, int status))
 {
     ASSERT(req->operation == NULL);
     struct remote_put_operation *op = req->operation = memory_alloc(sizeof *op);
     *op =
         (struct remote_put_operation){.store = s, .req = req, .cb = cb, .call.data = op, .content = content};
-    remote_object_name(raft_group_id, object, op->name);
+    snprintf(op->name, sizeof op->name, "%s", name);
     uint64_t pause_ms = s->write_resume_ms - min_u64(s->write_resume_ms, env_now_ms(s->env));
     env_timer_start(s->env, &op->timer, pause_ms * NS_PER_MS, on_start);
+}
+
+void remote_put(struct remote_store *s, struct remote_put *req, uint64_t raft_group_id,
+                struct remote_object object, struct slice content,
+                void (*cb)(struct remote_put *req, int status))
+{
+    char name[BUCKET_NAME_SIZE];
+    remote_put_named(s, req, remote_object_name(raft_group_id, object, name), content, cb);
 }
 
 void remote_put_cancel(struct remote_put *req)

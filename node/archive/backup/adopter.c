@@ -243,6 +243,11 @@ bool adopter_review(struct adopter *a, const struct catalog *moment, enum key_ag
     return is_changed;
 }
 
+bool adopter_is_copying(const struct adopter *a)
+{
+    return a->copier.copy != NULL;
+}
+
 void adopter_describe(const struct adopter *a, Flotilla__Archive__Status *status)
 {
     bool has_obstacle = a->current != NULL && a->copier.message[0] != '\0';

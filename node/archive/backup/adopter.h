@@ -23,6 +23,7 @@ bool adopter_review(struct adopter *a, const struct catalog *moment, enum key_ag
                     struct bytes *out);
 /* Abandons the pass, except for an object that is being replaced. */
 void adopter_stop(struct adopter *a);
+bool adopter_is_copying(const struct adopter *a);
 /* Sets the progress in `status`, which then points into the adopter until the next loop iteration. */
 void adopter_describe(const struct adopter *a, Flotilla__Archive__Status *status);
 

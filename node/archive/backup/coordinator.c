@@ -9,6 +9,7 @@
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/remote/spare.h"
 #include "proto/crc32c.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -94,6 +95,7 @@ struct coordinator {
     struct sweeper sweeper;
     uint64_t next_period_ms;
     struct remote_sweep *remote_sweep; /* NULL unless one is running. */
+    struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
 };
 
@@ -191,9 +193,23 @@ static void publish_status(struct coordinator *c)
     send_to(c, cluster_self(options(c)->cluster), &request, REPORT_TIMEOUT_MS, NULL);
 }
 
+/* A repair must not wait for a moment, which the crash that has caused the damage can prevent. After a
+ * restart of the backup, a spare can outlive the Location. */
+static void check_spares(struct coordinator *c)
+{
+    const struct archive_meta *meta = metadata_archive(metadata(c));
+    if ((meta->remote.len == 0 && meta->restarted_ms == 0) || meta->role != ROLE_PRIMARY ||
+        c->anchor_cut == 0)
+        return;
+    if (c->spares == NULL)
+        c->spares = spare_keeper_create(c->env, options(c)->logger, options(c)->bucket);
+    spare_keeper_poll(c->spares, adopter_is_copying(c->backup->adopter));
+}
+
 static void end_round(struct coordinator *c, uint64_t pause_ms)
 {
     publish_status(c);
+    check_spares(c);
     clear_round(c);
     env_timer_start(c->env, &c->timer, pause_ms * NS_PER_MS, begin_round);
 }
@@ -941,6 +957,7 @@ void coordinator_destroy(struct coordinator *c)
     stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     adopter_stop(c->backup->adopter);
+    spare_keeper_destroy(c->spares);
     clear_round(c);
     catalog_clear(&c->catalog);
     id_map_close(&c->policy.emptied);

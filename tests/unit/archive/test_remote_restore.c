@@ -1,4 +1,5 @@
-/* Tests what restores, standbys, copies of a topic and new keys do with remote records. */
+/* Tests what restores, standbys, copies of a topic and new keys do with remote records. The argument
+ * --long selects the slower cases. */
 #include "node/app/node_internal.h"
 #include "node/archive/remote/location.h"
 #include "node/archive/restore/restore.h"
@@ -20,6 +21,9 @@
 #define OLD_KEY     "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"
 #define NEW_KEY     "ff0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"
 #define OWN_ARCHIVE "file:///own"
+#define OWN_PREFIX                                                                                           \
+    "s3://backups/shop/own?endpoint=http://bucket.test" /* Unlike a directory, it is shared.                 \
+                                                         */
 
 enum { INTERVAL_MS = 500, SETTLE_MS = 6 * INTERVAL_MS, RECORDS = 120, OBJECTS_MAX = 256, KEY_ID_AT = 4 };
 static const uint64_t ms = 1000000;
@@ -29,6 +33,7 @@ static struct local_nodes primary, host, other;
 static char source_url[CONFIG_PATH_SIZE], message[sizeof((struct client *)0)->message];
 static json_t *records;
 static uint64_t seed;
+static unsigned cores = 1;
 
 #define WAIT(c, condition)                                                                                   \
     for (unsigned waited_ms = 0; !(condition); waited_ms += 100, run_ms(c, 100))                             \
@@ -56,10 +61,34 @@ static void open_cluster(struct local_nodes *c, unsigned count, const char *url)
         config->archive.interval_ms = INTERVAL_MS;
         config->archive.window_ms = 10 * SETTLE_MS;
         config->retention_check_ms = 200;
+        config->cores = cores;
         local_nodes_env(c, i)->small_limits = 1u << SCALED_LIMIT_REMOTE;
         local_nodes_start_node(c, i);
     }
+    if (cores > 1)
+        local_nodes_await_cores(c);
     run_ms(c, SETTLE_MS);
+}
+
+/* Returns the node's index. */
+static unsigned kill_controller(struct local_nodes *c)
+{
+    unsigned index = host_of_node(cluster_controller(c->nodes[0]->cluster)) - 1;
+    local_nodes_kill_node(c, index);
+    return index;
+}
+
+static void revive(struct local_nodes *c, unsigned index)
+{
+    sim_host_restart(c->hosts[index])->small_limits = 1u << SCALED_LIMIT_REMOTE;
+    c->env = local_nodes_env(c, 0);
+    local_nodes_start_node(c, index);
+    run_ms(c, 2 * SETTLE_MS);
+}
+
+static void slow_down_bucket(uint64_t latency_ms)
+{
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.latency_min_ns = latency_ms * ms});
 }
 
 static void close_cluster(struct local_nodes *c)
@@ -94,7 +123,7 @@ static bool has_switched(const struct local_nodes *c)
 {
     for (unsigned i = 0; i < c->count; i++) {
         const struct node *n = c->nodes[i];
-        if (n->staging.completed.id == 0 || n->stopping || !cluster_metadata_loaded(n->cluster))
+        if (n == NULL || n->staging.completed.id == 0 || n->stopping || !cluster_metadata_loaded(n->cluster))
             return false;
     }
     return true;
@@ -135,8 +164,9 @@ static bool is_independent(struct local_nodes *c)
 
 static const struct partition *replica(const struct local_nodes *c, const char *topic)
 {
-    return broker_partition(c->nodes[0]->broker,
-                            metadata_topic(metadata(c), topic)->partitions[0].raft_group_id);
+    uint64_t id = metadata_topic(metadata(c), topic)->partitions[0].raft_group_id;
+    const struct partition *p = broker_partition(c->nodes[0]->broker, id);
+    return p != NULL || cores == 1 ? p : broker_partition(c->cores[0][1]->broker, id);
 }
 
 static void write_records(struct local_nodes *c, unsigned count)
@@ -209,6 +239,39 @@ static void lose_remote_objects(void)
         assert_true(sim_bucket_lose(store, o.names[i]));
 }
 
+struct census {
+    const char *prefix;
+    size_t count;
+};
+
+static void count_object(void *data, const char *name, const void *bytes, size_t size)
+{
+    struct census *c = data;
+    (void)bytes, (void)size;
+    c->count += strncmp(name, c->prefix, strlen(c->prefix)) == 0;
+}
+
+static size_t count_objects(const char *prefix)
+{
+    struct census c = {prefix, 0};
+    sim_bucket_each(store, count_object, &c);
+    return c.count;
+}
+
+/* Verifies the cluster's own archive, and returns the number of damaged objects. */
+static json_int_t count_damage(struct local_nodes *c)
+{
+    json_t *report;
+    succeed(c, "startVerification", "{}");
+    run_ms(c, 3 * SETTLE_MS);
+    assert_int_equal(call(c, &report, "getVerification", "{}"), 0);
+    json_int_t count = json_integer_value(json_object_get(report, "damaged_objects"));
+    assert_string_equal(json_string_value(json_object_get(report, "state")),
+                        count > 0 ? "damaged" : "passed");
+    json_decref(report);
+    return count;
+}
+
 /* Also empties the caches. */
 static void restart_nodes(struct local_nodes *c)
 {
@@ -238,9 +301,16 @@ static int set_up(void **state)
     return 0;
 }
 
+static int set_up_cores(void **state)
+{
+    cores = 2;
+    return set_up(state);
+}
+
 static int tear_down(void **state)
 {
     (void)state;
+    cores = 1;
     json_decref(records);
     close_cluster(&primary);
     close_cluster(&host);
@@ -349,6 +419,55 @@ static void test_lost_object_is_named_and_the_others_are_adopted(void **state)
     sim_bucket_destroy(damaged);
 }
 
+static void test_verification_reads_inherited_archive_only_while_it_is_listed(void **state)
+{
+    char name[2 * BUCKET_NAME_SIZE];
+    (void)state;
+    struct objects o = remote_objects();
+    open_cluster(&host, 1, OWN_PREFIX);
+    restore_from(&host, source_url);
+    assert_int_equal(count_damage(&host), 0);
+    assert_true(sim_bucket_corrupt(store, o.names[0], 100));
+    assert_int_equal(count_damage(&host), 1);
+    assert_true(sim_bucket_corrupt(store, o.names[0], 100)); /* This flips the bit back. */
+    succeed(&host, "finishRestore", "{}");
+    WAIT(&host, is_independent(&host));
+    run_ms(&host, SETTLE_MS);
+    snprintf(name, sizeof name, "own/%s", o.names[0]);
+    assert_true(sim_bucket_lose(store, name));
+    assert_int_equal(count_damage(&host), 1);
+}
+
+static bool has_adopted_object(void *data)
+{
+    (void)data;
+    return count_objects("own/" REMOTE_FOLDER) > 0;
+}
+
+static void test_next_controller_completes_adoption_and_replaces_a_bad_write(void **state)
+{
+    char name[2 * BUCKET_NAME_SIZE];
+    (void)state;
+    struct objects o = remote_objects();
+    open_cluster(&host, 3, OWN_PREFIX);
+    restore_from(&host, source_url);
+    succeed(&host, "finishRestore", "{}");
+    assert_true(sim_run_until(host.sim, 60000 * ms, has_adopted_object, NULL));
+    unsigned killed = kill_controller(&host), corrupted = 0;
+    for (size_t i = 0; i < o.count; i++) {
+        snprintf(name, sizeof name, "own/%s", o.names[i]);
+        corrupted += sim_bucket_corrupt(store, name, 100);
+    }
+    assert_int_equal(corrupted, 1);
+    WAIT(&host, count_objects("own/" REMOTE_FOLDER) > 1);
+    revive(&host, killed);
+    WAIT(&host, is_independent(&host));
+    lose_remote_objects();
+    restart_nodes(&host);
+    expect_history(&host, "t");
+    assert_int_equal(count_damage(&host), 0);
+}
+
 static void promote(struct local_nodes *standby)
 {
     open_cluster(standby, 3, NULL);
@@ -455,30 +574,71 @@ static void test_copy_without_archive_or_with_lost_object_fails_clearly(void **s
     assert_null(metadata_topic(metadata(&primary), "back"));
 }
 
+static void test_copy_survives_crashes_of_all_nodes(void **state)
+{
+    (void)state;
+    size_t before = count_objects(REMOTE_FOLDER);
+    slow_down_bucket(100);
+    succeed(&primary, "startCopy", "{'topic': 't', 'name': 'back'}");
+    WAIT(&primary, count_objects(REMOTE_FOLDER) > before + 1);
+    for (unsigned i = 0; i < primary.count; i++)
+        local_nodes_kill_node(&primary, i);
+    struct objects o = remote_objects();
+    assert_true(o.count < 2 * before);
+    assert_true(sim_bucket_corrupt(store, o.names[before], 100));
+    slow_down_bucket(0);
+    for (unsigned i = 0; i < primary.count; i++)
+        revive(&primary, i);
+    WAIT(&primary, metadata_topic(metadata(&primary), "back") != NULL);
+    for (size_t i = 0; i < before; i++)
+        assert_true(sim_bucket_lose(store, o.names[i]));
+    run_ms(&primary, SETTLE_MS);
+    expect_history(&primary, "back");
+}
+
 /* ---- keys ---- */
 
-static void set_keys(unsigned index, const char *keys)
+static void set_keys(struct local_nodes *c, unsigned index, const char *keys)
 {
-    struct env *env = local_nodes_env(&primary, index);
+    struct env *env = local_nodes_env(c, index);
     struct env_file *file;
     assert_int_equal(env_file_open(env, "/keys", ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &file), 0);
     assert_int_equal(env_file_write(file, &(struct env_iovec){keys, strlen(keys)}, 1, 0), 0);
     env_file_close(env, file);
-    local_nodes_stop_node(&primary, index, true);
-    strcpy(primary.configs[index].archive.key_file, "/keys");
-    local_nodes_start_node(&primary, index);
-    run_ms(&primary, 2 * SETTLE_MS);
+    local_nodes_stop_node(c, index, true);
+    strcpy(c->configs[index].archive.key_file, "/keys");
+    local_nodes_start_node(c, index);
+    run_ms(c, 2 * SETTLE_MS);
 }
 
 static void set_all_keys(const char *keys)
 {
     for (unsigned i = 0; i < primary.count; i++)
-        set_keys(i, keys);
+        set_keys(&primary, i, keys);
+}
+
+struct replacement {
+    size_t position; /* In the result of remote_objects. */
+    uint32_t old_key_id;
+};
+
+static bool is_replaced(void *data)
+{
+    const struct replacement *r = data;
+    return remote_objects().key_ids[r->position] != r->old_key_id;
 }
 
 static bool has_replaced_first_object(void *old_key_id)
 {
-    return remote_objects().key_ids[0] != *(uint32_t *)old_key_id;
+    return is_replaced(&(struct replacement){0, *(uint32_t *)old_key_id});
+}
+
+static void expect_only_new_key(void)
+{
+    WAIT(&primary, is_independent(&primary));
+    run_ms(&primary, SETTLE_MS);
+    set_all_keys(NEW_KEY);
+    expect_history(&primary, "t");
 }
 
 static void test_restart_encrypts_again_and_repairs_a_bad_write(void **state)
@@ -491,10 +651,159 @@ static void test_restart_encrypts_again_and_repairs_a_bad_write(void **state)
     succeed(&primary, "restartBackup", "{}");
     assert_true(sim_run_until(primary.sim, 60000 * ms, has_replaced_first_object, &before.key_ids[0]));
     assert_true(sim_bucket_corrupt(store, before.names[0], 100));
+    expect_only_new_key();
+    assert_int_equal(count_objects("spare/"), 0);
+}
+
+/* Kills the controller just after it has overwritten the first object, and returns its index. */
+static unsigned interrupt_encryption(struct objects *before)
+{
+    set_all_keys(OLD_KEY NEW_KEY);
+    set_all_keys(NEW_KEY OLD_KEY);
+    succeed(&primary, "restartBackup", "{}");
+    assert_true(sim_run_until(primary.sim, 60000 * ms, has_replaced_first_object, &before->key_ids[0]));
+    return kill_controller(&primary);
+}
+
+static void await_no_spares(struct local_nodes *c)
+{
+    for (unsigned minutes = 0; count_objects("spare/") > 0; minutes++, run_ms(c, 60000))
+        assert_true(minutes < 12);
+}
+
+static void test_bad_write_before_crash_is_repaired_while_the_node_is_down(void **state)
+{
+    (void)state;
+    struct objects before = remote_objects();
+    unsigned killed = interrupt_encryption(&before);
+    assert_true(sim_bucket_lose(store, before.names[0]));
+    WAIT(&primary, count_objects(before.names[0]) == 1);
+    revive(&primary, killed);
+    expect_only_new_key();
+    assert_int_equal(count_objects("spare/"), 1);
+}
+
+static void test_bad_write_that_arrives_after_the_next_pass_is_repaired(void **state)
+{
+    (void)state;
+    struct objects before = remote_objects();
+    revive(&primary, interrupt_encryption(&before));
     WAIT(&primary, is_independent(&primary));
-    run_ms(&primary, SETTLE_MS);
-    set_all_keys(NEW_KEY);
-    expect_history(&primary, "t");
+    assert_true(sim_bucket_corrupt(store, before.names[0], 100));
+    await_no_spares(&primary);
+    expect_only_new_key();
+}
+
+/* Loses the site just after a bad write of the first object that is encrypted again, which is a page, or of
+ * the first chunk. `host` is then an empty cluster with both keys. */
+static void lose_site_after_bad_write(bool of_page, const char *url)
+{
+    struct objects before = remote_objects();
+    char name[BUCKET_NAME_SIZE];
+    const struct remote_part *page = &partition_remote(replica(&primary, "t")).log->parts[0];
+    remote_object_name(metadata_topic(metadata(&primary), "t")->partitions[0].raft_group_id, page->object,
+                       name);
+    size_t victim = 0;
+    while (of_page && strcmp(before.names[victim], name) != 0)
+        victim++;
+    set_all_keys(OLD_KEY NEW_KEY);
+    set_all_keys(NEW_KEY OLD_KEY);
+    succeed(&primary, "restartBackup", "{}");
+    struct replacement r = {victim, before.key_ids[victim]};
+    assert_true(sim_run_until(primary.sim, 60000 * ms, is_replaced, &r));
+    assert_true(sim_bucket_corrupt(store, before.names[victim], 50));
+    open_cluster(&host, 1, url);
+    set_keys(&host, 0, NEW_KEY OLD_KEY);
+}
+
+static void adopt_from_spare(bool of_page)
+{
+    lose_site_after_bad_write(of_page, OWN_PREFIX);
+    restore_from(&host, source_url);
+    succeed(&host, "finishRestore", "{}");
+    WAIT(&host, is_independent(&host));
+    lose_remote_objects();
+    run_ms(&host, SETTLE_MS); /* The cache remembers a failed read for a second. */
+    expect_history(&host, "t");
+}
+
+static void test_restore_adopts_spare_of_chunk(void **state)
+{
+    (void)state;
+    adopt_from_spare(false);
+}
+
+static void test_restore_adopts_spare_of_page(void **state)
+{
+    (void)state;
+    adopt_from_spare(true);
+}
+
+static void test_promoted_standby_repairs_bad_write(void **state)
+{
+    (void)state;
+    lose_site_after_bad_write(false, NULL);
+    succeed(&host, "startStandby", "{}");
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    expect_history(&host, "t");
+    await_no_spares(&host);
+}
+
+static void test_spare_of_deleted_topic_is_deleted(void **state)
+{
+    (void)state;
+    struct objects before = remote_objects();
+    revive(&primary, interrupt_encryption(&before));
+    succeed(&primary, "deleteTopic", "{'topic': 't'}");
+    assert_int_equal(count_objects("spare/"), 1);
+    await_no_spares(&primary);
+    WAIT(&primary, count_objects(REMOTE_FOLDER) == 0);
+}
+
+static void test_old_key_stays_while_a_topic_is_copied(void **state)
+{
+    (void)state;
+    struct objects before = remote_objects();
+    set_all_keys(OLD_KEY NEW_KEY);
+    set_all_keys(NEW_KEY OLD_KEY);
+    slow_down_bucket(200);
+    succeed(&primary, "startCopy", "{'topic': 't', 'name': 'back'}");
+    succeed(&primary, "restartBackup", "{}");
+    WAIT(&primary, copy_status_has(&primary, "running restore"));
+    assert_false(has_replaced_first_object(&before.key_ids[0]));
+    slow_down_bucket(0);
+    expect_only_new_key();
+    expect_history(&primary, "back");
+}
+
+static bool is_on_first_core(const char *topic)
+{
+    uint32_t node = metadata_topic(metadata(&primary), topic)->partitions[0].replicas[0];
+    return node == host_of_node(node);
+}
+
+static void test_cores_copy_encrypt_and_adopt(void **state)
+{
+    (void)state;
+    assert_int_equal(copy_topic(&primary, cluster_time_ms(primary.nodes[0]->cluster)), 0);
+    assert_true(is_on_first_core("t") != is_on_first_core("back"));
+    open_cluster(&host, 3, OWN_PREFIX);
+    restore_from(&host, source_url);
+    expect_history(&host, "t");
+    expect_history(&host, "back");
+    succeed(&host, "finishRestore", "{}");
+    WAIT(&host, is_independent(&host));
+    set_all_keys(OLD_KEY NEW_KEY);
+    set_all_keys(NEW_KEY OLD_KEY);
+    succeed(&primary, "restartBackup", "{}");
+    expect_only_new_key();
+    expect_history(&primary, "back");
+    lose_remote_objects();
+    restart_nodes(&host);
+    expect_history(&host, "t");
+    expect_history(&host, "back");
 }
 
 static void test_old_key_stays_while_a_node_writes_with_it(void **state)
@@ -502,11 +811,11 @@ static void test_old_key_stays_while_a_node_writes_with_it(void **state)
     (void)state;
     set_all_keys(OLD_KEY NEW_KEY);
     set_all_keys(NEW_KEY OLD_KEY);
-    set_keys(2, OLD_KEY NEW_KEY);
+    set_keys(&primary, 2, OLD_KEY NEW_KEY);
     succeed(&primary, "restartBackup", "{}");
     run_ms(&primary, 10 * SETTLE_MS);
     assert_true(copy_status_has(&primary, "same first key"));
-    set_keys(2, NEW_KEY OLD_KEY);
+    set_keys(&primary, 2, NEW_KEY OLD_KEY);
     WAIT(&primary, is_independent(&primary));
 }
 
@@ -516,19 +825,34 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_restore_serves_history_and_adopts_it_after_finish),
+        TEST(test_verification_reads_inherited_archive_only_while_it_is_listed),
+        TEST(test_copy_of_deleted_topic_outlives_its_objects),
+        TEST(test_copy_without_archive_or_with_lost_object_fails_clearly),
+        TEST(test_bad_write_before_crash_is_repaired_while_the_node_is_down),
+    };
+    const struct CMUnitTest long_tests[] = {
         TEST(test_restore_without_archive_depends_on_source_until_it_gets_one),
         TEST(test_rehearsal_with_source_as_its_archive_changes_nothing_there),
         TEST(test_restore_of_restored_cluster_inherits_both_archives),
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
+        TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
         TEST(test_promotion_and_failback_keep_the_objects),
         TEST(test_standby_drops_what_the_primary_evicts),
-        TEST(test_copy_of_deleted_topic_outlives_its_objects),
         TEST(test_copy_of_queue_delivers_its_remote_backlog),
-        TEST(test_copy_without_archive_or_with_lost_object_fails_clearly),
+        TEST(test_copy_survives_crashes_of_all_nodes),
         TEST(test_restart_encrypts_again_and_repairs_a_bad_write),
+        TEST(test_bad_write_that_arrives_after_the_next_pass_is_repaired),
+        TEST(test_restore_adopts_spare_of_chunk),
+        TEST(test_restore_adopts_spare_of_page),
+        TEST(test_promoted_standby_repairs_bad_write),
+        TEST(test_spare_of_deleted_topic_is_deleted),
+        TEST(test_old_key_stays_while_a_topic_is_copied),
+        cmocka_unit_test_setup_teardown(test_cores_copy_encrypt_and_adopt, set_up_cores, tear_down),
         TEST(test_old_key_stays_while_a_node_writes_with_it),
     };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    bool is_long = argc > 1 && strcmp(argv[1], "--long") == 0;
+    if (argc > 1 + is_long)
+        cmocka_set_test_filter(argv[1 + is_long]);
+    return is_long ? cmocka_run_group_tests(long_tests, NULL, NULL)
+                   : cmocka_run_group_tests(tests, NULL, NULL);
 }
