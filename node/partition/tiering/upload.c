@@ -263,6 +263,9 @@ static int64_t select_batches(struct upload *u)
             u->block.last_epoch = h.leader_epoch;
         }
     }
+    if (u->overlaps && u->block.end_offset == u->next_offset)
+        u->block.end_offset++;
+    u->overlaps = false;
     if (at < range->size || u->range.last_index >= u->last_index)
         u->block.end_offset = max_i64(u->block.end_offset, u->limit_offset);
     u->batches = (struct slice){range->owner, range->data + begin, at - begin};

@@ -189,8 +189,12 @@ static void test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote(
     sim_disk_latency(cluster.hosts[node], 20 * NS_PER_MS, 20 * NS_PER_MS);
     for (unsigned round = 0; round < 3; round++) {
         int64_t before = partition_local_start_offset(replica(node));
-        while (partition_local_start_offset(replica(node)) == before)
+        while (partition_local_start_offset(replica(node)) == before) {
             write_batches(1);
+            struct partition *p = replica(node);
+            if (p->tiering.work->newest.offset == partition_local_start_offset(p))
+                assert_true(raft_group_durable_snapshot_index(p->group) >= p->tiering.work->newest.index);
+        }
         crash(node);
         start_again(node, false);
         WAIT_UNTIL(replica(node) != NULL);
@@ -407,21 +411,22 @@ static void test_deleting_records_during_uploads_keeps_the_rest(void **state)
     }
 }
 
-static void test_full_disk_does_not_apply_total_limits_to_its_segments(void **state)
+static void test_full_disk_does_not_apply_total_limits_by_itself(void **state)
 {
     (void)state;
-    open_with_history(TIERED ", 'retention.ms': '3600000'", 0);
-    int64_t now_ms = partition_time_ms(leading());
-    write_batches_at(10, now_ms);
-    write_batches_at(100, now_ms - 2 * HOUR_MS); /* The local segments look expired. */
-    settle();
+    adjust_config = check_rarely;
+    open_topic(unit_seed(), TIERED ", 'retention.bytes': '20000'");
+    set_bucket_down(true);
+    write_batches(200);
+    run(2000); /* A durable snapshot would allow the deletion. */
     unsigned node = (leader() + 1) % NODES;
     sim_disk_capacity(cluster.hosts[node], 1);
     while (!raft_group_disk_is_full(replica(node)->group))
-        write_batches_at(1, now_ms - 2 * HOUR_MS);
-    run(3000);
-    assert_int_equal(partition_start_offset(replica(node)), 0);
+        write_batches(1);
+    broker_retain(cluster.nodes[node]->broker);
+    assert_int_equal(partition_local_start_offset(replica(node)), 0);
     sim_disk_capacity(cluster.hosts[node], UINT64_C(1) << 40);
+    set_bucket_down(false);
     settle();
     assert_history(0);
 }
@@ -521,7 +526,7 @@ int main(int argc, char **argv)
         TEST(test_attached_queue_holds_back_age_limit_but_not_eviction),
         TEST(test_size_limit_applies_during_an_outage),
         TEST(test_deleting_records_during_uploads_keeps_the_rest),
-        TEST(test_full_disk_does_not_apply_total_limits_to_its_segments),
+        TEST(test_full_disk_does_not_apply_total_limits_by_itself),
         TEST(test_turning_off_keeps_local_records_and_can_be_reversed),
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
         TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
