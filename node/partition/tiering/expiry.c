@@ -4,7 +4,7 @@
  * A search then refines it to a block, which is never larger than a segment. */
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
-#include "node/storage/log/log_offsets.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 

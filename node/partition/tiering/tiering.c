@@ -2,7 +2,7 @@
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
-#include "node/storage/log/log_offsets.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

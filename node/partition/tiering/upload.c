@@ -7,7 +7,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
-#include "node/storage/log/log_offsets.h"
+#include "node/storage/log/log_cleaning.h"
 #include "node/storage/trace/trace_filter.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

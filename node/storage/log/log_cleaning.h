@@ -1,6 +1,6 @@
 /* How far compaction has changed a log's files. The journal stores this progress, and the functions here keep
  * it true when a replica receives records that it once had cleaned, or that another replica has cleaned. See
- * docs/internals/compaction.md. */
+ * docs/internals/compaction.md. It also describes the files to the policies of compaction and tiering. */
 #ifndef STORAGE_LOG_LOG_CLEANING_H
 #define STORAGE_LOG_LOG_CLEANING_H
 
@@ -40,5 +40,13 @@ struct log_segment_summary {
 };
 /* Returns a summary of each segment, oldest first. The caller frees the array. */
 struct log_segment_summary *log_summarize(const struct log *log, size_t *count);
+
+/* ---- offsets in the files, by the sparse index ---- */
+
+/* Returns the index of an entry at or shortly before the one that has `offset`, which must be in the log. */
+uint64_t log_index_near(const struct log *log, int64_t offset);
+/* Returns the size of the entries from `offset` on. The result is exact at the boundary of a segment, and
+ * may otherwise be too low by one step of the sparse index. It never grows with the offset. */
+uint64_t log_bytes_from(const struct log *log, int64_t offset);
 
 #endif

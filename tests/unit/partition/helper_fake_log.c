@@ -1,7 +1,6 @@
 /* Implements the log functions that the broker calls, on the batches of a fake_group. */
 #include "node/storage/log/log_aborts.h"
 #include "node/storage/log/log_cleaning.h"
-#include "node/storage/log/log_offsets.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_fake_group.h"
