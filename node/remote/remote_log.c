@@ -197,6 +197,8 @@ static bool add_page(struct remote_log *log, const struct remote_part *page)
 
 static bool trim(struct remote_log *log, int64_t first_offset, uint64_t first_byte)
 {
+    if (first_offset == log->first_offset && first_byte == log->first_byte)
+        return true;
     if (log->count == 0 || first_offset <= log->first_offset || first_offset > remote_log_end_offset(log) ||
         first_byte < log->first_byte || first_byte > remote_log_end_byte(log))
         return false;

@@ -75,7 +75,7 @@ struct remote_part remote_parts_summarize(const struct remote_part *parts, size_
 enum remote_change_kind {
     REMOTE_ADD_CHUNK, /* The chunk must continue the log, unless that is empty. */
     REMOTE_ADD_PAGE,  /* The page replaces the parts that it covers exactly. */
-    REMOTE_TRIM,      /* The chunks below `first_offset` are dropped. */
+    REMOTE_TRIM,      /* The chunks below `first_offset` are dropped. It may drop none. */
 };
 
 struct remote_change {

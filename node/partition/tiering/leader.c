@@ -23,6 +23,12 @@ static void retry_later(struct tiering_work *w, unsigned doublings)
     w->retry_ns = env_now_ns(w->partition->broker->env) + ((uint64_t)RETRY_MS << doublings) * NS_PER_MS;
 }
 
+static bool is_busy(const struct tiering_work *w)
+{
+    return w->upload != NULL || w->is_trimming || w->is_changing ||
+           env_now_ns(w->partition->broker->env) < w->retry_ns;
+}
+
 void leader_reset(struct tiering_work *w)
 {
     remote_cancel(&w->trim);
@@ -241,6 +247,15 @@ static void discard(struct tiering_work *w)
     trim_all(w);
 }
 
+/* An abandoned upload may have left an object, which the sweep keeps while its sequence number is unused. If
+ * no other change is going to use that number, an empty trim does. */
+static void retire_sequence(struct tiering_work *w)
+{
+    const struct remote_log *remote = remote_of(w);
+    if (w->claimed_sequence > remote->sequence && !is_busy(w))
+        propose_trim(w, remote->first_offset, remote->first_byte);
+}
+
 /* ---- the step ---- */
 
 void leader_step(struct tiering_work *w)
@@ -253,7 +268,7 @@ void leader_step(struct tiering_work *w)
     bool writes = tiering_is_on(p) && remote_store_is_writable(p->broker->options.remote);
     if (writes)
         evict(w);
-    if (w->upload != NULL || w->is_trimming || w->is_changing || env_now_ns(p->broker->env) < w->retry_ns)
+    if (is_busy(w))
         return;
     if (!p->config.wants_remote_storage && p->config.deletes_remote_on_disable) {
         if (!remote_log_is_empty(remote_of(w)) && !w->is_evicting)
@@ -261,4 +276,5 @@ void leader_step(struct tiering_work *w)
     } else if (!start_trim(w) && writes && !start_page(w)) {
         start_chunk(w);
     }
+    retire_sequence(w);
 }

@@ -171,6 +171,7 @@ static void follow_term(struct tiering_work *w)
     if (term == w->term)
         return;
     w->term = term;
+    w->claimed_sequence = 0;
     upload_cancel(w);
     leader_reset(w);
 }

@@ -120,6 +120,7 @@ static struct upload *create(struct tiering_work *w, enum remote_change_kind kin
     u->owner = w;
     u->budget_bytes = budget_bytes;
     u->change = (struct remote_change){.kind = kind, .sequence = p->tiering.log.sequence + 1};
+    w->claimed_sequence = u->change.sequence;
     u->object = (struct remote_object){w->term, u->change.sequence, (uint32_t)env_random(p->broker->env)};
     if (env_sabotaged(p->broker->env, SABOTAGE_REMOTE_NAME_REUSED))
         u->object = (struct remote_object){1, u->change.sequence, 0};

@@ -46,6 +46,7 @@ struct tiering_work {
     int64_t due_offset;      /* Local retention would evict the records below this offset. */
     int64_t headroom_offset; /* The records below this offset have used half of the local retention. */
     struct upload *upload;
+    uint64_t claimed_sequence; /* That of the last upload of this term, or 0. */
     struct remote_req trim;
     bool is_trimming, has_trim_failed;
     int64_t next_trim_offset; /* A lower start offset frees no chunk. */
