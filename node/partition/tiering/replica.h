@@ -24,7 +24,7 @@ struct uploads {
 
 /* Returns true if the topic's settings make the leader upload. */
 bool tiering_is_on(const struct partition *p);
-/* Returns true if a replica must not apply the retention limits by itself. */
+/* Returns true if the partition uploads, or has a remote log. */
 bool tiering_is_involved(const struct partition *p);
 /* Returns the first offset that this replica can serve, whatever the committed start offset is. */
 int64_t tiering_kept_offset(const struct partition *p);
