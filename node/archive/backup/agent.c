@@ -20,6 +20,11 @@ struct group_image {
     Flotilla__Archive__Image record;
 };
 
+/* Identifies a remote log that the last report had. */
+struct reported_log {
+    uint64_t term, sequence;
+};
+
 struct agent {
     struct backup *backup;
     uint64_t round; /* 0 between two rounds. */
@@ -27,6 +32,10 @@ struct agent {
     struct list images;         /* Of struct group_image. */
     struct id_map images_by_id; /* The values are their struct raft_group_image. */
     struct env_timer timer;     /* Ends a round that the controller has abandoned. */
+
+    uint64_t reported_round;
+    struct reported_log *reported_logs;
+    struct id_map reported_by_id; /* Empty during a hold, unless the catalog has all of them. */
 
     Flotilla__Archive__Request *request; /* The request to upload, while it is being served. */
     struct responder responder;
@@ -107,6 +116,36 @@ static Flotilla__Archive__Image *describe(struct group_image *kept, const struct
     return r;
 }
 
+static void clear_reported(struct agent *a)
+{
+    id_map_close(&a->reported_by_id);
+    free(a->reported_logs);
+    a->reported_by_id = (struct id_map){0};
+    a->reported_logs = NULL;
+}
+
+static void note_reported(struct agent *a, const Flotilla__Archive__Report *report)
+{
+    clear_reported(a);
+    a->reported_round = a->round;
+    a->reported_logs = memory_alloc((report->n_images + 1) * sizeof *a->reported_logs);
+    for (size_t i = 0; i < report->n_images; i++) {
+        const Flotilla__Archive__Image *image = report->images[i];
+        a->reported_logs[i] = (struct reported_log){image->term, image->remote_sequence};
+        if (image->remote_sequence != 0)
+            id_map_add(&a->reported_by_id, image->id, &a->reported_logs[i]);
+    }
+}
+
+/* A packed log has several KiB, and proposals are held meanwhile, so an unchanged one is left out. */
+static void describe_remote(const struct agent *a, Flotilla__Archive__Image *r, const struct remote_log *log)
+{
+    const struct reported_log *last = id_map_find(&a->reported_by_id, r->id);
+    r->remote_sequence = log->sequence;
+    if (last == NULL || last->term != r->term || last->sequence != log->sequence)
+        r->remote = catalog_pack_remote(log);
+}
+
 static void report_group(void *data, struct raft_group *g)
 {
     struct reporter *r = data;
@@ -131,7 +170,7 @@ static void report_group(void *data, struct raft_group *g)
     id_map_add(&r->agent->images_by_id, kept->id, &kept->image);
     report->images[report->n_images++] = describe(kept, g);
     if (p != NULL)
-        kept->record.remote = catalog_pack_remote(partition_remote(p).log);
+        describe_remote(r->agent, &kept->record, partition_remote(p).log);
 }
 
 static void release(struct agent *a, struct responder *responder)
@@ -148,6 +187,7 @@ static void release(struct agent *a, struct responder *responder)
     consensus_each_intact_group(o->consensus, report_group, &r);
     consensus_release(o->consensus);
     a->is_holding = false;
+    note_reported(a, &r.report);
     response.report = &r.report;
     responder_send(responder, 0, &response);
     free(r.report.group_ids);
@@ -260,6 +300,8 @@ static void hold(struct agent *a, const Flotilla__Archive__Request *request)
     end_round(a);
     a->round = request->round;
     a->is_holding = true;
+    if (request->confirmed_round != a->reported_round)
+        clear_reported(a);
     consensus_hold(o->consensus, min_u64(request->hold_ms, HOLD_MAX_MS));
     env_timer_start(o->env, &a->timer, PLAN_TIMEOUT_MS * NS_PER_MS, on_abandoned);
 }
@@ -300,6 +342,7 @@ struct agent *agent_create(struct backup *b)
 void agent_destroy(struct agent *a)
 {
     end_round(a);
+    clear_reported(a);
     id_map_close(&a->images_by_id);
     free(a);
 }

@@ -88,7 +88,8 @@ struct coordinator {
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
-    uint64_t anchor_cut; /* See Status. */
+    uint64_t anchor_cut;                        /* See Status. */
+    uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a moment, and that moment. */
     uint64_t written_ms; /* The env_now_ms of this controller's last cut, or of its start. */
     uint64_t appended_bytes;
     struct rewrite_policy policy;
@@ -224,6 +225,13 @@ __attribute__((format(printf, 2, 3))) static void note_failure(struct coordinato
     va_end(arguments);
 }
 
+static void stop_remote_sweep(void *data)
+{
+    struct coordinator *c = data;
+    remote_sweep_destroy(c->remote_sweep);
+    c->remote_sweep = NULL;
+}
+
 /* Ends a round that gave no moment. An election is an everyday cause, so the first failures log nothing. */
 static void fail_round(struct coordinator *c, const char *reason)
 {
@@ -231,6 +239,10 @@ static void fail_round(struct coordinator *c, const char *reason)
     note_failure(c, "%s", reason);
     c->backup->failures++;
     c->failed_rounds++;
+    /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's moments
+     * have passed, and its new objects would then look like garbage. */
+    if (c->failed_rounds > LEADERLESS_ROUNDS)
+        stop_remote_sweep(c);
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
         LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restorable moment",
             "attempts=%u reason=%s", c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
@@ -365,13 +377,6 @@ static bool can_read_location(struct coordinator *c)
 
 /* ---- completing a round ---- */
 
-static void stop_remote_sweep(void *data)
-{
-    struct coordinator *c = data;
-    remote_sweep_destroy(c->remote_sweep);
-    c->remote_sweep = NULL;
-}
-
 /* The sweep is repeated while the boundary stays, because an abandoned upload can arrive late. */
 static void sweep_remote_objects(struct coordinator *c)
 {
@@ -435,6 +440,8 @@ static void complete_round(struct coordinator *c)
     if (c->backup->probe.confirmed != NULL)
         c->backup->probe.confirmed(c->backup->probe.data, c->round.id, c->catalog.header->id);
     c->confirmed_ms = c->round.time_ms;
+    c->confirmed_round = c->round.id;
+    c->confirmed_cut_id = c->catalog.header->id;
     c->failed_rounds = c->leaderless_rounds = 0;
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
@@ -731,6 +738,7 @@ static void hold_nodes(struct coordinator *c)
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_HOLD_MS;
     request.hold_ms = (uint32_t)c->hold_ms;
+    request.confirmed_round = c->catalog.header->id == c->confirmed_cut_id ? c->confirmed_round : 0;
     c->round.time_ms = cut_time_ms(c, c->catalog.header);
     c->round.is_read_only = c->round.meta.role == ROLE_DEMOTED;
     for (unsigned i = 0; i < cluster_peer_count(cluster) && i < CLUSTER_NODES_MAX; i++) {

@@ -24,6 +24,7 @@ struct planned_group {
     bool is_current;
     struct task tasks[TASK_KINDS];
     Flotilla__Archive__Group change;
+    ProtobufCBinaryData remote; /* The catalog's, if the change needs it. */
 };
 
 struct planned_node {
@@ -58,6 +59,7 @@ void cut_plan_destroy(struct cut_plan *p)
         struct planned_group *g = p->groups;
         p->groups = g->next;
         free(g->change.extents);
+        free(g->remote.data);
         free(g);
     }
     while (!list_empty(&p->nodes)) {
@@ -91,6 +93,20 @@ void cut_plan_add_group(struct cut_plan *p, uint64_t raft_group_id)
     id_map_add(&p->groups_by_id, g->id, g);
 }
 
+static bool omits_remote_log(const Flotilla__Archive__Image *image)
+{
+    return image->remote_sequence != 0 && image->remote.len == 0;
+}
+
+/* Returns false if neither the image nor the catalog has the image's remote log. */
+static bool knows_remote_log(const struct cut_plan *p, const Flotilla__Archive__Image *image)
+{
+    if (!omits_remote_log(image))
+        return true;
+    const struct catalog_group *a = catalog_group(p->catalog, image->id);
+    return a != NULL && a->leader_term == image->term && a->remote.sequence == image->remote_sequence;
+}
+
 void cut_plan_add_report(struct cut_plan *p, uint32_t node_id, const Flotilla__Archive__Report *report)
 {
     struct planned_node *n = memory_alloc(sizeof *n);
@@ -101,7 +117,7 @@ void cut_plan_add_report(struct cut_plan *p, uint32_t node_id, const Flotilla__A
         Flotilla__Archive__Image *image = report->images[i];
         struct planned_group *g = id_map_find(&p->groups_by_id, image->id);
         bool is_valid = image->first_index > 0 && image->first_index <= image->snapshot_index + 1 &&
-                        image->snapshot_index <= image->last_index;
+                        image->snapshot_index <= image->last_index && knows_remote_log(p, image);
         if (g != NULL && is_valid && (g->image == NULL || g->image->term < image->term)) {
             g->image = image;
             g->leader = node_id;
@@ -263,6 +279,8 @@ static void add_extents(Flotilla__Archive__Group *change, const struct task *t)
 
 static bool has_same_remote_log(const struct catalog_group *a, const Flotilla__Archive__Image *image)
 {
+    if (omits_remote_log(image))
+        return true;
     ProtobufCBinaryData archived = catalog_pack_remote(&a->remote);
     bool is_same = archived.len == image->remote.len &&
                    (archived.len == 0 || memcmp(archived.data, image->remote.data, archived.len) == 0);
@@ -273,7 +291,7 @@ static bool has_same_remote_log(const struct catalog_group *a, const Flotilla__A
 /* Fills in `change` and `is_current`. Returns false if the archive's copy of the group stays as it is.
  *
  * Compacted entries must stay below the snapshot, so entries count only together with the snapshot. */
-static bool make_change(struct planned_group *g)
+static bool make_change(const struct cut_plan *p, struct planned_group *g)
 {
     const struct task *snapshot = &g->tasks[TASK_SNAPSHOT], *append = &g->tasks[TASK_APPEND];
     const struct task *rewrite = &g->tasks[TASK_REWRITE];
@@ -302,10 +320,12 @@ static bool make_change(struct planned_group *g)
         add_extents(c, rewrite);
     add_extents(c, append);
     c->leader_term = g->image->term;
-    if (a == NULL || !has_same_remote_log(a, g->image))
+    if (a == NULL && omits_remote_log(g->image))
+        c->remote = g->remote = catalog_pack_remote(&catalog_group(p->catalog, g->id)->remote);
+    else if (a == NULL || !has_same_remote_log(a, g->image))
         c->remote = g->image->remote;
     return a == NULL || c->n_extents > 0 || c->snapshot != NULL || c->first_index != a->first_index ||
-           c->remote.len > 0;
+           c->remote.len > 0 || c->leader_term != a->leader_term;
 }
 
 /* Returns true if the group can be restored after this cut, if only at an earlier position. */
@@ -330,7 +350,7 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
     cut->groups = memory_alloc((p->groups_by_id.count + 1) * sizeof *cut->groups);
     cut->deleted_groups = memory_alloc((p->catalog->groups_by_id.count + 1) * sizeof *cut->deleted_groups);
     for (struct planned_group *g = p->groups; g != NULL; g = g->next) {
-        bool is_changed = make_change(g);
+        bool is_changed = make_change(p, g);
         if (is_changed)
             cut->groups[cut->n_groups++] = &g->change;
         for (size_t i = 0; i < g->tasks[TASK_APPEND].extent_count; i++)

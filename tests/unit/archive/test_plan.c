@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -156,6 +157,28 @@ static void test_leader_without_majority_in_its_term_leaves_group_stale(void **s
     assert_int_equal(archived()->last_index, 20);
 }
 
+static void test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected(void **state)
+{
+    (void)state;
+    m.partition.remote_sequence = 5;
+    assert_int_equal(take_cut(ALL), STALE);
+    m.partition.remote = catalog_pack_remote(&(struct remote_log){.sequence = 5, .first_offset = 9});
+    assert_int_equal(take_cut(ALL), CONSISTENT);
+    free(m.partition.remote.data);
+    m.partition.remote = (ProtobufCBinaryData){0};
+    assert_int_equal(take_cut(ALL), CONSISTENT);
+    m.partition.first_index = 50; /* The group starts over. */
+    m.partition.snapshot_index = 55;
+    set_end(&m.partition, 60);
+    assert_int_equal(take_cut(ALL), CONSISTENT);
+    assert_int_equal(archived()->remote.first_offset, 9);
+    m.partition.remote_sequence++;
+    assert_int_equal(take_cut(ALL), STALE);
+    m.partition.remote_sequence--;
+    m.partition.term++;
+    assert_int_equal(take_cut(ALL), STALE);
+}
+
 static void test_interrupted_upload_continues_with_next_cut(void **state)
 {
     (void)state;
@@ -294,6 +317,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_unchanged_groups_upload_nothing),
         TEST(test_leader_without_majority_in_its_term_leaves_group_stale),
+        TEST(test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected),
         TEST(test_interrupted_upload_continues_with_next_cut),
         TEST(test_log_trimmed_past_archive_starts_over_from_snapshot),
         TEST(test_diverged_log_is_not_appended_to_archive),
