@@ -490,6 +490,31 @@ static void test_promotion_and_failback_keep_the_objects(void **state)
     expect_history(&other, "t");
 }
 
+static void on_put(struct bucket_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    *(bool *)req->data = true;
+}
+
+static void test_sweep_after_promotion_deletes_only_what_the_old_primary_added(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    bool is_stored = false;
+    struct bucket_req req = {.data = &is_stored};
+    (void)state;
+    const struct partition *p = replica(&primary, "t");
+    struct remote_object late = {raft_group_term(partition_group(p)),
+                                 partition_remote(p).log->sequence + 1000, 1};
+    remote_object_name(partition_group_id(p), late, name);
+    promote(&host);
+    bucket_put(host.nodes[0]->service.bucket, &req, name, slice_copy("x", 1), on_put);
+    WAIT(&host, is_stored);
+    run_ms(&host, 30 * SETTLE_MS);
+    assert_false(sim_bucket_lose(store, name));
+    restart_nodes(&host);
+    expect_history(&host, "t");
+}
+
 static void test_standby_drops_what_the_primary_evicts(void **state)
 {
     (void)state;
@@ -837,6 +862,7 @@ int main(int argc, char **argv)
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
         TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
         TEST(test_promotion_and_failback_keep_the_objects),
+        TEST(test_sweep_after_promotion_deletes_only_what_the_old_primary_added),
         TEST(test_standby_drops_what_the_primary_evicts),
         TEST(test_copy_of_queue_delivers_its_remote_backlog),
         TEST(test_copy_survives_crashes_of_all_nodes),

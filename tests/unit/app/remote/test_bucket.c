@@ -4,6 +4,8 @@
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/remote/location.h"
 #include "node/archive/verify.h"
+#include "node/cluster/archive_changes.h"
+#include "node/cluster/metadata/archive/copy_job.h"
 #include "node/service/metadata_view.h"
 #include "tests/unit/app/remote/fixture.h"
 #include "tests/unit/seed.h"
@@ -44,16 +46,21 @@ static void call(const char *operation, const char *arguments)
     client_close(&c);
 }
 
-/* Returns the message of the problem remote_storage_failing, or "". */
-static const char *failure_of(unsigned node)
+/* Returns the problem's message, or "". */
+static const char *problem_of(unsigned node, const char *code)
 {
     static struct problem_list list;
     list.count = 0;
     view_problems(service(node), &list);
     for (unsigned i = 0; i < list.count; i++)
-        if (strcmp(list.items[i].code, "remote_storage_failing") == 0)
+        if (strcmp(list.items[i].code, code) == 0)
             return list.items[i].message;
     return "";
+}
+
+static const char *failure_of(unsigned node)
+{
+    return problem_of(node, "remote_storage_failing");
 }
 
 static void assert_contains(const char *text, const char *part)
@@ -116,20 +123,155 @@ static void on_put(struct bucket_req *req, int error)
     *(int *)req->data = error;
 }
 
-static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
+static void put_orphan(uint32_t nonce)
 {
     char name[BUCKET_NAME_SIZE];
     int error = PENDING;
     struct bucket_req req = {.data = &error};
+    remote_object_name(group_id, (struct remote_object){1, 1, nonce}, name);
+    bucket_put(service(0)->bucket, &req, name, slice_copy("x", 1), on_put);
+    WAIT_UNTIL(error == 0);
+}
+
+static void set_latency(uint64_t ms)
+{
+    sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_min_ns = ms * NS_PER_MS,
+                                                             .latency_max_ns = ms * NS_PER_MS});
+}
+
+static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
+{
     (void)state;
     run(2 * SWEPT_MS);
     unsigned objects = remote_objects();
-    remote_object_name(group_id, (struct remote_object){1, 1, 1}, name);
-    bucket_put(service(0)->bucket, &req, name, slice_copy("x", 1), on_put);
-    WAIT_UNTIL(error == 0);
+    put_orphan(1);
     run(SWEPT_MS);
     assert_int_equal(remote_objects(), objects);
     assert_history(0);
+}
+
+static void test_upload_that_is_never_repeated_is_freed(void **state)
+{
+    (void)state;
+    unsigned objects = remote_objects();
+    uint64_t term = partition_leader_term(leading());
+    ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
+    write_batches(20);
+    set_latency(1000);
+    ALTER("'remote.log.copy.disable': 'false', 'local.retention.bytes': '16384'");
+    WAIT_UNTIL(remote_objects() > objects);
+    struct listing l = {0};
+    sim_bucket_each(bucket, add_name, &l);
+    assert_true(sim_bucket_corrupt(bucket, l.names[objects], 100)); /* The verification fails. */
+    ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
+    set_latency(1);
+    run(2 * SWEPT_MS);
+    assert_int_equal(partition_leader_term(leading()), term);
+    assert_int_equal(remote_objects(), objects);
+    assert_history(0);
+}
+
+/* A recovery may take that partition back to an earlier term, whose new objects would look like garbage. */
+static void test_sweep_stops_when_a_partition_loses_its_majority(void **state)
+{
+    enum { ORPHANS = 150 };
+    (void)state;
+    call("createTopic", "{'name': 'single', 'partitions': 3, 'replicas': 1}");
+    run(2 * SWEPT_MS);
+    unsigned objects = remote_objects();
+    for (uint32_t nonce = 0; nonce < ORPHANS; nonce++)
+        put_orphan(nonce);
+    set_latency(300);
+    unsigned before = remote_objects();
+    WAIT_UNTIL(remote_objects() < before);
+    unsigned node = cluster_controller(cluster.nodes[0]->cluster) % NODES; /* The one after it. */
+    crash(node);
+    run(SWEPT_MS);
+    before = remote_objects();
+    assert_true(before > objects);
+    run(SWEPT_MS);
+    assert_int_equal(remote_objects(), before);
+    set_latency(1);
+    restart(node, false);
+    WAIT_UNTIL(remote_objects() == objects);
+}
+
+static void test_sweeps_during_a_copy_keep_its_objects(void **state)
+{
+    (void)state;
+    write_batches(300);
+    settle();
+    set_latency(100);
+    call("startCopy", "{'topic': 't', 'name': 'back'}");
+    const struct metadata *m = view_metadata(service(0));
+    unsigned objects = remote_objects();
+    WAIT_UNTIL(remote_objects() > objects);
+    run(SWEPT_MS);
+    char orphan[BUCKET_NAME_SIZE];
+    put_orphan(1);
+    run(SWEPT_MS);
+    assert_false(
+        sim_bucket_lose(bucket, remote_object_name(group_id, (struct remote_object){1, 1, 1}, orphan)));
+    assert_non_null(metadata_running_copy_job(m));
+    WAIT_UNTIL(metadata_topic(m, "back") != NULL);
+    set_latency(1);
+    call("deleteTopic", "{'topic': 't'}");
+    run(2 * SWEPT_MS);
+    group_id = metadata_topic(m, "back")->partitions[0].raft_group_id;
+    assert_history(0);
+    assert_int_equal(verify().damage_count, 0);
+}
+
+/* ---- the reports ---- */
+
+static void test_catalog_follows_remote_log_across_outages_and_restarts(void **state)
+{
+    (void)state;
+    for (unsigned round = 0; round < 4; round++) {
+        if (round % 2 == 0)
+            call("restartBackup", "{}");
+        else
+            write_batches(30);
+        set_bucket_down(round >= 2);
+        run(NOTICED_MS);
+        set_bucket_down(false);
+        settle();
+        run(SWEPT_MS);
+        assert_int_equal(status()->remote_bytes, partition_remote_bytes(leading()));
+        assert_string_equal(status()->failure, "");
+    }
+    assert_history(0);
+}
+
+static void on_read(struct remote_req *req, int error)
+{
+    slice_unref(&req->bytes);
+    *(int *)req->data = error;
+}
+
+static int read_first_record(void)
+{
+    int error = PENDING;
+    struct remote_req req = {.data = &error};
+    remote_read(partition_remote(leading()), &req, 0, 1, 1, on_read);
+    WAIT_UNTIL(error != PENDING);
+    return error;
+}
+
+static void test_corrupt_object_is_a_problem_until_it_is_repaired(void **state)
+{
+    struct listing l = {0};
+    (void)state;
+    sim_bucket_each(bucket, add_name, &l);
+    assert_true(sim_bucket_corrupt(bucket, l.names[0], 100));
+    assert_string_equal(problem_of(leader(), "remote_object_damaged"), "");
+    assert_int_equal(read_first_record(), ERR_REMOTE_UNAVAILABLE);
+    run(NOTICED_MS);
+    assert_contains(problem_of(leader(), "remote_object_damaged"), l.names[0]);
+    assert_string_equal(failure_of(leader()), "");
+    assert_true(sim_bucket_corrupt(bucket, l.names[0], 100)); /* This repairs it. */
+    assert_int_equal(read_first_record(), 0);
+    assert_string_equal(problem_of(leader(), "remote_object_damaged"), "");
 }
 
 static void test_every_moment_stays_intact_during_retention_and_failovers(void **state)
@@ -306,6 +448,33 @@ static void test_conflict_stops_uploads_and_sweep(void **state)
     assert_int_equal(remote_objects(), objects);
 }
 
+static void use_no_archive(struct node_config *config)
+{
+    config->archive = (struct archive_config){0};
+}
+
+/* Earlier versions accepted the setting, and ignored it. */
+static void test_full_disk_without_archive_is_freed_by_retention(void **state)
+{
+    (void)state;
+    adjust_config = use_no_archive;
+    open_topic(unit_seed(), "'segment.ms': '1000'");
+    for (unsigned node = 0; node < NODES; node++)
+        cluster_declare_archive(cluster.nodes[node]->cluster);
+    ALTER("'remote.storage.enable': 'true', 'retention.ms': '600000'");
+    for (unsigned i = 0; i < 5; i++, run(2000))
+        write_batches(100);
+    ALTER("'retention.ms': '30000'");
+    unsigned node = (leader() + 1) % NODES;
+    sim_disk_capacity(cluster.hosts[node], 1);
+    for (unsigned i = 0; i < 1000 && !raft_group_disk_is_full(replica(node)->group); i++)
+        write_batches(1);
+    assert_true(raft_group_disk_is_full(replica(node)->group));
+    assert_int_equal(partition_start_offset(replica(node)), 0);
+    WAIT_UNTIL(partition_start_offset(replica(node)) > 0);
+    sim_disk_capacity(cluster.hosts[node], UINT64_C(1) << 40);
+}
+
 static void use_two_cores(struct node_config *config)
 {
     config->cores = 2;
@@ -333,6 +502,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_idle_cluster_frees_deleted_topic_after_window),
         TEST(test_idle_cluster_frees_orphan_that_arrives_late),
+        TEST(test_upload_that_is_never_repeated_is_freed),
+        TEST(test_sweep_stops_when_a_partition_loses_its_majority),
+        TEST(test_sweeps_during_a_copy_keep_its_objects),
+        TEST(test_catalog_follows_remote_log_across_outages_and_restarts),
+        TEST(test_corrupt_object_is_a_problem_until_it_is_repaired),
         TEST(test_every_moment_stays_intact_during_retention_and_failovers),
         TEST(test_verification_reads_each_object_once_and_names_damage),
         TEST(test_lost_cuts_stop_uploads_and_restart_keeps_objects),
@@ -340,6 +514,7 @@ int main(void)
         TEST(test_lost_bucket_is_released_by_deletion_and_restart),
         TEST(test_wiped_node_with_another_prefix_reports_and_evicts_nothing),
         TEST(test_conflict_stops_uploads_and_sweep),
+        cmocka_unit_test_teardown(test_full_disk_without_archive_is_freed_by_retention, close_cluster),
         cmocka_unit_test_teardown(test_every_core_may_upload, close_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
