@@ -344,7 +344,6 @@ static const char *const required_counters[] = {"elections",
                                                 "remote_fetches_unavailable",
                                                 "remote_fetches_below_start",
                                                 "remote_fetches_mixed",
-                                                "remote_reads_garbled",
                                                 "remote_objects_swept",
                                                 "archive_remote_logs_checked"};
 

@@ -129,6 +129,8 @@ static void delete_records(struct remote_workload *w)
     for (unsigned i = 0; topic != NULL && n != NULL && i < w->replicas.count; i++) {
         struct tiered_partition *k = &w->replicas.partitions[i];
         int64_t end = history_end(&w->run->history, HISTORY_RETAINED, index);
+        if (k->evicted_offset > k->start_offset + 1)
+            end = min_i64(end, k->evicted_offset - 1); /* The new start is then inside the remote log. */
         if (k->raft_group_id != topic->partitions[index].raft_group_id || end <= k->start_offset)
             continue;
         const struct cluster_partition_start start = {
