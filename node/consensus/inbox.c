@@ -43,6 +43,8 @@ void raft_inbox_clear(struct raft_inbox *inbox)
     drop_all(&inbox->held);
     drop_all(&inbox->held_results);
     inbox->held_count = 0;
+    bytes_close(&inbox->blocked_state);
+    inbox->blocked_state = (struct bytes){0};
 }
 
 static bool is_large(const struct message *message)

@@ -15,8 +15,9 @@ struct raft_inbox {
     unsigned held_count;
     /* Responses that wait until a new leader has stored its barrier (guard G2). */
     struct list held_results;
-    uint64_t leader_commit;   /* The commit index that a ready leader last sent. */
-    struct streak term_jumps; /* Messages whose term was too far ahead (admission.c). */
+    struct bytes blocked_state; /* See recovery/full_follower.h. */
+    uint64_t leader_commit;     /* The commit index that a ready leader last sent. */
+    struct streak term_jumps;   /* Messages whose term was too far ahead (admission.c). */
 };
 
 void raft_inbox_init(struct raft_inbox *inbox);

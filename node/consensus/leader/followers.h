@@ -49,6 +49,7 @@ struct follower {
     /* The following fields are kept across terms. */
     uint64_t pushed_commit;       /* The commit index that leader_push_commit last sent. */
     uint64_t subscribed_until_ms; /* End of its subscription to commits (follower_reads.h), or 0. */
+    uint64_t full_notice_ms;      /* When it next gets the snapshot if its disk is full (full_follower.h). */
     uint64_t read_round;          /* The last ReadIndex round that it confirmed. */
     struct replica_report report; /* Its last response to a survey (recovery/survey.h). */
     uint64_t report_expires_ms;

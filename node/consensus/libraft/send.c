@@ -201,6 +201,33 @@ static int send_install(struct libraft *lr, uint32_t to, const struct raft_insta
     return rv;
 }
 
+/* libraft sends no snapshot to a follower whose writes do not complete (recovery/full_follower.h). */
+static void send_snapshot_if_full(struct libraft *lr, uint32_t to, uint64_t term)
+{
+    enum { INTERVAL_MS = 5000 };
+    struct raft_group *g = lr->group;
+    struct follower *f = followers_find(&g->followers, to);
+    if (f == NULL || g->callbacks->remote_end == NULL || libraft_match_index(lr, to) >= lr->snapshot_index ||
+        !rpc_peer_is_up(lr->consensus->rpc, to) || consensus_peer_can_store(lr->consensus, to) ||
+        env_now_ms(lr->env) < f->full_notice_ms)
+        return;
+    f->full_notice_ms = env_now_ms(lr->env) + INTERVAL_MS;
+    struct raft_snapshot *s = snapshot_from_journal(lr);
+    if (s == NULL)
+        return;
+    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->bufs->len, s->bufs->base);
+    if (g->callbacks->remote_end(record->state.data, record->state.len) > 0)
+        (void)send_install(lr, to,
+                           &(struct raft_install_snapshot){.term = term,
+                                                           .last_index = s->index,
+                                                           .last_term = s->term,
+                                                           .conf = s->configuration,
+                                                           .conf_index = s->configuration_index,
+                                                           .data = *s->bufs});
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    snapshot_destroy(s);
+}
+
 static int send_timeout_now(struct libraft *lr, uint32_t to, const struct raft_timeout_now *t)
 {
     struct message message = {
@@ -220,6 +247,7 @@ static int send_message(struct libraft *lr, const struct raft_message *m)
     uint32_t to = (uint32_t)m->server_id;
     switch (m->type) {
     case RAFT_IO_APPEND_ENTRIES:
+        send_snapshot_if_full(lr, to, m->append_entries.term);
         return send_append(lr, to, &m->append_entries);
     case RAFT_IO_APPEND_ENTRIES_RESULT:
         return send_append_result(lr, to, m->append_entries_result);

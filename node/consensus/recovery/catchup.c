@@ -2,6 +2,7 @@
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/full_follower.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "proto/util/units.h"
@@ -462,6 +463,21 @@ static bool snapshot_is_valid(const struct install_snapshot *s)
     return valid;
 }
 
+static void keep_blocked_state(struct raft_group *g, const struct install_snapshot *s)
+{
+    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
+    bytes_clear(&g->inbox.blocked_state);
+    if (record->state.len > 0)
+        bytes_append(&g->inbox.blocked_state, record->state.data, record->state.len);
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+}
+
+struct slice raft_group_blocked_state(const struct raft_group *g)
+{
+    const struct bytes *state = &g->inbox.blocked_state;
+    return (struct slice){NULL, state->data, raft_group_disk_is_full(g) ? state->size : 0};
+}
+
 /* Resets the log to start after the snapshot, without fetching anything. This runs only if the simulator has
  * disabled guard G8 (install). */
 static void skip_fetch(struct raft_group *g, const struct install_snapshot *s)
@@ -546,6 +562,8 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
         consensus_reject(g->consensus, message->peer, g->name, "invalid snapshot record");
         return true;
     }
+    if (g->callbacks->remote_end != NULL && raft_group_disk_is_full(g))
+        keep_blocked_state(g, s);
     if (!needs_data(g, s))
         return false;
     if (libraft_is_writing(g->libraft) || libraft_is_storing_snapshot(g->libraft) ||

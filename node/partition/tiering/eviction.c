@@ -1,9 +1,14 @@
 /* Deletes a replica's segments after an EVICT command.
  *
  * The durable snapshot must cover the command, and with it the chunks. After a crash, the replica would
- * otherwise start with neither the records nor the knowledge that the bucket has them. */
+ * otherwise start with neither the records nor the knowledge that the bucket has them.
+ *
+ * A follower with a full disk cannot store the entries up to the command, so it follows the leader's snapshot
+ * instead. It then has a gap like a replica that is catching up, and cannot lead before it has closed it. */
+#include "node/consensus/recovery/full_follower.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
+#include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -56,19 +61,33 @@ static void on_poll(struct env_timer *timer)
     eviction_step(container_of(timer, struct tiering_work, poll));
 }
 
+static int64_t leader_evicted_offset(const struct partition *p)
+{
+    struct slice s = raft_group_blocked_state(p->group);
+    Flotilla__PartitionState *state =
+        s.size > 0 ? flotilla__partition_state__unpack(NULL, s.size, s.data) : NULL;
+    int64_t offset = state != NULL ? state->evicted_offset : 0;
+    flotilla__partition_state__free_unpacked(state, NULL);
+    return offset;
+}
+
 void eviction_step(struct tiering_work *w)
 {
     struct partition *p = w->partition;
     const struct log *log = raft_group_log(p->group);
-    if (log_start_offset(log) >= p->tiering.evicted_offset || raft_group_failure(p->group, NULL) != 0)
+    int64_t forced = leader_evicted_offset(p);
+    int64_t wanted = max_i64(p->tiering.evicted_offset, forced);
+    if (log_start_offset(log) >= wanted || raft_group_failure(p->group, NULL) != 0)
         return;
     advance_covered(w);
+    if (forced > log_start_offset(log)) /* A trim ends at the replica's own snapshot. */
+        (void)raft_group_secure_snapshot(p->group, raft_group_applied_index(p->group));
+    int64_t offset = max_i64(w->covered_offset, forced);
     /* A writable store proves that this node has the right bucket and keys, and has recorded that it needs
      * them. */
-    if (w->covered_offset > log_start_offset(log) && remote_store_is_writable(p->broker->options.remote))
-        (void)raft_group_trim(p->group, w->covered_offset);
-    if (log_start_offset(log) < p->tiering.evicted_offset && w->polls_left > 0 &&
-        !env_timer_running(&w->poll)) {
+    if (offset > log_start_offset(log) && remote_store_is_writable(p->broker->options.remote))
+        (void)raft_group_trim(p->group, offset);
+    if (log_start_offset(log) < wanted && w->polls_left > 0 && !env_timer_running(&w->poll)) {
         w->polls_left--;
         env_timer_start(p->broker->env, &w->poll, POLL_MS * NS_PER_MS, on_poll);
     }
