@@ -72,6 +72,7 @@ struct core_consumer_partition {
     unsigned corrupt;
     int access_error; /* The access error that was reported since the last subscription, or 0. */
     uint64_t failing_since_ns;
+    uint64_t unavailable_since_ns; /* Of ERR_REMOTE_UNAVAILABLE, or 0. Only a push with records resets it. */
     uint64_t retry_ns;
 };
 

@@ -130,10 +130,16 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
         partition_fail(p, status->error, message);
         return;
     }
-    if (status->error == ERR_UNKNOWN_TOPIC || status->error == ERR_LEADER_NOT_AVAILABLE)
+    if (status->error == ERR_REMOTE_UNAVAILABLE) {
+        /* The leader is the right one. It accepts each subscription, which must not restart the backoff. */
+        if (p->unavailable_since_ns == 0)
+            p->unavailable_since_ns = core_of(p)->now;
+        p->failing_since_ns = p->unavailable_since_ns;
+    } else if (status->error == ERR_UNKNOWN_TOPIC || status->error == ERR_LEADER_NOT_AVAILABLE) {
         core_metadata_need(core_of(p));
-    else
+    } else {
         moved = core_leader_learn(core_of(p), p->topic, p->index, from_node, status);
+    }
     partition_back_off(p, moved);
 }
 

@@ -272,6 +272,7 @@ static void partition_on_data(struct core_consumer_partition *p, struct core_end
         return;
     }
     p->corrupt = 0;
+    p->unavailable_since_ns = 0;
 }
 
 void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *frame)

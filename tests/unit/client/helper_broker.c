@@ -678,7 +678,9 @@ static void push_subscription(struct broker_session *s, struct broker_subscripti
 
     if (broker_denies(s->broker, FRAME_SUBSCRIBE))
         status.error = s->broker->access.denial;
-    if (!broker_check_leader(s, p, &status)) {
+    else
+        status.error = s->broker->read_error;
+    if (!broker_check_leader(s, p, &status) || status.error != 0) {
         m.status = &status;
         m.subscription = sub->id;
         sub->active = false;

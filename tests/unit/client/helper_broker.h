@@ -113,6 +113,7 @@ struct broker {
     uint32_t further_cores;
     int64_t next_producer_id;
     bool gives_hints;
+    int read_error; /* Ends each subscription after its response, unless it is 0. */
     /* If true, the broker accepts any first sequence number, and starts subscriptions one offset too
      * early. */
     bool is_lenient;

@@ -209,6 +209,27 @@ static void test_consumer_resumes_at_its_position_after_leader_change(void **sta
     consumer_stop(c);
 }
 
+static void test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unavailable(void **state)
+{
+    struct consumer *c = consumer_start(1, NULL);
+    struct broker *b = &c->n.broker;
+
+    (void)state;
+    consumer_append(c, 0, 100);
+    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
+    consumer_await(c, &c->count, 100);
+    b->read_error = ERR_REMOTE_UNAVAILABLE;
+    b->subscribe_requests = b->metadata_requests = 0;
+    consumer_append(c, 0, 10);
+    network_run(&c->n, 10000 * MS);
+    assert_in_range(b->metadata_requests, 0, 10);
+    assert_in_range(b->subscribe_requests, 10, 150);
+    b->read_error = 0;
+    consumer_await(c, &c->count, 110);
+    assert_int_equal(c->errors, 0);
+    consumer_stop(c);
+}
+
 static void test_consumer_applies_reset_policy_when_offset_is_out_of_range(void **state)
 {
     static const char *const options[] = {"offset.reset", "error", NULL};
@@ -502,6 +523,7 @@ int main(void)
         cmocka_unit_test(test_consumer_starting_at_future_time_misses_no_new_record),
         cmocka_unit_test(test_consumer_grants_credit_only_for_released_batches),
         cmocka_unit_test(test_consumer_resumes_at_its_position_after_leader_change),
+        cmocka_unit_test(test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unavailable),
         cmocka_unit_test(test_consumer_applies_reset_policy_when_offset_is_out_of_range),
         cmocka_unit_test(test_consumer_does_not_rewind_when_log_start_decreases),
         cmocka_unit_test(test_consumer_restarts_at_beginning_when_topic_is_recreated),
