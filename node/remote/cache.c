@@ -485,6 +485,20 @@ bool range_cache_prefetch(struct remote_store *s, const struct remote_range *ran
     return true;
 }
 
+uint64_t remote_cache_budget(const struct remote_store *s)
+{
+    return s->cache.budget_bytes;
+}
+
+void remote_set_retained(struct remote_store *s, uint64_t bytes)
+{
+    struct range_cache *c = &s->cache;
+    c->used_bytes += bytes - c->retained_bytes;
+    c->retained_bytes = bytes;
+    if (!list_empty(&c->queue) || c->used_bytes > c->budget_bytes)
+        schedule(s);
+}
+
 void range_cache_requeue(struct remote_store *s)
 {
     struct range_cache *c = &s->cache;

@@ -71,7 +71,8 @@ struct range_pin {
 
 struct range_cache {
     uint64_t budget_bytes, used_bytes;
-    uint64_t listing_bytes; /* Of those that are READY. */
+    uint64_t retained_bytes; /* The part of `used_bytes` from remote_set_retained. */
+    uint64_t listing_bytes;  /* Of those that are READY. */
     struct range_entry *entries;
     struct list queue, loading;
     struct list listings, blocks, prefetched; /* The settled entries, least recently used first. */

@@ -68,4 +68,11 @@ void remote_read_filter(struct remote_source source, struct remote_req *req, int
 
 void remote_cancel(struct remote_req *req); /* Has no effect on an idle request. */
 
+/* ---- memory ---- */
+
+uint64_t remote_cache_budget(const struct remote_store *s); /* In bytes. */
+/* Sets the size of the results that the caller keeps for later readers. The cache makes room for them, and
+ * downloads may wait until they are released, which must therefore happen soon. */
+void remote_set_retained(struct remote_store *s, uint64_t bytes);
+
 #endif

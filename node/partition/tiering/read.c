@@ -6,7 +6,7 @@
  *     failed --> expired
  *
  * A ready load holds its records, because a cache under pressure could drop them before the reader returns,
- * again and again. */
+ * again and again. They count against the cache's budget. */
 #include "node/partition/tiering/read.h"
 
 #include "node/env/sabotage.h"
@@ -14,13 +14,13 @@
 #include "node/partition/tiering/remote_call.h"
 #include "node/remote/chunk.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    LOADS_MAX = 1024, /* Beyond this number on a node, a load ends with its last waiter. */
-    READY_BYTES_MAX = 8 * REMOTE_BLOCK_BYTES,
+    READY_BYTES_MAX = 8 * REMOTE_BLOCK_BYTES, /* They also leave half of the cache to the downloads. */
     READY_KEPT_MS = 1000,
     RETRY_MS = 1000,
     FAILURE_KEPT_MS = 30000,
@@ -65,11 +65,17 @@ static bool is_ready(const struct remote_load *load)
     return !list_empty(&load->ready_node);
 }
 
+static bool is_surplus(const struct remote_load *load)
+{
+    return load->partition->broker->loads.count > REMOTE_LOADS_MAX;
+}
+
 static void load_destroy(struct remote_load *load)
 {
     struct broker *b = load->partition->broker;
     if (is_ready(load)) {
         b->loads.ready_bytes -= load->bytes.owner->capacity;
+        remote_set_retained(b->options.remote, b->loads.ready_bytes);
         list_remove(&load->ready_node);
         slice_unref(&load->bytes);
     }
@@ -112,14 +118,14 @@ static void load_fail(struct remote_load *load, uint64_t timer_ms)
     load->error =
         env_sabotaged(env, SABOTAGE_REMOTE_ERROR_RESETS) ? ERR_OFFSET_OUT_OF_RANGE : ERR_REMOTE_UNAVAILABLE;
     load->failed_ms = env_now_ms(env);
-    set_timer(load, timer_ms);
+    set_timer(load, is_surplus(load) ? 0 : timer_ms);
     wake(load);
 }
 
 static void on_load_timer(struct env_timer *timer)
 {
     struct remote_load *load = container_of(timer, struct remote_load, timer);
-    if (load->call.partition != NULL)
+    if (load->call.partition != NULL && !(list_empty(&load->waiters) && is_surplus(load)))
         load_fail(load, BUCKET_WAIT_MS);
     else
         load_destroy(load);
@@ -140,8 +146,11 @@ static void on_loaded(struct remote_call *call, int status)
         size_t size = load->abort_count * sizeof *load->aborts;
         load->aborts = memcpy(memory_alloc(size), call->req.aborts, size);
     }
+    struct remote_store *store = load->partition->broker->options.remote;
+    const uint64_t max_bytes = min_u64(READY_BYTES_MAX, remote_cache_budget(store) / 2);
     loads->ready_bytes += load->bytes.owner->capacity;
-    while (loads->ready_bytes > READY_BYTES_MAX && !list_empty(&loads->ready))
+    remote_set_retained(store, loads->ready_bytes);
+    while (loads->ready_bytes > max_bytes && !list_empty(&loads->ready))
         load_destroy(LIST_ITEM(list_first(&loads->ready), struct remote_load, ready_node));
     list_push(&loads->ready, &load->ready_node);
     set_timer(load, READY_KEPT_MS);
@@ -216,7 +225,7 @@ void bucket_wait_cancel(struct bucket_wait *w)
     w->is_pending = false;
     w->load = NULL;
     list_remove(&w->node);
-    if (load != NULL && list_empty(&load->waiters) && load->partition->broker->loads.count > LOADS_MAX)
+    if (load != NULL && list_empty(&load->waiters) && is_surplus(load))
         load_destroy(load);
 }
 
