@@ -20,6 +20,7 @@
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -174,6 +175,7 @@ void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool va
 void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count)
 {
     PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
+    q->stall.since_ns = 0;
 }
 
 void served_queue_begin_step(struct served_queue *q, unsigned records)
@@ -190,6 +192,21 @@ static bool run_step(struct served_queue *q, unsigned records, void (*step)(stru
     step(q);
     plan_checkpoint(&q->leader->plan);
     return q->is_waiting;
+}
+
+/* Returns true if the queue waits for the bucket. The log's queues share its reads, so one that is merely
+ * busy differs only in that it soon makes progress. A pass without requests proves nothing. */
+static bool is_stalled(struct served_queue *q, bool is_waiting)
+{
+    enum { PATIENCE_MS = 200 };
+    const struct queue_log *log = q->leader->log;
+    if (!is_waiting && (q->take_count > 0 || !list_empty(&q->holders->polling)))
+        q->stall.since_ns = 0;
+    if (!is_waiting || env_now_ns(log->env) >= log->stalled_until_ns)
+        return false;
+    if (q->stall.since_ns == 0)
+        q->stall.since_ns = env_now_ns(log->env);
+    return env_now_ns(log->env) - q->stall.since_ns >= PATIENCE_MS * NS_PER_MS;
 }
 
 /* Consumers come before expiry and the length limit, so that a message which can be delivered immediately is
@@ -213,7 +230,10 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         is_waiting = true;
     }
     served_queue_begin_step(q, records);
-    dispatch_finish_polls(q, is_waiting || q->is_dispatching);
+    const bool stalls = is_stalled(q, is_waiting || q->is_dispatching);
+    if (stalls)
+        takes_reject_stalled(q);
+    dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
     run_step(q, records, carry_plan);

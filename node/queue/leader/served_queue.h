@@ -94,6 +94,10 @@ struct served_queue {
         int64_t timestamp_ms; /* Of the last message that was leased for the first time, or 0. */
         uint64_t leased_ns;
     } replay; /* See delivery/replay.h. */
+    struct {
+        uint64_t since_ns;       /* See is_stalled. 0 if the queue has made progress. */
+        uint64_t quiet_until_ns; /* No watch gets a response before this time. */
+    } stall;
     struct carry carry;
     struct holders *holders;
     struct limits *limits;

@@ -39,6 +39,7 @@ static struct partition *partition_of(const struct queue_log *log)
 /* All queues of a partition share a few reads, so one must not wait long for the bucket. The download
  * continues, and the caller's next attempt finds the records. */
 enum { READ_BUCKET_WAIT_MS = 250 };
+#define STALLED_NS UINT64_C(1000000000) /* It spans the time until that attempt fails too. */
 
 /* A read has its own memory, because a worker may still use it after the caller has canceled the request. */
 struct pending_read {
@@ -123,6 +124,8 @@ static void read_finish(struct pending_read *r, int status)
             on_read_admitted(&r->permit);
     } else {
         ASSERT(status != 0 || r->req.n > 0);
+        if (status == ERR_REMOTE_UNAVAILABLE)
+            r->log->stalled_until_ns = env_now_ns(r->log->env) + STALLED_NS;
         r->status = status == 0 ? fill_holes(r) : status;
         env_defer(partition_env(r->partition), &r->task, on_read_due);
     }

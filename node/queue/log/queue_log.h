@@ -160,6 +160,7 @@ struct queue_log {
     bool has_gaps;     /* True if the log also deletes batches behind its start, once they are not held. */
     bool has_holes;    /* Becomes true once the log is known to be compacted or to have transactions. */
     bool has_removals; /* Becomes true, like `has_holes`, with the first removed record. */
+    uint64_t stalled_until_ns;       /* Lies in the future if the bucket has just failed to deliver a read. */
     const struct offset_set *silent; /* partition_silent_removals, if the log can have removals. */
     enum topic_retention retention;
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that

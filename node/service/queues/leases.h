@@ -58,7 +58,8 @@ struct lease_receive {
      * and the following ones return to the queue uncounted. It must not abandon its own request. */
     bool (*deliver)(void *data, const struct delivery *delivery);
     /* Reports 0, also without messages; ERR_LEADER_NOT_AVAILABLE if there is no message and a partition has
-     * not responded for 10 seconds; or one of the errors above, for example after the queue's deletion. */
+     * not responded for 10 seconds; ERR_REMOTE_UNAVAILABLE if there is none and a partition has waited for
+     * the bucket for 5; or one of the errors above, for example after the queue's deletion. */
     lease_cb done;
 
     /* These results are set before the first `deliver`: the messages that it will be offered, and the ready

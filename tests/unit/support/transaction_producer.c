@@ -183,7 +183,7 @@ static struct slice build_batch(const struct test_producer *p, int32_t sequence)
     struct bytes bytes;
     batch_builder_init(&builder);
     bytes_init(&bytes);
-    batch_builder_add(&builder, -1, NULL, 0, "value", 5, NULL, 0);
+    batch_builder_add(&builder, -1, NULL, 0, "value", 5, p->header, p->header != NULL);
     assert_int_equal(batch_builder_finish(&builder, &options, &bytes), 0);
     struct slice batch = slice_copy(bytes.data, bytes.size);
     bytes_close(&bytes);

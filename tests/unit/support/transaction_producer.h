@@ -10,8 +10,9 @@ struct test_producer {
     struct local_nodes *cluster;
     const char *user; /* NULL in a cluster without users. */
     enum transaction_protocol protocol;
-    struct transaction_req req;   /* Holds the transactional id and the producer's identity. */
-    struct transaction_view view; /* The result of the last describe, without its pointers. */
+    const struct record_header *header; /* Of each record. May be NULL. */
+    struct transaction_req req;         /* Holds the transactional id and the producer's identity. */
+    struct transaction_view view;       /* The result of the last describe, without its pointers. */
 
     struct visitor visitor;
     struct call_outcome outcome;

@@ -320,13 +320,14 @@ void dispatch_messages(struct served_queue *q)
     takes_announce(q);
 }
 
-void dispatch_finish_polls(struct served_queue *q, bool is_waiting)
+void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)
 {
     struct list *polling = &q->holders->polling;
     for (struct list *node = list_first(polling), *next; node != polling; node = next) {
         next = node->next;
         struct holder *h = LIST_ITEM(node, struct holder, polling);
-        bool may_get_more = is_waiting || h->poll.after_append > q->leader->replica->appends_completed;
+        bool may_get_more = (is_waiting && !(is_stalled && h->poll.notify)) ||
+                            h->poll.after_append > q->leader->replica->appends_completed;
         if (h->unsent.count > 0 || (may_get_more && credit_is_left(&h->poll.credit)))
             continue;
         if (h->poll.notify)

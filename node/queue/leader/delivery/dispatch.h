@@ -7,8 +7,8 @@
 
 void dispatch_messages(struct served_queue *q);
 /* Responds to the polls that can get nothing more. `is_waiting` is true if this pass may have missed
- * messages. */
-void dispatch_finish_polls(struct served_queue *q, bool is_waiting);
+ * messages. With `is_stalled`, a poll that asks to be notified does not wait for them. */
+void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled);
 /* Returns the number of messages for which holders have credit that they may use immediately. */
 uint64_t dispatch_demand(const struct served_queue *q);
 

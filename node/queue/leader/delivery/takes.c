@@ -8,9 +8,15 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/stats.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { TAKES_MAX = 65536 /* Per queue. */ };
+enum {
+    TAKES_MAX = 65536, /* Per queue. */
+    /* A message can be readable while takes are stalled. A watch and a take must then not alternate rapidly.
+     */
+    STALL_QUIET_MS = 100,
+};
 
 /* A take, or a watch, which uses only the first three fields and `terms.is_visibility`. */
 struct take {
@@ -344,10 +350,27 @@ void takes_announce(struct served_queue *q)
     struct run run;
     if (list_empty(&q->watches) || has_active_consumer(q))
         return;
-    if (dispatch_peek(q, NULL, false, &run))
+    const uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (now_ns < q->stall.quiet_until_ns) {
+        q->is_waiting |= q->stall.since_ns != 0;
+        leader_wake_in(q->leader, q->stall.quiet_until_ns - now_ns);
+    } else if (dispatch_peek(q, NULL, false, &run)) {
         respond_without_messages(q, &q->watches);
-    else if (has_returned_messages(q) && dispatch_peek(q, NULL, true, &run))
+    } else if (has_returned_messages(q) && dispatch_peek(q, NULL, true, &run)) {
         announce_returned(q);
+    }
+}
+
+void takes_reject_stalled(struct served_queue *q)
+{
+    for (struct list *node = list_first(&q->takes), *next; node != &q->takes; node = next) {
+        next = node->next;
+        if (take_of(node)->result != NULL)
+            continue;
+        outputs_push_result(&q->leader->outputs, &take_of(node)->from, ERR_REMOTE_UNAVAILABLE, NULL);
+        destroy_take(q, take_of(node));
+        q->stall.quiet_until_ns = env_now_ns(q->leader->log->env) + STALL_QUIET_MS * NS_PER_MS;
+    }
 }
 
 /* The requests with a response are at the start of their list. */

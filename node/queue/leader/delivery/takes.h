@@ -10,6 +10,8 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
 void takes_serve(struct served_queue *q);
 /* Responds to the watches if a message can be leased. */
 void takes_announce(struct served_queue *q);
+/* Fails the takes without a message with ERR_REMOTE_UNAVAILABLE, so that they try other partitions. */
+void takes_reject_stalled(struct served_queue *q);
 /* Completes the responses of this pass. With `is_waiting`, a take without a message stays for the next one.
  */
 void takes_finish(struct served_queue *q, bool is_waiting);

@@ -10,6 +10,7 @@
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { HISTORY = 120, MAX_WAIT_MS = 300, LATENCY_MS = 30 };
 
@@ -289,6 +290,63 @@ static void test_searches_during_outage_leave_local_places_free_and_end_with_rep
     assert_int_equal(fetch_status, ERR_NOT_LEADER);
 }
 
+static void ignore_wake(struct bucket_wait *w)
+{
+    (void)w;
+}
+
+enum { SMALL_CACHE_BYTES = 8192 };
+
+static void use_small_cache(struct node_config *config)
+{
+    config->remote_cache_bytes = SMALL_CACHE_BYTES;
+}
+
+static void test_loads_without_readers_count_against_the_cache(void **state)
+{
+    enum { LOADS = 40 };
+    (void)state;
+    struct bucket_wait waits[LOADS] = {0};
+    size_t peak_bytes = 0;
+    adjust_config = use_small_cache;
+    open_topic(18, TIERED);
+    push_out();
+    const struct remote_loads *loads = &leading()->broker->loads;
+    for (int i = 0; i < LOADS; i++)
+        assert_int_equal(partition_await_bucket(leading(), &waits[i], i * 8, ignore_wake), 1);
+    for (unsigned ms = 0; loads->count > 0; ms += 10, run(10)) {
+        assert_in_range(ms, 0, WAIT_MS);
+        assert_in_range(loads->ready_bytes, 0, SMALL_CACHE_BYTES / 2);
+        assert_true(local_nodes_metric(&cluster, leader(), "flotilla_remote_cache_bytes") >=
+                    (double)loads->ready_bytes);
+        peak_bytes = loads->ready_bytes > peak_bytes ? loads->ready_bytes : peak_bytes;
+    }
+    assert_true(peak_bytes > 0);
+    run(60000);
+    assert_true(local_nodes_metric(&cluster, leader(), "flotilla_remote_cache_bytes") == 0);
+}
+
+static void test_failed_loads_during_outage_are_limited(void **state)
+{
+    enum { READS = REMOTE_LOADS_MAX + 200 };
+    (void)state;
+    static struct fetch_req reads[READS];
+    static int statuses[READS];
+    open_topic(19, TIERED);
+    write_batches(READS / BATCH_RECORDS);
+    push_out();
+    set_bucket_down(true);
+    for (int i = 0; i < READS; i++) {
+        statuses[i] = PENDING;
+        reads[i].data = &statuses[i];
+        partition_fetch(leading(), &reads[i], i, 1, NULL, on_fetched);
+    }
+    run(BUCKET_WAIT_MS + 100);
+    for (int i = 0; i < READS; i++)
+        assert_int_equal(statuses[i], ERR_REMOTE_UNAVAILABLE);
+    assert_in_range(leading()->broker->loads.count, 1, REMOTE_LOADS_MAX);
+}
+
 /* Returns the number of records that a reader of committed records sees. */
 static int count_committed(struct partition *p, bool on_follower)
 {
@@ -529,6 +587,35 @@ static void test_api_read_without_wait_returns_records_or_error(void **state)
     client_close(&c);
 }
 
+static void test_event_stream_continues_at_its_id_after_an_outage(void **state)
+{
+    (void)state;
+    char id[64];
+    open_topic(20, TIERED);
+    push_out();
+    CALL("followTopic", "{'topic': 't', 'partition': 0, 'offset': 9}");
+    snprintf(id, sizeof id, "%s", json_string_value(json_object_get(result, "id")));
+    set_bucket_down(true);
+    uint64_t end_ms = now_ms() + 4 * BUCKET_WAIT_MS;
+    for (unsigned polls = 0; now_ms() < end_ms; polls++) {
+        CALL("followTopic", "{'topic': 't', 'Last-Event-ID': '%s'}", id);
+        assert_int_equal(json_array_size(json_object_get(result, "events")), 0);
+        assert_string_equal(json_string_value(json_object_get(result, "id")), id);
+        assert_in_range(polls, 0, 100);
+    }
+    set_latency(LATENCY_MS);
+    for (int64_t offset = 9, polls = 0; offset < leading()->high_watermark; polls++) {
+        assert_in_range(polls, 0, 1000);
+        CALL("followTopic", "{'topic': 't', 'Last-Event-ID': '%s'}", id);
+        json_t *events = json_object_get(result, "events");
+        for (size_t i = 0; i < json_array_size(events); i++) {
+            json_t *record = json_object_get(json_array_get(events, i), "data");
+            assert_int_equal(json_integer_value(json_object_get(record, "offset")), offset++);
+        }
+        snprintf(id, sizeof id, "%s", json_string_value(json_object_get(result, "id")));
+    }
+}
+
 static void assert_trace(const char *id, size_t messages, size_t problems)
 {
     CALL("getTrace", "{'id': '%s'}", id);
@@ -554,6 +641,28 @@ static void test_trace_reads_only_matching_chunks_and_reports_an_outage(void **s
     assert_trace("order-7", 1, 1);
 }
 
+static void test_trace_shows_the_outcome_of_remote_transactions(void **state)
+{
+    (void)state;
+    struct test_producer producer;
+    open_topic(21, TIERED);
+    test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
+    producer.header = &(struct record_header){HEADER_CORRELATION_ID, strlen(HEADER_CORRELATION_ID),
+                                              (const unsigned char *)"order-7", 7};
+    assert_int_equal(test_producer_init(&producer, 60000), 0);
+    transact(&producer, 0, false);
+    transact(&producer, 0, true);
+    transact(&producer, 20, false); /* Its marker is in a later chunk. */
+    push_out();
+    assert_trace("order-7", 3, 0);
+    for (size_t i = 0; i < 3; i++) {
+        json_t *message = json_array_get(json_object_get(result, "messages"), i);
+        assert_string_equal(json_string_value(json_object_get(message, "transaction")),
+                            json_integer_value(json_object_get(message, "offset")) == 2 ? "committed"
+                                                                                        : "aborted");
+    }
+}
+
 /* ---- queues ---- */
 
 static int try_receive(void)
@@ -575,7 +684,7 @@ static void test_queue_that_starts_in_the_past_outlasts_an_outage(void **state)
     run(4 * BUCKET_WAIT_MS);
     CALL("getQueue", "{'queue': 'q'}");
     assert_int_equal(json_integer_value(json_object_get(result, "ready")), leading()->high_watermark);
-    assert_int_equal(error_class_of(try_receive()), ERROR_RETRIABLE);
+    assert_int_equal(try_receive(), ERR_REMOTE_UNAVAILABLE);
     /* This bucket is slower than a queue's read may wait. */
     set_latency(400);
     run(WAIT_MS);
@@ -587,6 +696,97 @@ static void test_queue_that_starts_in_the_past_outlasts_an_outage(void **state)
             assert_int_equal(json_integer_value(json_object_get(json_array_get(messages, i), "offset")),
                              offset++);
     }
+}
+
+/* The queue's partition 0 waits for the bucket, and partition 1 has `count` messages on the disk. */
+static uint64_t open_half_stalled_queue(uint64_t seed, struct visitor *visitor, unsigned count)
+{
+    open_topic(seed, TIERED);
+    push_out();
+    CALL("alterTopic", "{'topic': 't', 'partitions': 2}");
+    await_partition_leader(&cluster, "t", 1);
+    for (unsigned i = 0; i < count; i++)
+        CALL("produceRecord", "{'topic': 't', 'partition': 1, 'value': '%04u'}", i);
+    set_bucket_down(true);
+    visitor_init(visitor, &cluster, leader(), NULL);
+    return visitor_declare(visitor, "q", "topic=t start=earliest lease=1h");
+}
+
+static void test_receive_during_outage_delivers_from_the_other_partitions(void **state)
+{
+    enum { MESSAGES = 20 };
+    (void)state;
+    struct visitor visitor;
+    open_half_stalled_queue(22, &visitor, MESSAGES);
+    uint64_t began_ms = now_ms();
+    for (int offset = 0; offset < MESSAGES; offset++) {
+        CALL("receiveMessages", "{'queue': 'q', 'limit': 1}");
+        assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "partition")), 1);
+        assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "offset")), offset);
+    }
+    assert_in_range(now_ms() - began_ms, 0, 2000); /* Only the first request waits for the bucket. */
+    assert_int_equal(try_receive(), ERR_REMOTE_UNAVAILABLE);
+    set_bucket_down(false);
+    run(WAIT_MS);
+    CALL("receiveMessages", "{'queue': 'q', 'limit': 1}");
+    assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "offset")), 0);
+}
+
+static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions(void **state)
+{
+    enum { MESSAGES = 5 };
+    (void)state;
+    static struct test_receiver r;
+    struct visitor visitor;
+    test_consume(&r, &visitor, open_half_stalled_queue(23, &visitor, MESSAGES), 1);
+    for (unsigned i = 0; i <= MESSAGES; i++) {
+        set_bucket_down(i < MESSAGES);
+        WAIT_UNTIL(r.count > i);
+        assert_int_equal(r.messages[i].ref.partition, i < MESSAGES);
+        assert_int_equal(r.messages[i].ref.offset, i % MESSAGES);
+        test_settle(&r, 1, OUTCOME_DONE);
+    }
+    test_receiver_close(&r);
+}
+
+/* A follower that has installed a snapshot lacks the remote log's latest entries for a moment. */
+static void index_without_remote_log(struct test_producer *producer)
+{
+    struct remote_log logs[NODES];
+    const unsigned leader_node = leader();
+    for (unsigned node = 0; node < NODES; node++) {
+        logs[node] = replica(node)->tiering.log;
+        if (node != leader_node)
+            replica(node)->tiering.log = (struct remote_log){0};
+    }
+    transact(producer, 0, false); /* The index reads such batches from the log. */
+    assert_int_equal(leading()->tiering.log.sequence, logs[leader_node].sequence);
+    for (unsigned node = 0; node < NODES; node++)
+        replica(node)->tiering.log = logs[node];
+}
+
+static void test_new_leader_indexes_the_deferred_messages_in_the_bucket(void **state)
+{
+    (void)state;
+    struct test_producer producer;
+    open_topic(24, TIERED);
+    test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&producer, 60000), 0);
+    CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest', 'lease': '1h'}}");
+    const int64_t due_ms = partition_time_ms(leading()) + 60000;
+    CALL("produceRecord", "{'topic': 't', 'value': 'v', 'headers': {'" HEADER_DUE "': '%" PRId64 "'}}",
+         due_ms);
+    push_out();
+    do
+        CALL("receiveMessages", "{'queue': 'q', 'limit': 100}");
+    while (json_array_size(json_object_get(result, "messages")) > 0);
+    run(5000);
+    index_without_remote_log(&producer);
+    assert_true(partition_time_ms(leading()) < due_ms - 10);
+    run((uint64_t)(due_ms - 10 - partition_time_ms(leading())));
+    fail_over();
+    CALL("receiveMessages", "{'queue': 'q', 'wait_ms': 1000}");
+    assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "offset")), 0);
 }
 
 static void on_stream_opened(void *data)
@@ -682,6 +882,13 @@ int main(void)
         TEST(test_queue_that_starts_in_the_past_outlasts_an_outage),
         TEST(test_stream_consumer_on_another_node_pauses_during_an_outage),
         TEST(test_new_leader_finds_recent_ids_in_the_bucket),
+        TEST(test_loads_without_readers_count_against_the_cache),
+        TEST(test_failed_loads_during_outage_are_limited),
+        TEST(test_event_stream_continues_at_its_id_after_an_outage),
+        TEST(test_trace_shows_the_outcome_of_remote_transactions),
+        TEST(test_receive_during_outage_delivers_from_the_other_partitions),
+        TEST(test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions),
+        TEST(test_new_leader_indexes_the_deferred_messages_in_the_bucket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

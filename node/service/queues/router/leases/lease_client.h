@@ -20,6 +20,7 @@ struct lease_partition {
     struct log_client log;
     struct log_request watch;
     bool watches_visibility;                /* The flag of the latest watch. */
+    bool is_stalled;                        /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
     uint64_t ready, undelivered, delivered; /* According to the last response. */
     struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */

@@ -13,8 +13,9 @@
 #include <stdlib.h>
 
 enum {
-    GATHER_MS = 250, /* A poll whose first leases are running waits this long for further partitions. */
-    WAKES_MAX = 32,  /* Per watch, because keys or the rate may block most of the ready messages. */
+    GATHER_MS = 250,      /* A poll whose first leases are running waits this long for further partitions. */
+    STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a slow bucket. */
+    WAKES_MAX = 32,       /* Per watch, because keys or the rate may block most of the ready messages. */
 };
 
 struct taken_run {
@@ -248,11 +249,24 @@ static void remember_taker(const struct lease_poll *poll, const Flotilla__QueueR
         takers_keep_listed(r->takers, queue_id, log_id, result);
 }
 
+static void end_take(struct lease_poll *poll)
+{
+    if (poll->taking_from->index < poll->partition_count)
+        poll->has_visited[poll->taking_from->index] = true;
+    poll->taking_from = NULL;
+    wake(poll);
+}
+
 static void on_taken(struct log_request *request, const Flotilla__QueueResult *result,
                      const struct slice *payload)
 {
     struct lease_poll *poll = container_of(request, struct lease_poll, request);
     struct lease_partition *p = poll->taking_from;
+    p->is_stalled = result->error == ERR_REMOTE_UNAVAILABLE;
+    if (p->is_stalled) {
+        end_take(poll);
+        return;
+    }
     if (result->error != 0 && log_error_is_temporary(result->error)) {
         log_client_retry(&p->log);
         return;
@@ -278,10 +292,7 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
         poll->req->undelivered += other->undelivered;
         poll->req->delivered += other != p || result->n_runs == 0 ? other->delivered : 0;
     }
-    if (p->index < poll->partition_count)
-        poll->has_visited[p->index] = true;
-    poll->taking_from = NULL;
-    wake(poll);
+    end_take(poll);
 }
 
 static void on_take_timeout(struct env_timer *timer)
@@ -342,17 +353,22 @@ static void on_wait_over(struct env_timer *timer)
     wake(container_of(timer, struct lease_poll, timer));
 }
 
-/* An empty result means that every partition was empty, so it waits for those without a leader. */
+/* An empty result means that every partition was empty, so it waits for those without a leader, and for
+ * those whose records are delayed in the bucket. */
 static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
 {
-    bool has_visited_all = true;
-    for (uint32_t i = 0; i < poll->partition_count; i++)
+    bool has_visited_all = true, is_stalled = false;
+    for (uint32_t i = 0; i < poll->partition_count; i++) {
         has_visited_all &= poll->has_visited[i];
-    uint64_t until_ns = poll->start_ns + LEASE_LEADER_TIMEOUT_MS * NS_PER_MS;
-    if (has_visited_all || until_ns < poll->wait_until_ns)
-        until_ns = poll->wait_until_ns;
+        is_stalled |= poll->client->partitions[i]->is_stalled;
+    }
+    uint64_t until_ns = poll->wait_until_ns;
+    if (!has_visited_all)
+        until_ns = max_u64(until_ns, poll->start_ns + LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
+    else if (is_stalled)
+        until_ns = max_u64(until_ns, poll->start_ns + STALL_WAIT_MS * NS_PER_MS);
     if (now_ns >= until_ns) {
-        finish(poll, has_visited_all ? 0 : ERR_LEADER_NOT_AVAILABLE);
+        finish(poll, !has_visited_all ? ERR_LEADER_NOT_AVAILABLE : is_stalled ? ERR_REMOTE_UNAVAILABLE : 0);
         return;
     }
     list_push(&poll->client->waiters, &poll->place);
