@@ -679,6 +679,7 @@ struct queue_engine_probe queue_engine_probe(const struct queue_engine *e)
                                        .committed = &e->replica.committed,
                                        .ahead = plan != NULL ? &plan->ahead : NULL,
                                        .served = plan != NULL ? &e->leader->queues : NULL,
+                                       .index = e->replica.index,
                                        .is_at_rest = plan == NULL || plan_position(plan) == plan->committed};
 }
 

@@ -12,6 +12,7 @@ struct queue_engine_probe {
     const struct queue_table *committed;
     const struct queue_table *ahead; /* NULL unless the replica leads a log that has, or had, a queue. */
     const struct sorted_set *served; /* Of struct served_queue. NULL if `ahead` is. */
+    const struct side_index *index;  /* May be NULL. */
     bool is_at_rest;                 /* True if all of the leader's operations are committed. */
 };
 

@@ -1,4 +1,7 @@
 /* Tests that readers notice only latency when their records are in the bucket. */
+#include "node/queue/engine_probe.h"
+#include "node/queue/host_internal.h"
+#include "node/queue/records/side_internal.h"
 #include "node/service/data/positions.h"
 #include "node/service/groups/lag.h"
 #include "node/service/queues/stream_reader.h"
@@ -749,6 +752,12 @@ static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitio
     test_receiver_close(&r);
 }
 
+static int64_t index_start(unsigned node)
+{
+    const struct hosted_engine *hosted = host_find_engine(cluster.nodes[node]->service.queue_host, group_id);
+    return queue_engine_probe(hosted->engine).index->start_offset;
+}
+
 /* A follower that has installed a snapshot lacks the remote log's latest entries for a moment. */
 static void index_without_remote_log(struct test_producer *producer)
 {
@@ -782,9 +791,12 @@ static void test_new_leader_indexes_the_deferred_messages_in_the_bucket(void **s
     while (json_array_size(json_object_get(result, "messages")) > 0);
     run(5000);
     index_without_remote_log(&producer);
-    assert_true(partition_time_ms(leading()) < due_ms - 10);
-    run((uint64_t)(due_ms - 10 - partition_time_ms(leading())));
-    fail_over();
+    assert_true(index_start((leader() + 1) % NODES) > 0 && partition_time_ms(leading()) < due_ms);
+    const unsigned old = leader();
+    crash(old);
+    assert_int_equal(index_start(leader()), 0);
+    restart(old, false);
+    run(60000);
     CALL("receiveMessages", "{'queue': 'q', 'wait_ms': 1000}");
     assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "offset")), 0);
 }
