@@ -13,6 +13,7 @@ enum {
     BATCH_BYTES = 24 * 1024, /* No workload writes a larger one. */
     /* Control batches count as part of a partition's size until they are uploaded. */
     CONTROL_BYTES = HISTORY_RETENTION_BYTES / 8,
+    INDEX_STEP_BYTES = 16 * 1024, /* A node can underestimate the local part by a step of its sparse index. */
 };
 
 #define EACH_PARTITION(k, t)                                                                                 \
@@ -288,8 +289,10 @@ static const char *find_remote_lag(struct tiered_replicas *t, const struct tiere
         return NULL;
     if (m.bytes - live.bytes >= m.first_chunk_bytes && m.first_chunk_bytes > 0)
         return "keeps a chunk below the log start offset";
-    return m.bytes - m.first_chunk_bytes > HISTORY_RETENTION_BYTES + CONTROL_BYTES ? "exceeds retention.bytes"
-                                                                                   : NULL;
+    return m.bytes - m.first_chunk_bytes >
+                   HISTORY_RETENTION_BYTES + CONTROL_BYTES + INDEX_STEP_BYTES + BATCH_BYTES
+               ? "exceeds retention.bytes"
+               : NULL;
 }
 
 bool tiered_replicas_are_settled(struct tiered_replicas *t, bool is_aging, char *why, size_t why_size)
