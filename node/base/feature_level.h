@@ -20,7 +20,7 @@
 enum {
     /* Increase it if the previous build would misread a frame or a replicated entry. The handshake rejects a
      * peer with another version (rpc/inbound.c). The clients' protocol has its own (proto/frame.h). */
-    PEER_PROTOCOL_VERSION = 10,
+    PEER_PROTOCOL_VERSION = 11,
 
     /* Increase it if the previous build would misread a file or a stored entry; the new build must still read
      * the earlier formats. A node records its version in the identity file before it writes anything else,
