@@ -72,7 +72,7 @@ enum problem_severity {
     X(REMOTE_FAILING, "remote_storage_failing", WARNING,                                                     \
       "Repair the access to the bucket. Until then, old records are unreadable and the disks fill.")         \
     X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
-      "Restore the named object in the bucket. See docs/how-to/back-up.md.")                                 \
+      "Restore the named object in the bucket. See docs/how-to/topics.md.")                                  \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \
       "This cluster has no backup. Give it its own archive; see docs/how-to/back-up.md.")                    \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \

@@ -97,6 +97,8 @@ static void print_status(const json_t *r)
         display_field("Stale", "%" PRId64 " partition(s)", cli_member_integer(r, "stale_partitions"));
     if (has(r, "failure"))
         display_field("Last failure", "%s", cli_member_text(r, "failure"));
+    if (has(r, "remote_loss"))
+        display_field("Missing", "%s", cli_member_text(r, "remote_loss"));
     remote_copy_print(r);
 }
 
@@ -198,14 +200,23 @@ static void print_verification(const json_t *r)
     }
     if (has(r, "failure"))
         display_field("Failure", "%s", cli_member_text(r, "failure"));
-    for (size_t i = 0; (item = json_array_get(damage, i)) != NULL; i++)
+    bool has_remote = false, has_other = false;
+    for (size_t i = 0; (item = json_array_get(damage, i)) != NULL; i++) {
+        bool is_remote = strncmp(cli_member_text(item, "object"), "remote/", strlen("remote/")) == 0;
+        has_remote |= is_remote;
+        has_other |= !is_remote;
         display_field(i == 0 ? "Damaged" : "", "%s", cli_member_text(item, "message"));
+    }
     if (omitted > 0)
         display_field("", "and %" PRId64 " more", omitted);
-    if (has_state(r, "damaged"))
-        puts(
-            "\nIf the key is right and the cluster still runs, `flotilla backup restart` uploads everything "
-            "again,\nexcept the objects under remote/, which have no other copy; see docs/how-to/topics.md.");
+    if (has_remote)
+        puts("\nThe cluster has no other copy of the objects under remote/. Put them back, or give their "
+             "records up;\n"
+             "see docs/how-to/topics.md#an-object-of-a-topic-is-damaged.");
+    if (has_other)
+        printf("\nIf the key is right and the cluster still runs, `flotilla backup restart` uploads "
+               "everything %sagain.\n",
+               has_remote ? "else " : "");
 }
 
 /* Replaces `job` until it has ended. A signal cancels it. Returns 0 or a library error. */
@@ -282,9 +293,22 @@ static int verify(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-static const struct cli_operation restart = {
-    "restartBackup",
-    .text = "the backup uploads everything again; `flotilla backup status` shows its next moment"};
+static int restart(const struct cli_command *self, int argc, char **argv)
+{
+    static const struct cli_operation operation = {
+        "restartBackup",
+        .text = "the backup uploads everything again; `flotilla backup status` shows its next moment"};
+    struct cli_session s = CLI_SESSION;
+    bool accepts = false;
+    const struct cli_option options[] = {{"accept-data-loss", 0, CLI_FLAG, &accepts, NULL,
+                                          "give up the remote records of an archive that has disappeared", 0,
+                                          0},
+                                         CLI_TARGET_OPTIONS(s.target)};
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
+    if (status >= 0)
+        return status;
+    return cli_finish_operation(self, &s, &operation, json_pack("{sb}", "accept_data_loss", accepts));
+}
 
 const struct cli_command backup_commands[] = {
     {
@@ -316,8 +340,7 @@ const struct cli_command backup_commands[] = {
         .arguments = "",
         .summary = "Upload everything again, to replace damaged objects or a retired key",
         .examples = "  flotilla backup restart",
-        .run = cli_run_operation,
-        .operation = &restart,
+        .run = restart,
     },
     {0},
 };

@@ -73,6 +73,12 @@ const verificationReport = job => html`
   })}
   ${job.damaged_objects > job.damage.length && html`<p class="muted">${fmt.count(job.damaged_objects)} objects are damaged in all.</p>`}`;
 
+const askToAcceptLoss = () => ask({
+  title: 'Give up the remote records?', action: 'Begin a new archive', danger: true, retype: 'lose',
+  text: 'The archive that has disappeared holds the only copy of the old records of topics with remote storage. If it is merely not mounted, mount it instead.',
+  submit: () => change('POST', 'backup/restart', { accept_data_loss: true }).then(() => 'Restarted the backup.'),
+});
+
 const Verification = component(() => {
   const job = resource(() => 'backup/verification', { everyMs: 2000 });
   const start = () => ask({
@@ -85,15 +91,15 @@ const Verification = component(() => {
   });
   const restart = () => ask({
     title: 'Upload everything again?', action: 'Restart backup',
-    text: 'The earlier moments stay. The next one follows when the upload is complete, and needs no damaged object.',
-    submit: () => change('POST', 'backup/restart').then(() => 'Restarted the backup.'),
+    text: 'The earlier moments stay. The next one follows when the upload is complete, and needs no damaged object, except those under remote/.',
+    submit: () => change('POST', 'backup/restart', {}).then(() => 'Restarted the backup.'),
   });
   return () => html`
     <section class="stack">
       <div class="section-header">
         <h2>Verification</h2>
         <div class="actions">
-          ${job.data?.damaged_objects > 0 && html`<button onclick=${restart}>Restart backup</button>`}
+          ${job.data?.damage?.some(({ object }) => !object.startsWith('remote/')) && html`<button onclick=${restart}>Restart backup</button>`}
           ${job.data?.state === 'running' ? html`<button onclick=${() => cancel(job.data)}>Stop</button>` : html`<button onclick=${start}>Verify</button>`}
         </div>
       </div>
@@ -224,7 +230,9 @@ const backupReport = (backup, { tone, text, runbook }) => html`
     <b>${text}</b>
     ${backup.failure && backup.state !== 'current' && `Last failure: ${backup.failure}.`}
     ${runbook && html`<a href=${manualLink(runbook)}>Runbook</a>`}
+    ${backup.awaits_accepted_loss && html`<button class="danger" onclick=${askToAcceptLoss}>Give up the records</button>`}
   </p>
+  ${backup.remote_loss && html`<p class="note bad">${fmt.sentence(backup.remote_loss)}</p>`}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
     ${keyFigure('Newest moment', fmt.ago(backup.newest_ms))}

@@ -66,6 +66,11 @@ static void free_cleaner(struct node *n)
     cleaner_destroy(n->cleaner);
 }
 
+static void on_backup_fatal(void *data, int status, const char *message)
+{
+    node_fail(data, status, message);
+}
+
 static int start_backup(struct module_start *s)
 {
     struct node *n = s->node;
@@ -79,7 +84,9 @@ static int start_backup(struct module_start *s)
                                                                .remote = n->service.remote,
                                                                .data_dir = n->config.data_dir,
                                                                .config = &n->config.archive,
-                                                               .bucket = n->service.bucket});
+                                                               .bucket = n->service.bucket,
+                                                               .fatal = on_backup_fatal,
+                                                               .data = n});
     return 0;
 }
 

@@ -17,6 +17,11 @@
 #include "node/bucket/bucket.h"
 #include "proto/schema/archive.pb-c.h"
 
+/* The failure that goes with Status.awaits_accepted_loss. */
+#define BACKUP_LOST_RECORDS                                                                                  \
+    "the archive has disappeared with the only copy of the remote records; mount or restore it, or give "    \
+    "them up with `flotilla backup restart --accept-data-loss`"
+
 struct backup;
 struct broker;
 struct cluster;
@@ -36,6 +41,9 @@ struct backup_options {
     const char *data_dir; /* Must outlive the backup. */
     const struct archive_config *config;
     struct bucket *bucket; /* That of the setting `archive`, or NULL. It must outlive the backup. */
+    /* Must stop the node, which has started with settings that do not fit the cluster's remote objects. */
+    void (*fatal)(void *data, int status, const char *message);
+    void *data;
 };
 
 /* Every node has a backup. One without a bucket tells the controller that it lacks the setting. */
@@ -63,5 +71,7 @@ bool backup_is_expected(const struct backup *b);
 /* Returns true, and the cause, if this node's settings do not fit the cluster's remote objects, or if topics
  * with remote storage have not been allowed to upload for several intervals. */
 bool backup_find_remote_obstacle(const struct backup *b, char *message, size_t message_size);
+/* Returns true in the first of those cases, in which a failed read proves nothing about an object. */
+bool backup_has_wrong_settings(const struct backup *b);
 
 #endif

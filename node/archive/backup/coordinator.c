@@ -3,6 +3,7 @@
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
+#include "node/archive/remote/census.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
@@ -40,6 +41,7 @@ enum {
     MERGE_COUNT = 16,
     SMALL_MERGE_COUNT = 3,
     REWRITE_MIN_BYTES = 32 << 20, /* Per cut, in addition to twice the previous cut's new bytes. */
+    PAUSE_PER_CENSUS = 20,        /* The next census waits this many times as long as the last one took. */
     GAPS_MAX = 32,
     UNTRUSTED_ADVANCE_MAX_MS = 3600 * 1000,
 };
@@ -68,7 +70,7 @@ struct round {
     uint64_t copy_id; /* The running copy when the plan was made, or 0. */
     uint64_t settled_group_id;
     char failure[2 * BUCKET_MESSAGE_SIZE];
-    bool has_conflict, has_other_owner;
+    bool has_conflict, has_other_owner, awaits_accepted_loss;
     uint64_t damaged_cut; /* The newest cut, if it cannot be loaded. */
 };
 
@@ -98,6 +100,9 @@ struct coordinator {
     struct remote_sweep *remote_sweep; /* NULL unless one is running. */
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
+    struct census *census;              /* NULL unless one is running. */
+    uint64_t census_ms, next_census_ms; /* The env_now_ms at which the last one began, and the next is due. */
+    char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
 };
 
 static void begin_round(struct env_timer *timer);
@@ -182,6 +187,8 @@ static void publish_status(struct coordinator *c)
     status.stale_groups = c->stale_groups;
     status.has_conflict = c->round.has_conflict;
     status.has_other_owner = c->round.has_other_owner;
+    status.awaits_accepted_loss = c->round.awaits_accepted_loss;
+    status.remote_loss = c->remote_loss;
     status.failure = c->round.failure;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_STATUS;
     request.status = &status;
@@ -375,6 +382,58 @@ static bool can_read_location(struct coordinator *c)
     return is_readable;
 }
 
+/* ---- the loss of the remote objects ---- */
+
+/* Returns true if a new archive would lack remote records that the operator has not given up. An acceptance
+ * ends with the next restart, and once the new archive has a cut. */
+static bool would_lose_records(const struct coordinator *c)
+{
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
+    bool is_accepted =
+        l->abandoned_ms != 0 && l->abandoned_ms == c->round.meta.restarted_ms && c->round.meta.location == 0;
+    location_free(l);
+    return !is_accepted && has_own_location(c) && location_is_wanted(metadata(c));
+}
+
+static void stop_census(struct coordinator *c, uint64_t next_ms)
+{
+    census_destroy(c->census);
+    c->census = NULL;
+    c->next_census_ms = next_ms;
+}
+
+static void on_census(void *data, int status, uint64_t raft_group_id, const char *name)
+{
+    struct coordinator *c = data;
+    const struct partition_meta *partition = NULL;
+    const struct topic_meta *topic = metadata_topic_by_group(metadata(c), raft_group_id, &partition);
+    uint64_t now_ms = env_now_ms(c->env);
+    if (status == 0)
+        c->remote_loss[0] = '\0';
+    else if (status == ERR_NOT_FOUND && topic != NULL)
+        snprintf(
+            c->remote_loss, sizeof c->remote_loss,
+            "remote records were lost with the earlier archive, such as the object %.80s of %.80s/%" PRIu32,
+            name, topic->name, partition->index);
+    stop_census(c, status == 0 ? UINT64_MAX : now_ms + PAUSE_PER_CENSUS * (now_ms - c->census_ms));
+}
+
+/* A loss is reported until the objects are back, or no remote log needs them. While archives are inherited,
+ * the adopter reports what is missing. */
+static void look_for_lost_records(struct coordinator *c)
+{
+    if (c->census != NULL || env_now_ms(c->env) < c->next_census_ms)
+        return;
+    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
+    if (l->abandoned_ms == 0) {
+        c->remote_loss[0] = '\0';
+    } else if (l->n_inherited_urls == 0) {
+        c->census_ms = env_now_ms(c->env);
+        c->census = census_start(c->env, options(c)->bucket, &c->catalog, on_census, c);
+    }
+    location_free(l);
+}
+
 /* ---- completing a round ---- */
 
 /* The sweep is repeated while the boundary stays, because an abandoned upload can arrive late. */
@@ -446,6 +505,7 @@ static void complete_round(struct coordinator *c)
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         note_failure(c, "the final moment waits until every node has stopped accepting writes");
+    look_for_lost_records(c);
     if (!remove_location(c) && !reduce_location(c))
         end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
 }
@@ -533,6 +593,7 @@ static void start_over(struct coordinator *c, const Flotilla__Archive__Header *p
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
     cut.header = &h;
+    stop_census(c, 0);
     stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     sweeper_init(&c->sweeper, c->backup);
@@ -825,6 +886,12 @@ static void start_archive(struct coordinator *c)
     catalog_clear(&c->catalog);
     backup_set_status(c->backup, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     /* A new archive would hide the loss of all moments, or fill the local disk below a missing mount. */
+    if (would_lose_records(c)) {
+        c->round.awaits_accepted_loss = true;
+        c->round.failure[0] = '\0';
+        fail_round(c, BACKUP_LOST_RECORDS);
+        return;
+    }
     if (c->round.meta.location == location(c)) {
         fail_round(c, "the archive has disappeared; check its mount or the bucket's lifecycle rules, or run "
                       "`flotilla backup restart` to begin a new one");
@@ -934,6 +1001,7 @@ struct coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->written_ms = env_now_ms(c->env);
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
+    snprintf(c->remote_loss, sizeof c->remote_loss, "%s", backup_status(b)->remote_loss);
     c->policy.final_bytes =
         env_limit(c->env, SCALED_LIMIT_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);
     c->policy.merge_count = (unsigned)env_limit(c->env, SCALED_LIMIT_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
@@ -962,6 +1030,7 @@ void coordinator_destroy(struct coordinator *c)
         c->change->coordinator = NULL;
     history_close(&c->history);
     bucket_cancel(&c->request);
+    stop_census(c, 0);
     stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     adopter_stop(c->backup->adopter);

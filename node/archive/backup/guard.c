@@ -19,6 +19,9 @@ struct guard {
     Flotilla__Remote__Location *location; /* NULL until the metadata is loaded. Fixed during a write. */
     struct bytes packed;                  /* The same. */
     bool is_stored, is_writing;
+    /* The node's settings do not fit the first Location that it has seen since its start. A later change
+     * stops no node: one controller with a new key would otherwise stop all the others. */
+    bool is_misconfigured;
     int write_status;
     uint64_t next_write_ms;
     struct env_work job;
@@ -38,6 +41,16 @@ static void write_copy(struct env_work *job)
     g->write_status = location_file_write(g->backup->options.env, g->backup->options.data_dir, g->location);
 }
 
+/* This follows the write, so that the next start fails before the node can lead a partition. */
+static void stop_node(struct guard *g)
+{
+    const struct backup_options *o = &g->backup->options;
+    char cause[BUCKET_MESSAGE_SIZE], message[4 * BUCKET_MESSAGE_SIZE];
+    location_is_readable(g->location, &g->backup->access, cause, sizeof cause);
+    location_add_remedy(cause, o->data_dir, message, sizeof message);
+    o->fatal(o->data, ERR_INVALID_CONFIG, message);
+}
+
 static void on_copy_written(struct env_work *job)
 {
     struct guard *g = container_of(job, struct guard, job);
@@ -46,6 +59,8 @@ static void on_copy_written(struct env_work *job)
     g->next_write_ms = g->is_stored ? 0 : env_now_ms(g->backup->options.env) + WRITE_RETRY_MS;
     if (g->stopped != NULL)
         g->stopped(g->stopped_data);
+    else if (g->is_misconfigured)
+        stop_node(g);
     else
         check(&g->timer);
 }
@@ -61,8 +76,10 @@ static void follow_location(struct guard *g, const struct archive_meta *meta)
     g->packed.size = 0;
     if (meta->remote.len > 0)
         bytes_append(&g->packed, meta->remote.data, meta->remote.len);
+    bool is_first = g->location == NULL;
     location_free(g->location);
     g->location = location_unpack(meta->remote);
+    g->is_misconfigured = is_first && backup_has_wrong_settings(g->backup);
     g->is_stored = false;
     remote_store_set_inherited(g->backup->options.remote, (const char *const *)g->location->inherited_urls,
                                g->location->n_inherited_urls);
@@ -137,6 +154,11 @@ bool backup_find_remote_obstacle(const struct backup *b, char *message, size_t m
         return false;
     snprintf(message, message_size, "topics with remote storage cannot upload: %s", missing_anchor_cause(g));
     return true;
+}
+
+bool backup_has_wrong_settings(const struct backup *b)
+{
+    return b->guard->location != NULL && !location_is_readable(b->guard->location, &b->access, NULL, 0);
 }
 
 struct guard *guard_create(struct backup *b)

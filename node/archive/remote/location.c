@@ -108,6 +108,15 @@ struct slice location_extend(const Flotilla__Remote__Location *l, const struct l
     return archive_pack(&next.base);
 }
 
+struct slice location_abandon(const struct archive_meta *meta)
+{
+    Flotilla__Remote__Location *l = location_unpack(meta->remote);
+    l->abandoned_ms = meta->restarted_ms;
+    struct slice packed = archive_pack(&l->base);
+    location_free(l);
+    return packed;
+}
+
 static void note_wish(void *is_wanted, const struct topic_meta *topic)
 {
     *(bool *)is_wanted |= topic->config.wants_remote_storage;
@@ -184,14 +193,20 @@ bool location_file_is_readable(struct env *env, const char *data_dir, const stru
 int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
                         char *message, size_t message_size)
 {
-    char path[FORMAT_PATH_MAX], cause[BUCKET_MESSAGE_SIZE];
+    char cause[BUCKET_MESSAGE_SIZE];
     if (location_file_is_readable(env, data_dir, access, cause, sizeof cause))
         return 0;
+    location_add_remedy(cause, data_dir, message, message_size);
+    return ERR_INVALID_CONFIG;
+}
+
+void location_add_remedy(const char *cause, const char *data_dir, char *message, size_t message_size)
+{
+    char path[FORMAT_PATH_MAX];
     format_path(path, data_dir, FILE_NAME);
     snprintf(message, message_size,
              "%s. They have no other copy, so restore the setting. To change it, first delete the "
              "topics with remote storage, or turn it off; to replace a key, run `flotilla backup "
              "restart`. If that was done while this node was down, delete %s",
              cause, path);
-    return ERR_INVALID_CONFIG;
 }

@@ -32,12 +32,17 @@ struct location_access location_access_of(const struct archive_config *config, c
  * that is wrong. */
 bool location_is_readable(const Flotilla__Remote__Location *l, const struct location_access *access,
                           char *message, size_t message_size);
+/* Writes why the node cannot run, given a message of location_is_readable. */
+void location_add_remedy(const char *cause, const char *data_dir, char *message, size_t message_size);
 /* Returns true if the Location also covers the objects that the node would write. */
 bool location_is_writable(const Flotilla__Remote__Location *l, const struct location_access *access);
 /* Returns the packed Location that is like `l`, but writable for a node that can read `l`. `restarted_ms` is
  * that of struct archive_meta. */
 struct slice location_extend(const Flotilla__Remote__Location *l, const struct location_access *access,
                              int64_t restarted_ms);
+/* Returns the packed Location of `meta`, which must have one, with its objects given up by the restart that
+ * `meta` records. */
+struct slice location_abandon(const struct archive_meta *meta);
 
 /* Returns true if any topic, or a running copy of one, has remote.storage.enable=true. It visits all topics.
  */

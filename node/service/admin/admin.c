@@ -1,6 +1,7 @@
 /* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/remote/location.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/cluster.h"
@@ -535,12 +536,13 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
                            on_done);
 }
 
-void admin_restart_backup(const struct session *session, struct admin_req *req, admin_cb cb)
+void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
+                          admin_cb cb)
 {
     struct service *s = session->service;
     if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
-    audit_change(session, req, "restart-backup", "cluster", "", "");
+    audit_change(session, req, "restart-backup", "cluster", "", accepts_loss ? "accept_data_loss=true" : "");
     if (!view_is_loaded(s)) {
         finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "");
     } else if (s->backup == NULL || !backup_is_expected(s->backup)) {
@@ -549,12 +551,21 @@ void admin_restart_backup(const struct session *session, struct admin_req *req, 
     } else if (backup_status(s->backup)->has_other_owner) {
         finish_locally(s, req, ERR_CONFLICT,
                        "the archive belongs to another cluster; give this one its own prefix");
+    } else if (backup_status(s->backup)->awaits_accepted_loss && !accepts_loss &&
+               location_is_wanted(view_metadata(s))) {
+        finish_locally(s, req, ERR_CONFLICT, BACKUP_LOST_RECORDS);
     } else {
         struct archive_meta wanted = *metadata_archive(view_metadata(s));
         int64_t now_ms = cluster_time_ms(s->cluster);
         wanted.restarted_ms = now_ms > wanted.restarted_ms ? now_ms : wanted.restarted_ms + 1;
         wanted.location = 0;
+        struct slice packed = slice_none();
+        if (accepts_loss && wanted.remote.len > 0) {
+            packed = location_abandon(&wanted);
+            wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
+        }
         cluster_set_archive(s->cluster, &req->op, &wanted, admin_timeout_ms(req->timeout_ms), on_done);
+        slice_unref(&packed);
     }
 }
 

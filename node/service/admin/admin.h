@@ -152,8 +152,10 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
 void admin_describe_balance(const struct session *session, struct admin_req *req, uint32_t view,
                             struct bytes *report, admin_cb cb);
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
-/* Makes the backup upload everything again. The earlier moments stay for the rest of the window. */
-void admin_restart_backup(const struct session *session, struct admin_req *req, admin_cb cb);
+/* Makes the backup upload everything again. The earlier moments stay for the rest of the window. If the
+ * archive has disappeared with remote records, it fails with ERR_CONFLICT unless `accepts_loss` is set. */
+void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
+                          admin_cb cb);
 
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);

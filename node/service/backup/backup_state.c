@@ -50,7 +50,10 @@ static void add_remote_problems(const struct service *s, struct problem_list *li
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", obstacle);
     else if (health.failure != NULL)
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", health.failure);
-    if (health.damage != NULL)
+    if (backup_status(s->backup)->remote_loss[0] != '\0')
+        problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", backup_status(s->backup)->remote_loss);
+    else if (health.damage != NULL && !backup_has_wrong_settings(s->backup) &&
+             !backup_status(s->backup)->awaits_accepted_loss)
         problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", health.damage);
 }
 

@@ -62,6 +62,8 @@ static const struct field status_fields[] = {
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no moment."),
+    BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
+    STRING("remote_loss", OPTIONAL, "Names a remote object that is still missing after such a loss."),
     REMOTE_COPY_FIELD,
     {0},
 };
@@ -83,8 +85,12 @@ static void get_backup(struct api_call *call)
     set_text(result, "cluster_mode", backup_cluster_mode(call->service));
     set_text(result, "url", r.config->url);
     remote_copy_describe(call, result);
-    if (r.status != NULL)
+    if (r.status != NULL) {
         set_text(result, "failure", r.status->failure);
+        set_text(result, "remote_loss", r.status->remote_loss);
+        if (r.status->awaits_accepted_loss)
+            json_object_set_new(result, "awaits_accepted_loss", json_true());
+    }
     if (r.status != NULL && (r.status->stale_groups > 0 || r.status->moment != 0))
         json_object_set_new(result, "stale_partitions", json_integer(r.status->stale_groups));
     if (r.lag_ms >= 0) {
@@ -98,9 +104,16 @@ static void get_backup(struct api_call *call)
     api_respond(call, result);
 }
 
+static const struct field restart_body[] = {
+    BOOLEAN("accept_data_loss", OPTIONAL,
+            "Begins a new archive even if remote records have disappeared with the old one."),
+    {0},
+};
+
 static void restart_backup(struct api_call *call)
 {
-    admin_restart_backup(call->session, api_admin_req(call), api_finish_admin);
+    admin_restart_backup(call->session, api_admin_req(call), api_boolean(call, "accept_data_loss"),
+                         api_finish_admin);
 }
 
 /* ---- listing ---- */
@@ -287,6 +300,6 @@ const struct api_operation backup_operations[] = {
     {"cancelVerification", "DELETE", "/v1/backup/verification", "Cancel the verification",
      "alter on the cluster", node_parameter, .run = cancel_verification},
     {"restartBackup", "POST", "/v1/backup/restart", "Upload everything again", "alter on the cluster",
-     .is_idempotent = true, .run = restart_backup},
+     .body = restart_body, .is_idempotent = true, .run = restart_backup},
     {0},
 };

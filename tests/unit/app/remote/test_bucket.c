@@ -1,6 +1,6 @@
 /* Tests what the backup does for a topic with remote storage: the sweep, the verification, and the guard of
  * the archive's settings. */
-#include "node/archive/backup/backup.h"
+#include "node/archive/backup/internal.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/remote/location.h"
 #include "node/archive/verify.h"
@@ -61,6 +61,11 @@ static const char *problem_of(unsigned node, const char *code)
 static const char *failure_of(unsigned node)
 {
     return problem_of(node, "remote_storage_failing");
+}
+
+static const char *damage_of(unsigned node)
+{
+    return problem_of(node, "remote_object_damaged");
 }
 
 static void assert_contains(const char *text, const char *part)
@@ -315,25 +320,86 @@ static void test_verification_reads_each_object_once_and_names_damage(void **sta
     assert_int_equal(verify().damage[0].status, ERR_NOT_FOUND);
 }
 
-static void test_lost_cuts_stop_uploads_and_restart_keeps_objects(void **state)
+/* ---- an archive that disappears ---- */
+
+#define ACCEPTED "{'accept_data_loss': true}"
+
+static void lose_cuts(void)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
-    unsigned objects = remote_objects();
     for (uint64_t number = 1; number <= status()->anchor_cut + 1; number++)
         sim_bucket_lose(bucket, archive_cut_name(number, name));
+}
+
+static void assert_awaits_accepted_loss(void)
+{
+    struct client c;
+    run(NOTICED_MS);
+    assert_int_equal(status()->anchor_cut, 0);
+    assert_contains(failure_of(0), "--accept-data-loss`");
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(client_run(&c, NULL, "restartBackup", "{}"), ERR_CONFLICT);
+    assert_contains(c.message, "--accept-data-loss`");
+    client_close(&c);
+}
+
+static void test_restart_before_the_loss_is_noticed_begins_no_archive(void **state)
+{
+    (void)state;
+    call("restartBackup", ACCEPTED); /* This must not cover a later loss. */
+    run(NOTICED_MS);
+    set_bucket_down(true);
+    lose_cuts();
+    call("restartBackup", "{}");
+    set_bucket_down(false);
+    run(BUCKET_PATIENCE_MS);
+    assert_awaits_accepted_loss();
+    call("deleteTopic", "{'topic': 't'}");
+    call("restartBackup", "{}");
+    WAIT_UNTIL(backup_is_current(service(0)->backup) && !has_location());
+}
+
+static void test_accepted_loss_is_a_problem_until_no_log_needs_the_objects(void **state)
+{
+    struct listing l = {0};
+    (void)state;
+    sim_bucket_each(bucket, add_name, &l);
+    assert_true(sim_bucket_lose(bucket, l.names[l.count / 2]));
+    lose_cuts();
+    assert_awaits_accepted_loss();
+    call("restartBackup", ACCEPTED);
+    run(NOTICED_MS);
+    assert_contains(damage_of(0), l.names[l.count / 2]);
+    for (unsigned node = 0; node < NODES; node++)
+        crash(node);
+    for (unsigned node = 0; node < NODES; node++)
+        start_again(node, false);
+    run(2 * SWEPT_MS);
+    for (unsigned node = 0; node < NODES; node++)
+        assert_contains(damage_of(node), l.names[l.count / 2]);
+    ALTER("'retention.bytes': '16384'");
+    WAIT_UNTIL(damage_of(0)[0] == '\0');
+    assert_true(has_location());
+}
+
+static void test_lost_cuts_stop_uploads_and_restart_keeps_objects(void **state)
+{
+    (void)state;
+    unsigned objects = remote_objects();
+    lose_cuts();
     run(NOTICED_MS);
     write_batches(40);
     run(NOTICED_MS);
     assert_contains(failure_of(leader()), "has disappeared");
     assert_int_equal(remote_objects(), objects);
-    call("restartBackup", "{}");
+    call("restartBackup", ACCEPTED);
     settle();
     run(2 * SWEPT_MS);
     assert_true(remote_objects() > objects);
     assert_history(0);
     assert_int_equal(verify().damage_count, 0);
     assert_string_equal(failure_of(leader()), "");
+    assert_string_equal(damage_of(leader()), "");
 }
 
 /* ---- the guard ---- */
@@ -406,21 +472,74 @@ static void test_lost_bucket_is_released_by_deletion_and_restart(void **state)
     WAIT_UNTIL(!has_location());
 }
 
-static void test_wiped_node_with_another_prefix_reports_and_evicts_nothing(void **state)
+static char fatal_message[1024];
+
+static void note_fatal(void *data, int error, const char *message)
+{
+    (void)data;
+    assert_int_equal(error, ERR_INVALID_CONFIG);
+    snprintf(fatal_message, sizeof fatal_message, "%s", message);
+}
+
+static void start_watched(unsigned node, bool wipes)
+{
+    fatal_message[0] = '\0';
+    start_again(node, wipes);
+    node_on_fatal(cluster.nodes[node], note_fatal, NULL);
+}
+
+static void test_wiped_node_with_another_prefix_stops_and_does_not_start_again(void **state)
 {
     (void)state;
-    unsigned node = (leader() + 1) % NODES;
+    crash(1);
+    change_prefix(&cluster.configs[1].archive);
+    start_watched(1, true);
+    WAIT_UNTIL(fatal_message[0] != '\0');
+    assert_contains(fatal_message, "the remote records are in");
+    assert_contains(fatal_message, "restore the setting");
+    local_nodes_stop_node(&cluster, 1, false);
+    assert_string_equal(try_start(add_region), fatal_message);
+    assert_history(0);
+    change_prefix(&cluster.configs[1].archive);
+    assert_string_equal(try_start(add_region), "");
+}
+
+static void test_node_that_missed_the_end_of_remote_storage_does_not_stop(void **state)
+{
+    (void)state;
+    crash(1);
+    call("deleteTopic", "{'topic': 't'}");
+    WAIT_UNTIL(!has_location());
+    remove_archive(&cluster.configs[1].archive);
+    start_watched(1, true);
+    run(NOTICED_MS);
+    assert_true(cluster_metadata_loaded(cluster.nodes[1]->cluster));
+    assert_string_equal(fatal_message, "");
+}
+
+static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing(void **state)
+{
+    (void)state;
+    open_topic(unit_seed(), "'retention.ms': '-1'");
+    unsigned node = 0;
+    while (node == leader() || service(node)->backup->coordinator != NULL)
+        node++;
     crash(node);
     change_prefix(&cluster.configs[node].archive);
-    restart(node, true);
+    start_watched(node, false);
     run(NOTICED_MS);
-    int64_t start = partition_local_start_offset(replica(node));
-    write_batches(60);
+    ALTER(TIERED);
+    write_batches(150);
     run(NOTICED_MS);
+    assert_true(partition_local_start_offset(leading()) > 0);
+    assert_int_equal(partition_local_start_offset(replica(node)), 0);
+    int error = PENDING;
+    struct remote_req req = {.data = &error};
+    remote_read(partition_remote(replica(node)), &req, 0, 1, 1, on_read);
+    WAIT_UNTIL(error == ERR_REMOTE_UNAVAILABLE);
     assert_contains(failure_of(node), "the remote records are in");
-    assert_false(remote_store_is_writable(service(node)->remote));
-    assert_int_equal(partition_local_start_offset(replica(node)), start);
-    assert_true(partition_local_start_offset(leading()) > start);
+    assert_string_equal(damage_of(node), "");
+    assert_string_equal(fatal_message, "");
 }
 
 static void test_conflict_stops_uploads_and_sweep(void **state)
@@ -509,10 +628,15 @@ int main(void)
         TEST(test_corrupt_object_is_a_problem_until_it_is_repaired),
         TEST(test_every_moment_stays_intact_during_retention_and_failovers),
         TEST(test_verification_reads_each_object_once_and_names_damage),
+        TEST(test_restart_before_the_loss_is_noticed_begins_no_archive),
+        TEST(test_accepted_loss_is_a_problem_until_no_log_needs_the_objects),
         TEST(test_lost_cuts_stop_uploads_and_restart_keeps_objects),
         TEST(test_start_needs_same_archive_until_remote_storage_is_off),
         TEST(test_lost_bucket_is_released_by_deletion_and_restart),
-        TEST(test_wiped_node_with_another_prefix_reports_and_evicts_nothing),
+        TEST(test_wiped_node_with_another_prefix_stops_and_does_not_start_again),
+        TEST(test_node_that_missed_the_end_of_remote_storage_does_not_stop),
+        cmocka_unit_test_teardown(test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing,
+                                  close_cluster),
         TEST(test_conflict_stops_uploads_and_sweep),
         cmocka_unit_test_teardown(test_full_disk_without_archive_is_freed_by_retention, close_cluster),
         cmocka_unit_test_teardown(test_every_core_may_upload, close_cluster),
