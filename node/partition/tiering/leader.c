@@ -10,6 +10,7 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <stdlib.h>
 
 enum { RETRY_MS = 500, RETRY_DOUBLINGS_MAX = 4 };
 
@@ -76,6 +77,30 @@ static int64_t local_offset(const struct log *log, int64_t max_bytes, int64_t ol
     return offset > log_start_offset(log) ? offset : 0;
 }
 
+/* Applies local limits, each of which may be -1. A segment is also old once the log has held it for `max_ms`,
+ * so that a timestamp in the future cannot keep it and all later ones on the disk. */
+static int64_t expired_offset(const struct partition *p, int64_t max_bytes, int64_t max_ms, int64_t limit)
+{
+    const struct log *log = raft_group_log(p->group);
+    int64_t oldest_ms = retention_oldest_ms(p, max_ms);
+    int64_t offset = local_offset(log, max_bytes, oldest_ms, limit);
+    if (oldest_ms < 0)
+        return offset;
+    size_t count;
+    struct log_segment_summary *segments = log_summarize(log, &count);
+    for (const struct log_segment_summary *s = segments; s < segments + count && s->end_offset <= limit;
+         s++) {
+        if (s->end_offset <= max_i64(offset, s->base_offset))
+            continue;
+        if (s->held_ms > max_ms || (s->max_timestamp_ms >= 0 && s->max_timestamp_ms < oldest_ms))
+            offset = s->end_offset;
+        else if (s->max_timestamp_ms >= 0)
+            break;
+    }
+    free(segments);
+    return offset > log_start_offset(log) ? offset : 0;
+}
+
 void leader_measure(struct tiering_work *w, bool with_active)
 {
     const struct partition *p = w->partition;
@@ -84,9 +109,8 @@ void leader_measure(struct tiering_work *w, bool with_active)
     const struct log *log = raft_group_log(p->group);
     int64_t bytes = tiering_local_bytes(p), ms = tiering_local_ms(p);
     int64_t limit = with_active ? p->high_watermark : min_i64(p->high_watermark, log_end_offset(log) - 1);
-    w->due_offset = max_i64(w->due_offset, local_offset(log, bytes, retention_oldest_ms(p, ms), limit));
-    w->headroom_offset =
-        local_offset(log, bytes < 0 ? -1 : bytes / 2, retention_oldest_ms(p, ms < 0 ? -1 : ms / 2), limit);
+    w->due_offset = max_i64(w->due_offset, expired_offset(p, bytes, ms, limit));
+    w->headroom_offset = expired_offset(p, bytes < 0 ? -1 : bytes / 2, ms < 0 ? -1 : ms / 2, limit);
 }
 
 static void evict(struct tiering_work *w)
@@ -231,6 +255,15 @@ static bool start_trim(struct tiering_work *w)
     return true;
 }
 
+/* The controller accepts turning off only with remote.log.delete.on.disable, but that can be reset before a
+ * leader has acted on it. The remote log then stays, unless the topic now needs its records on the disks. */
+static bool must_discard(const struct topic_config *c)
+{
+    return !c->wants_remote_storage &&
+           (c->deletes_remote_on_disable || topic_config_compacts(c) || topic_config_is_indexed(c) ||
+            c->retention_policy != TOPIC_RETAIN_LIMITS);
+}
+
 /* Gives up the remote log, as remote.log.delete.on.disable asks. The start offset first moves to where every
  * replica still has the records. */
 static void discard(struct tiering_work *w)
@@ -270,7 +303,7 @@ void leader_step(struct tiering_work *w)
         evict(w);
     if (is_busy(w))
         return;
-    if (!p->config.wants_remote_storage && p->config.deletes_remote_on_disable) {
+    if (must_discard(&p->config)) {
         if (!remote_log_is_empty(remote_of(w)) && !w->is_evicting)
             discard(w);
     } else if (!start_trim(w) && writes && !start_page(w)) {

@@ -138,6 +138,21 @@ static void test_idle_partition_evicts_everything_and_then_rests(void **state)
     assert_history(0);
 }
 
+static void test_record_from_the_future_does_not_hold_back_eviction(void **state)
+{
+    (void)state;
+    adjust_config = check_rarely;
+    open_topic(unit_seed(), "'remote.storage.enable': 'true', 'local.retention.ms': '3000'");
+    write_batches_at(1, partition_time_ms(leading()) + HOUR_MS / 2);
+    for (unsigned i = 0; i < 20; i++, run(100))
+        write_batches(1);
+    assert_int_equal(partition_local_start_offset(leading()), 0);
+    for (unsigned i = 0; i < 60; i++, run(100))
+        write_batches(1);
+    assert_true(partition_local_start_offset(leading()) > 20 * BATCH_RECORDS);
+    assert_history(0);
+}
+
 static void test_outage_keeps_records_local_until_the_bucket_returns(void **state)
 {
     (void)state;
@@ -455,6 +470,25 @@ static void test_turning_off_keeps_local_records_and_can_be_reversed(void **stat
     assert_history(evicted);
 }
 
+/* The leader misses the settings in which the deletion was confirmed. */
+static void test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 100);
+    leading()->tiering.work->is_changing = true;
+    ALTER(OFF);
+    ALTER("'remote.log.delete.on.disable': null");
+    run(1000);
+    leading()->tiering.work->is_changing = false;
+    run(3000);
+    assert_history(0);
+    int64_t evicted = leading()->tiering.evicted_offset;
+    ALTER("'cleanup.policy': 'compact'");
+    run(3000);
+    assert_true(remote_log_is_empty(remote()));
+    assert_int_equal(start(), evicted);
+}
+
 static void test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts(void **state)
 {
     (void)state;
@@ -513,6 +547,7 @@ int main(int argc, char **argv)
         TEST(test_records_within_half_of_local_retention_are_not_uploaded),
         TEST(test_appends_drive_eviction_without_the_periodic_check),
         TEST(test_idle_partition_evicts_everything_and_then_rests),
+        TEST(test_record_from_the_future_does_not_hold_back_eviction),
         TEST(test_outage_keeps_records_local_until_the_bucket_returns),
         TEST(test_crashes_and_bucket_faults_lose_nothing),
         TEST(test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote),
@@ -528,6 +563,7 @@ int main(int argc, char **argv)
         TEST(test_deleting_records_during_uploads_keeps_the_rest),
         TEST(test_full_disk_does_not_apply_total_limits_by_itself),
         TEST(test_turning_off_keeps_local_records_and_can_be_reversed),
+        TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic),
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
         TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
     };
