@@ -2,6 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
@@ -611,7 +612,11 @@ static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *fra
         return check_queues_started(e, frame->queue_id);
     if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
         return 0;
-    return is_deleted(&e->replica, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;
+    if (is_deleted(&e->replica, frame->queue_id))
+        return ERR_UNKNOWN_QUEUE;
+    bool awaits_bucket = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && e->leader != NULL &&
+                         time_search_awaits_bucket(e->leader->start_search);
+    return awaits_bucket ? ERR_REMOTE_UNAVAILABLE : ERR_QUEUE_LOADING;
 }
 
 void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,

@@ -44,6 +44,7 @@ struct queue_stats {
     struct queue_position position; /* Zero in a sum over partitions. */
 
     bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
+    bool awaits_bucket; /* The queue's start or its oldest message has yet to be read from the bucket. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */
 };
 

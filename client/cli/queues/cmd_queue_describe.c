@@ -25,6 +25,8 @@ static bool is_ready_estimated(const json_t *q)
 static const char *oldest_of(char text[DISPLAY_TEXT_SIZE], const json_t *q)
 {
     bool has_messages = cli_member_integer(q, "ready") + cli_member_integer(q, "in_flight") > 0;
+    if (cli_member_is_true(q, "awaits_bucket"))
+        return "unknown";
     return has_messages ? display_age(text, cli_member_integer(q, "oldest_age_ms")) : "-";
 }
 
@@ -55,6 +57,8 @@ static void note_cell(struct cli_table *table, const json_t *q)
     char text[DISPLAY_TEXT_SIZE];
     if (is_paused_by(q, "breaker") || is_paused_by(q, "true"))
         cli_table_cell(table, "paused%s", is_paused_by(q, "breaker") ? " by its breaker" : "");
+    else if (cli_member_is_true(q, "awaits_bucket"))
+        cli_table_cell(table, "waiting for the bucket");
     else if (cli_member_is_true(q, "state_full"))
         cli_table_cell(table, "too many unsettled messages");
     else if (cli_member_integer(q, "moving") > 0)
@@ -130,6 +134,9 @@ static void print_state(const json_t *q)
                       name);
     } else if (is_paused_by(q, "true")) {
         display_field("State", "paused by a user; `flotilla queue resume %s` resumes it", name);
+    } else if (cli_member_is_true(q, "awaits_bucket")) {
+        display_field("State",
+                      "waiting for records in the bucket; if this lasts, see `flotilla cluster status`");
     } else if (cli_member_is_true(q, "state_full")) {
         display_field("State",
                       "no new deliveries until consumers settle some of the many unsettled messages");
@@ -250,6 +257,8 @@ static void print_description(const json_t *q, const json_t *consumers)
                       cli_member_integer(q, "published"));
     else if (cli_member(q, "ready") != NULL)
         print_counts(q);
+    else if (cli_member_is_true(q, "awaits_bucket"))
+        display_field("Counts", "unknown until the queue has found its start");
     else
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
     if (cli_member(q, "redrive") != NULL)

@@ -92,6 +92,10 @@ int session_create(const struct cli_command *command, struct cli_session *s, con
     if ((status = session_end(command, s, status, result)) >= 0)
         return status;
     cli_line(stdout, cli_member_is_true(result, "created") ? "created %s" : "%s already exists", s->rest[0]);
+    if (cli_member_is_true(result, "awaits_bucket"))
+        cli_error(command,
+                  "warning: the queue starts once the bucket delivers the records at its start time; "
+                  "`flotilla cluster status` gives the cause");
     json_decref(result);
     return CLI_OK;
 }

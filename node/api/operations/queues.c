@@ -413,15 +413,22 @@ struct creation {
     struct inspect_req ready;
 };
 
+static const struct field creation_fields[] = {
+    BOOLEAN("created", REQUIRED, "False if it existed already."),
+    BOOLEAN("awaits_bucket", OPTIONAL, "True if the search for its start-time still waits for the bucket."),
+    {0}};
+
 /* A user who may create the queue but not describe it cannot wait for its leaders. */
 static void on_ready(struct inspect_req *req, int status)
 {
     struct api_call *call = req->data;
-    if (status != 0 && status != ERR_QUEUE_DENIED)
+    bool awaits_bucket = status == ERR_TIMED_OUT && req->stats.awaits_bucket;
+    if (status != 0 && status != ERR_QUEUE_DENIED && !awaits_bucket)
         api_fail(call, status, req->message);
     else
-        api_respond(
-            call, json_pack("{sb}", "created", container_of(req, struct creation, ready)->declared.created));
+        api_respond(call, json_pack("{sb so*}", "created",
+                                    container_of(req, struct creation, ready)->declared.created,
+                                    "awaits_bucket", awaits_bucket ? json_true() : NULL));
 }
 
 static void on_declared(struct definition_req *req, int status)
@@ -594,7 +601,7 @@ const struct api_operation queue_operations[] = {
      .parameters = get_parameters, .result = queue_fields, .run = get_queue},
     {"putQueue", "PUT", "/v1/queues/{queue}",
      "Create a queue, unless it exists with these settings, and wait for its leaders", "create on the queue",
-     .parameters = queue_parameters, .body = creation_body, .result = created_fields, .run = put_queue},
+     .parameters = queue_parameters, .body = creation_body, .result = creation_fields, .run = put_queue},
     {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
      "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
     {"checkQueueSecrets", "POST", "/v1/queues/{queue}/secrets/check",

@@ -151,6 +151,7 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->purged = stats->purged;
     out->lost = stats->lost;
     out->is_state_full = stats->is_state_full;
+    out->awaits_bucket = stats->awaits_bucket;
     out->hot_key = stats->hot_key;
     out->returned = stats->returned;
     out->attempted = stats->attempted;

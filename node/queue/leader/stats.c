@@ -153,6 +153,9 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, served_queue_end(q))},
         .is_state_full = served_queue_capacity(q) == 0,
     };
+    const struct queue_log *log = q->leader->log;
+    stats->awaits_bucket = since_ms == INT64_MAX && stats->ready > 0 && log->ops->is_remote != NULL &&
+                           log->ops->is_remote(log, queue_state_next_unsettled(s, 0));
     if (stats->is_state_full)
         name_hot_key(q, stats->hot_key, sizeof(stats->hot_key));
 }

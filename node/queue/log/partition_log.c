@@ -309,6 +309,11 @@ static int64_t op_high_watermark(const struct queue_log *log)
     return partition_high_watermark(partition_of(log));
 }
 
+static bool op_is_remote(const struct queue_log *log, int64_t offset)
+{
+    return partition_is_remote(partition_of(log), offset);
+}
+
 static int64_t op_offset_before(const struct queue_log *log, int64_t time_ms)
 {
     const struct partition *p = partition_of(log);
@@ -373,6 +378,7 @@ static const struct queue_log_ops ops = {
     .paused_ms = op_paused_ms,
     .high_watermark = op_high_watermark,
     .offset_before = op_offset_before,
+    .is_remote = op_is_remote,
     .remove = op_remove,
     .skip_removed = op_skip_removed,
     .count_removed = op_count_removed,

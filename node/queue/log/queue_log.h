@@ -128,6 +128,8 @@ struct queue_log_ops {
     /* Returns an offset below which all records are older than `time_ms`. It reads no file, and returns -1
      * if newer records may be in the bucket, where only `search` can find them. */
     int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);
+    /* Returns true if only the bucket has the record. It is NULL in a log that has no remote storage. */
+    bool (*is_remote)(const struct queue_log *log, int64_t offset);
     /* Finds the first stable record with a timestamp at or after `time_ms`, or else the stable offset. Only
      * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */
     void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);

@@ -13,6 +13,7 @@ struct time_search {
     struct env_timer retry;
     int64_t pending_ms, found_ms; /* -1 without a pending search, and without a result. */
     int64_t found_offset;
+    bool is_remote; /* The last search has needed the bucket. */
 };
 
 static void on_retry(struct env_timer *timer)
@@ -57,7 +58,13 @@ int64_t time_search_find(struct time_search *s, int64_t time_ms)
         return s->found_offset;
     if (s->pending_ms < 0 && !env_timer_running(&s->retry)) {
         s->pending_ms = time_ms;
+        s->is_remote = s->log->ops->offset_before(s->log, time_ms) < 0;
         s->log->ops->search(s->log, &s->search, time_ms);
     }
     return -1;
+}
+
+bool time_search_awaits_bucket(const struct time_search *s)
+{
+    return s->is_remote && (s->pending_ms >= 0 || env_timer_running(&s->retry));
 }

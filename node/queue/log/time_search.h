@@ -12,5 +12,7 @@ void time_search_destroy(struct time_search *s);
 
 /* Returns the result of the log's `search` for this time, or -1 if the caller must ask again in `ended`. */
 int64_t time_search_find(struct time_search *s, int64_t time_ms);
+/* Returns true while a search in the bucket is pending, or has just failed. */
+bool time_search_awaits_bucket(const struct time_search *s);
 
 #endif

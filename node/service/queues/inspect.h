@@ -40,7 +40,7 @@ struct inspect_req {
     uint64_t timeout_ms; /* 0 means no limit. */
 
     /* Results. */
-    struct queue_stats stats;  /* The sum over all partitions. */
+    struct queue_stats stats;  /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
     uint32_t leader_id;        /* The node that leads the first partition. */
     uint64_t count;            /* Messages that were purged, deleted or selected. */
     struct scan_cursor cursor; /* Where a scan continues. */

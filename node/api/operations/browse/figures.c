@@ -287,6 +287,8 @@ static void on_described(struct inspect_req *req, int status)
 {
     const struct description *d = container_of(req, struct description, req);
     struct queue_measurement *m = req->data;
+    if (req->stats.awaits_bucket && !d->is_of_dead_letters)
+        json_object_set_new(d->item, "awaits_bucket", json_true());
     if (status == 0 && d->is_of_dead_letters) {
         row_set_integer(d->item, "dead_letters", (int64_t)count_unsettled(&req->stats));
     } else if (status == 0) {

@@ -55,6 +55,7 @@ void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
         INTEGER("purged", OPTIONAL, "Purged messages since then."),                                          \
         INTEGER("lost", OPTIONAL, "Messages that the topic has deleted before they were settled."),          \
         BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."),      \
+        BOOLEAN("awaits_bucket", OPTIONAL, "True while it waits for records in the bucket."),                \
         STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."),      \
         INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
 /* Adds members to a queue's item from the result of queue_describe. */

@@ -28,6 +28,7 @@ struct part {
     struct log_client client;
     struct log_request request;
     struct queue_log_ref log;
+    bool awaits_bucket; /* According to the last response, the leader cannot find the queue's start. */
 };
 
 struct inspect_op {
@@ -207,6 +208,7 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->delivered += part->delivered;
     sum->redriven += part->redriven;
     sum->is_state_full |= part->is_state_full != 0;
+    sum->awaits_bucket |= part->awaits_bucket != 0;
     if (sum->hot_key[0] == '\0')
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
 }
@@ -385,6 +387,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
 {
     struct part *part = container_of(request, struct part, request);
     struct inspect_op *op = part->op;
+    part->awaits_bucket = result->error == ERR_REMOTE_UNAVAILABLE;
     if (log_error_is_temporary(result->error) && result->error != ERR_QUEUE_STATE_FULL) {
         log_client_retry(&part->client);
         return;
@@ -487,8 +490,13 @@ static void on_connected(struct log_client *c)
 static void on_timeout(struct env_timer *timer)
 {
     struct inspect_op *op = container_of(timer, struct inspect_op, timeout);
+    op->req->stats.awaits_bucket = false;
+    for (uint32_t i = 0; i < op->part_count; i++)
+        op->req->stats.awaits_bucket |= op->parts[i].awaits_bucket;
     if (deletes_unconditionally(op))
         delete_queue(op);
+    else if (op->req->stats.awaits_bucket)
+        finish(op, ERR_TIMED_OUT, "the queue waits for records in the bucket; check the cluster's health");
     else
         finish(op, ERR_TIMED_OUT, "the queue's leader did not respond in time; check the cluster's health");
 }
