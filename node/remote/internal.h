@@ -9,9 +9,10 @@
 
 enum { REMOTE_DAMAGES_MAX = 16, REMOTE_STREAMS_MAX = 64, REMOTE_METRICS = 9 };
 
-/* A problem that remote_store_health shows. It ends with a success, or when it has not recurred for long. */
+/* A problem that remote_store_health shows. See problems.c. */
 struct remote_problem {
-    uint64_t until_ms;
+    uint64_t until_ms, recheck_ms;
+    struct remote_range range; /* That of a failed read. */
     char message[BUCKET_MESSAGE_SIZE];
 };
 
@@ -37,6 +38,7 @@ struct remote_store {
     char anchor[BUCKET_NAME_SIZE];
     bool has_written; /* The last write succeeded. */
     uint64_t write_resume_ms;
+    unsigned pending_writes;
 
     struct range_cache cache;
     uint64_t tickets;
@@ -50,6 +52,8 @@ struct remote_store {
         bool is_missing;
     } damages[REMOTE_DAMAGES_MAX];
     struct remote_problem read_failure, write_failure;
+    struct range_pin recheck;
+    struct env_timer tick; /* Runs while there is a problem. */
     struct log_limit log_limit;
 
     struct {
@@ -65,11 +69,15 @@ struct remote_store {
  * ERR_INVALID_CONFIG and a message. */
 int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, char *message,
                         size_t message_size);
+
+/* ---- problems.c ---- */
+
 /* These two record the result of a transfer for the log, the metrics and the health. `status` is one of
  * bucket.h. */
 void remote_store_note_read(struct remote_store *s, const struct range_entry *e, int status,
                             const char *message);
 void remote_store_note_write(struct remote_store *s, int status, const char *message);
+void remote_problems_close(struct remote_store *s);
 
 /* ---- reader.c ---- */
 

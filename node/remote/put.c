@@ -42,6 +42,7 @@ static void finish(struct remote_put_operation *op, const char *message)
     void (*cb)(struct remote_put * req, int status) = op->cb;
     int status = message == NULL ? 0 : ERR_REMOTE_UNAVAILABLE;
     snprintf(req->message, sizeof req->message, "%s", message != NULL ? message : "");
+    s->pending_writes--;
     s->has_written = status == 0;
     s->write_resume_ms = status == 0 ? 0 : env_now_ms(s->env) + FAILING_PAUSE_MS;
     s->counts.written_bytes += status == 0 ? op->content.size : 0;
@@ -157,6 +158,7 @@ void remote_put_named(struct remote_store *s, struct remote_put *req, const char
     *op =
         (struct remote_put_operation){.store = s, .req = req, .cb = cb, .call.data = op, .content = content};
     snprintf(op->name, sizeof op->name, "%s", name);
+    s->pending_writes++;
     uint64_t pause_ms = s->write_resume_ms - min_u64(s->write_resume_ms, env_now_ms(s->env));
     env_timer_start(s->env, &op->timer, pause_ms * NS_PER_MS, on_start);
 }
@@ -176,6 +178,7 @@ void remote_put_cancel(struct remote_put *req)
         return;
     req->operation = NULL;
     op->req = NULL;
+    op->store->pending_writes--;
     env_timer_stop(op->store->env, &op->timer);
     bucket_cancel(&op->call);
     if (!op->has_job)

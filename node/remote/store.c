@@ -5,104 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* How long a problem is shown after its last occurrence. */
-enum {
-    CORRUPT_SHOWN_MS = 24 * 3600 * 1000,
-    MISSING_SHOWN_MS = 15 * 60 * 1000, /* The read may only have lost a race with retention. */
-    FAILURE_SHOWN_MS = 5 * 60 * 1000,
-};
-
-/* ---- health ---- */
-
-static bool is_shown(const struct remote_store *s, const struct remote_problem *p)
-{
-    return env_now_ms(s->env) < p->until_ms;
-}
-
-static void show(struct remote_store *s, struct remote_problem *p, uint64_t duration_ms, const char *message)
-{
-    p->until_ms = env_now_ms(s->env) + duration_ms;
-    snprintf(p->message, sizeof p->message, "%s", message);
-}
-
-/* A corrupt object may have intact ranges, so reading another one proves nothing. */
-static bool concerns(const struct remote_damage *d, const struct range_key *key)
-{
-    struct range_key own = d->key;
-    own.position = d->is_missing ? key->position : own.position;
-    return memcmp(&own, key, sizeof own) == 0;
-}
-
-static void clear_damage(struct remote_store *s, const struct range_key *key)
-{
-    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
-        if (concerns(&s->damages[i], key))
-            s->damages[i].problem.until_ms = 0;
-}
-
-static void add_damage(struct remote_store *s, const struct range_entry *e, bool is_missing,
-                       const char *message)
-{
-    char name[BUCKET_NAME_SIZE], quoted[2 * BUCKET_MESSAGE_SIZE];
-    struct remote_damage *d = s->damages;
-    clear_damage(s, &e->key);
-    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
-        if (s->damages[i].problem.until_ms < d->problem.until_ms)
-            d = &s->damages[i];
-    d->key = e->key;
-    d->is_missing = is_missing;
-    show(s, &d->problem, is_missing ? MISSING_SHOWN_MS : CORRUPT_SHOWN_MS, message);
-    remote_object_name(e->range.raft_group_id, e->range.part.object, name);
-    LOG_LIMITED(&s->log_limit, env_now_ms(s->env), name, s->logger, LOG_ERROR,
-                "remote object is corrupt or missing", "object=%s reason=%s", name,
-                logger_quote(quoted, sizeof quoted, message));
-}
-
-static void add_failure(struct remote_store *s, struct remote_problem *p, const char *message)
-{
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
-    show(s, p, FAILURE_SHOWN_MS, message);
-    LOG_LIMITED(&s->log_limit, env_now_ms(s->env), p == &s->read_failure ? "read" : "write", s->logger,
-                LOG_WARN, "remote storage is failing", "reason=%s",
-                logger_quote(quoted, sizeof quoted, message));
-}
-
-void remote_store_note_read(struct remote_store *s, const struct range_entry *e, int status,
-                            const char *message)
-{
-    s->counts.read_failures += status != 0;
-    if (status == 0) {
-        s->counts.read_bytes += e->range.part.size;
-        s->read_failure.until_ms = 0;
-        clear_damage(s, &e->key);
-    } else if (status == ERR_CORRUPT || status == ERR_NOT_FOUND) {
-        add_damage(s, e, status == ERR_NOT_FOUND, message);
-    } else {
-        add_failure(s, &s->read_failure, message);
-    }
-}
-
-void remote_store_note_write(struct remote_store *s, int status, const char *message)
-{
-    s->counts.write_failures += status != 0;
-    if (status == 0)
-        s->write_failure.until_ms = 0;
-    else
-        add_failure(s, &s->write_failure, message);
-}
-
-struct remote_store_health remote_store_health(const struct remote_store *s)
-{
-    const struct remote_problem *damage = &s->damages[0].problem;
-    const struct remote_problem *failure =
-        is_shown(s, &s->write_failure) ? &s->write_failure : &s->read_failure;
-    for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
-        if (s->damages[i].problem.until_ms > damage->until_ms)
-            damage = &s->damages[i].problem;
-    return (struct remote_store_health){is_shown(s, damage) ? damage->message : NULL,
-                                        is_shown(s, failure) ? failure->message : NULL};
-}
-
 /* ---- archives ---- */
 
 int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, char *message,
@@ -213,6 +115,7 @@ void remote_store_destroy(struct remote_store *s)
     if (s == NULL)
         return;
     remote_drop_detached(s);
+    remote_problems_close(s);
     range_cache_close(s);
     close_inherited(s);
     for (size_t i = 0; s->has_metrics && i < REMOTE_METRICS; i++)

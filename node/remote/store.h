@@ -41,6 +41,8 @@ struct remote_store_health {
     const char *failure; /* Why reads or writes have been failing for any other reason, or NULL. */
 };
 struct remote_store_health remote_store_health(const struct remote_store *s);
+/* Ends the reports of damage in the group's records below `offset`, which this node no longer serves. */
+void remote_store_forget(struct remote_store *s, uint64_t raft_group_id, int64_t offset);
 
 /* ---- writing ---- */
 

@@ -197,11 +197,20 @@ static bool expires_soon(const struct tiering_work *w)
                max_i64(w->due_offset, partition_local_start_offset(p));
 }
 
+static void forget_damage(const struct partition *p)
+{
+    bool has_records = p->phase != PARTITION_CLOSING && !remote_log_is_empty(&p->tiering.log);
+    if (p->broker->options.remote != NULL)
+        remote_store_forget(p->broker->options.remote, p->raft_group_id,
+                            has_records ? p->start_offset : INT64_MAX);
+}
+
 static void step(struct tiering_work *w, bool with_active)
 {
     if (!w->has_metrics)
         add_metrics(w);
     follow_term(w);
+    forget_damage(w->partition);
     eviction_step(w);
     if (w->term == 0)
         return;
@@ -266,6 +275,7 @@ void tiering_note_change(struct partition *p)
     tiering_step_later(w);
     if (p->phase != PARTITION_CLOSING)
         return;
+    forget_damage(p);
     env_task_cancel(p->broker->env, &w->step);
     env_timer_stop(p->broker->env, &w->tick);
     env_timer_stop(p->broker->env, &w->poll);
