@@ -146,7 +146,10 @@ static void call_on_response(struct core *core, struct core_request *request, in
         call_end(core, call, 0, "", frame);
         return;
     }
+    bool meets_outage = s->error == ERR_REMOTE_UNAVAILABLE && call->status != s->error;
     call_set_error(call, s->error, frame_type_name(call->options.type), s->message);
+    if (meets_outage)
+        core_log(core, FLOTILLA_LOG_WARNING, "msg=\"waiting for the bucket\" reason=\"%s\"", call->message);
     call->maybe_applied |= core_error_is_unknown(s->error);
     if (s->is_final || !call_may_retry(core, call, s->error)) {
         call_end(core, call, s->error, call->message, NULL);

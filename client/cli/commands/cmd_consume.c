@@ -452,11 +452,25 @@ static int print_last(struct consume *c, const struct flotilla_options *options)
     return rc == 0 ? CLI_OK : cli_failed(c->command, c->target, rc, error);
 }
 
+/* Runs on the library's thread. The library retries indefinitely, and the user should know why no record
+ * arrives. */
+static void on_log(void *data, enum flotilla_log_level level, const char *message)
+{
+    static const char prefix[] = "msg=\"waiting for the bucket\" ";
+    const struct consume *c = data;
+    if (level == FLOTILLA_LOG_WARNING && strncmp(message, prefix, strlen(prefix)) == 0) {
+        cli_error(c->command,
+                  "warning: waiting for the bucket: %s; `flotilla cluster status` gives the details",
+                  message + strlen(prefix));
+    }
+}
+
 static int consume(struct consume *c, struct flotilla_options *options)
 {
     char error[ERROR_SIZE] = "";
     struct flotilla_consumer *consumer = NULL;
     int status = CLI_OK;
+    flotilla_options_set_log(options, on_log, c);
     c->client = cli_connect(c->command, c->target, options);
     if (c->client == NULL) {
         return CLI_USAGE;

@@ -431,6 +431,17 @@ struct alteration {
     struct cli_list reset;
 };
 
+/* A confirmation from an earlier command must not let this one delete the records in the bucket. The
+ * controller checks the settings together, so it rejects turning off unless this command confirms it. */
+static void withdraw_old_confirmation(json_t *settings)
+{
+    static const char confirmation[] = "remote.log.delete.on.disable";
+    if (json_object_get(settings, "remote.storage.enable") != NULL &&
+        json_object_get(settings, confirmation) == NULL) {
+        json_object_set_new(settings, confirmation, json_null());
+    }
+}
+
 /* Returns -1 if the caller should report success, or else an exit status. The settings change first, because
  * a lower min.insync.replicas may allow the replication factor. */
 static int apply_all(const struct cli_command *self, struct cli_placed *placed, const struct alteration *a)
@@ -445,6 +456,7 @@ static int apply_all(const struct cli_command *self, struct cli_placed *placed, 
         cli_end(self, placed->session, 0);
         return CLI_USAGE;
     }
+    withdraw_old_confirmation(settings);
     int rc = 0;
     if (a->partitions != 0 || json_object_size(settings) > 0) {
         rc = cli_call(placed->session, "alterTopic",

@@ -20,6 +20,7 @@ function askToChange(url, row) {
       { name: 'value', label: 'Value', value: row?.value, hint: 'An empty value restores the default.' },
     ],
     async submit({ name = row.id, value = null }) {
+      if (name.trim() === 'remote.storage.enable') throw new Error('Use the button "Remote storage", because turning it off can delete records.');
       if (value !== row?.value) await change('PATCH', url, { settings: { [name]: value } });
       return `Saved ${name}.`;
     },

@@ -74,6 +74,7 @@ struct core_consumer_partition {
     uint64_t failing_since_ns;
     uint64_t unavailable_since_ns; /* Of ERR_REMOTE_UNAVAILABLE, or 0. Only a push with records resets it. */
     uint64_t retry_ns;
+    uint64_t next_bucket_warning_ns;
 };
 
 /* A FETCH_OFFSETS call in flight. It may outlive the consumer. */

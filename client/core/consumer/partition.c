@@ -106,6 +106,19 @@ static void partition_reset_position(struct core_consumer_partition *p, const ch
     core_work_queue(core_of(p), &p->work);
 }
 
+/* The partition retries without reporting an error, so only the log can explain the wait. */
+static void partition_warn_about_bucket(struct core_consumer_partition *p, const char *why)
+{
+    enum { INTERVAL_MS = 60000 };
+    struct core *core = core_of(p);
+
+    if (core->now < p->next_bucket_warning_ns)
+        return;
+    p->next_bucket_warning_ns = core->now + INTERVAL_MS * CORE_MS;
+    core_log(core, FLOTILLA_LOG_WARNING, "msg=\"waiting for the bucket\" partition=%s/%u reason=\"%s\"",
+             p->topic->name, p->index, why);
+}
+
 void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_t from_node,
                                       const Flotilla__Status *status, int64_t log_start_offset)
 {
@@ -115,6 +128,8 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
     core_log(core_of(p), FLOTILLA_LOG_DEBUG,
              "msg=\"subscription ended\" partition=%s/%u error=%s reason=\"%s\"", p->topic->name, p->index,
              error_name(status->error), message);
+    if (status->error == ERR_REMOTE_UNAVAILABLE)
+        partition_warn_about_bucket(p, message);
     if (status->error == ERR_OFFSET_OUT_OF_RANGE && p->rereads && p->last_offset < log_start_offset) {
         p->last_epoch = 0; /* Retention has deleted the batch, so only the position counts. */
         p->rereads = false;

@@ -45,7 +45,8 @@ static bool permits_turning_off(const struct cluster *c, const struct topic_conf
         return true;
     (void)snprintf(reason, reason_size,
                    "turning remote.storage.enable off deletes the records that only the bucket has; confirm "
-                   "with remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true");
+                   "with remote.log.delete.on.disable=true in the same command, or keep them with "
+                   "remote.log.copy.disable=true");
     return false;
 }
 
