@@ -245,3 +245,10 @@ int log_find_timestamp(struct log *log, struct log_find_req *req, int64_t target
     env_defer(&g->env->env, &g->find_task, on_find);
     return 0;
 }
+
+struct log_segment_summary *log_summarize(const struct log *log, size_t *count)
+{
+    (void)log;
+    *count = 0;
+    return NULL;
+}
