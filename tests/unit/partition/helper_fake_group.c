@@ -1,4 +1,5 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
+#include "node/consensus/recovery/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/cluster/role.h"
@@ -131,6 +132,12 @@ const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
 bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return of_group(g)->disk_is_full;
+}
+
+struct slice raft_group_blocked_state(const struct raft_group *g)
+{
+    (void)g;
+    return slice_none();
 }
 
 bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
