@@ -517,6 +517,13 @@ static void test_node_that_missed_the_end_of_remote_storage_does_not_stop(void *
     assert_string_equal(fatal_message, "");
 }
 
+static void add_prefix(struct archive_config *c)
+{
+    char *query = strchr(c->url, '?');
+    memmove(query + 1, query, strlen(query) + 1);
+    *query = 'x';
+}
+
 static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing(void **state)
 {
     (void)state;
@@ -525,7 +532,7 @@ static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_n
     while (node == leader() || service(node)->backup->coordinator != NULL)
         node++;
     crash(node);
-    change_prefix(&cluster.configs[node].archive);
+    add_prefix(&cluster.configs[node].archive);
     start_watched(node, false);
     run(NOTICED_MS);
     ALTER(TIERED);
@@ -537,6 +544,7 @@ static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_n
     struct remote_req req = {.data = &error};
     remote_read(partition_remote(replica(node)), &req, 0, 1, 1, on_read);
     WAIT_UNTIL(error == ERR_REMOTE_UNAVAILABLE);
+    assert_non_null(remote_store_health(service(node)->remote).damage);
     assert_contains(failure_of(node), "the remote records are in");
     assert_string_equal(damage_of(node), "");
     assert_string_equal(fatal_message, "");
