@@ -14,7 +14,7 @@
 #include "proto/util/units.h"
 
 /* A backup can pin the segments for long. The periodic retention check takes over from the polls. */
-enum { POLL_MS = 50, POLLS_MAX = 600 };
+enum { POLL_MS = 50, POLLS_MAX = 600, POLLS_PER_SNAPSHOT = 20 };
 
 void tiering_apply_evict(struct partition *p, int64_t offset)
 {
@@ -80,7 +80,10 @@ void eviction_step(struct tiering_work *w)
     if (log_start_offset(log) >= wanted || raft_group_failure(p->group, NULL) != 0)
         return;
     advance_covered(w);
-    if (forced > log_start_offset(log)) /* A trim ends at the replica's own snapshot. */
+    /* A trim ends at the replica's own snapshot. Unless that is of the last entry or of a cached one, the log
+     * locates it by the sparse index, and can stop short of the offset. */
+    if (forced > log_start_offset(log) ||
+        (w->polls_left < POLLS_MAX && w->polls_left % POLLS_PER_SNAPSHOT == 0))
         (void)raft_group_secure_snapshot(p->group, raft_group_applied_index(p->group));
     int64_t offset = max_i64(w->covered_offset, forced);
     /* A writable store proves that this node has the right bucket and keys, and has recorded that it needs
