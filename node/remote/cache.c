@@ -169,7 +169,7 @@ static void evict(struct remote_store *s, struct list *list, uint64_t idle_ms, u
     }
 }
 
-/* Returns true if `bytes` more fit the budget, or the cache is empty. */
+/* Returns true if `bytes` more fit the budget, or the cache has nothing but retained results. */
 static bool make_room(struct remote_store *s, uint64_t bytes, bool is_prefetch)
 {
     struct range_cache *c = &s->cache;
@@ -185,7 +185,8 @@ static bool make_room(struct remote_store *s, uint64_t bytes, bool is_prefetch)
         if (c->downloads == 0 && list_empty(&c->blocks))
             evict(s, &c->listings, 0, limit);
     }
-    return c->used_bytes <= limit;
+    /* Results that no reader collects would otherwise stop all downloads for a second each. */
+    return c->used_bytes <= limit || (!is_prefetch && c->used_bytes == c->retained_bytes);
 }
 
 /* ---- downloads ---- */

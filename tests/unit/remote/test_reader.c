@@ -80,6 +80,14 @@ static void test_read_at_any_offset_returns_the_next_records_or_spans_the_hole(v
     assert_null(remote_store_health(f.store).damage);
 }
 
+static void test_read_while_retained_results_fill_the_budget_succeeds(void **state)
+{
+    (void)state;
+    remote_set_retained(f.store, MIB);
+    assert_int_equal(read_at(&r, f.log.first_offset), 0);
+    remote_set_retained(f.store, 0);
+}
+
 static void test_find_returns_the_first_part_that_matches(void **state)
 {
     (void)state;
@@ -241,6 +249,7 @@ int main(void)
     fixture_seed = unit_seed();
     const struct CMUnitTest tests[] = {
         WITH_BOTH_BUDGETS(test_read_at_any_offset_returns_the_next_records_or_spans_the_hole),
+        WITH_BOTH_BUDGETS(test_read_while_retained_results_fill_the_budget_succeeds),
         WITH_BOTH_BUDGETS(test_find_returns_the_first_part_that_matches),
         WITH_BOTH_BUDGETS(test_find_timestamp_returns_the_first_record_of_the_range),
         WITH_BOTH_BUDGETS(test_filter_is_that_of_the_chunk),
