@@ -58,7 +58,7 @@ int64_t time_search_find(struct time_search *s, int64_t time_ms)
         return s->found_offset;
     if (s->pending_ms < 0 && !env_timer_running(&s->retry)) {
         s->pending_ms = time_ms;
-        s->is_remote = s->log->ops->offset_before(s->log, time_ms) < 0;
+        s->is_remote = s->log->ops->is_remote != NULL && s->log->ops->offset_before(s->log, time_ms) < 0;
         s->log->ops->search(s->log, &s->search, time_ms);
     }
     return -1;
