@@ -54,7 +54,7 @@ void libraft_init(struct libraft *lr)
     raft_set_pre_vote(&lr->raft, true);
     lr->applied_bytes = 0;
     lr->applied_offset = 0;
-    lr->swept_index = lr->old_index = 0;
+    lr->swept_index = lr->old_index = lr->stripped_index = 0;
     lr->match = 0;
     lr->match_term = 0;
 }
