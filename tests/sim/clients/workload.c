@@ -532,6 +532,15 @@ bool workload_audit_is_complete(const struct workload *w)
     return true;
 }
 
+int64_t workload_audit_progress(const struct workload *w)
+{
+    int64_t sum = 0;
+    for (unsigned t = 0; t < w->topics; t++)
+        for (unsigned p = 0; p < w->partitions[t]; p++)
+            sum += consumer_position(w->auditors[t], p) + 1;
+    return sum;
+}
+
 /* A batch without acknowledgement can arrive after the end offset was queried, so the auditor may be beyond
  * it. */
 void workload_check_complete(struct workload *w)

@@ -108,6 +108,8 @@ void workload_drain(struct workload *w, uint32_t node, bool drain);
 /* Starts a new client that reads every topic from its beginning to its end. */
 void workload_start_audit(struct workload *w);
 bool workload_audit_is_complete(const struct workload *w);
+/* Returns a number that grows whenever the audit advances in any partition. */
+int64_t workload_audit_progress(const struct workload *w);
 void workload_check_complete(struct workload *w);
 
 #endif

@@ -164,12 +164,25 @@ static void audit_searches(struct run *r)
     history_fail(&r->history, "no progress: a search has found nothing for %d s", AUDIT_MS / 1000);
 }
 
+/* With a tiny cache, the blocks of a remote log arrive one by one, so the wait continues while they do. */
+static bool await_auditors(struct run *r)
+{
+    int64_t progress = 0;
+    while (!run_step_until(r, AUDIT_MS, workload_audit_is_complete)) {
+        int64_t previous = progress;
+        progress = workload_audit_progress(&r->workload);
+        if (!run_has_remote(r->options) || progress <= previous || r->history.violation[0] != '\0')
+            return false;
+    }
+    return true;
+}
+
 static void audit(struct run *r)
 {
     run_note(r, "audit");
     lift_throttles(r);
     workload_start_audit(&r->workload);
-    if (!run_step_until(r, AUDIT_MS, workload_audit_is_complete))
+    if (!await_auditors(r))
         history_fail(&r->history, "no progress: a new reader did not reach the end offsets within %d s",
                      AUDIT_MS / 1000);
     workload_check_complete(&r->workload);
