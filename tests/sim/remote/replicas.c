@@ -24,10 +24,22 @@ static struct log *log_of(const struct partition *p)
     return raft_group_log(p->group);
 }
 
+static struct partition *running_replica(const struct tiered_partition *k, const struct sim_node *n)
+{
+    struct partition *p = broker_partition(n->node->broker, k->raft_group_id);
+    return p != NULL && partition_is_running(p) && log_of(p) != NULL ? p : NULL;
+}
+
 struct partition *tiered_replica_on(const struct tiered_partition *k, const struct sim_node *n)
 {
-    struct partition *p = cluster_node_is_up(n) ? broker_partition(n->node->broker, k->raft_group_id) : NULL;
-    return p != NULL && partition_is_running(p) && log_of(p) != NULL ? p : NULL;
+    return cluster_node_is_up(n) ? running_replica(k, n) : NULL;
+}
+
+/* A node that is stopping still applies settings, and acts on them as a leader. */
+static struct partition *stopping_replica_on(const struct tiered_partition *k, const struct sim_node *n)
+{
+    return n->node != NULL && n->stopping && !n->stopped && n->node->cluster != NULL ? running_replica(k, n)
+                                                                                     : NULL;
 }
 
 static struct tiered_partition *find_partition(struct tiered_replicas *t, uint64_t raft_group_id)
@@ -233,9 +245,10 @@ static void check_partition(struct tiered_replicas *t, struct tiered_partition *
     const struct partition *replicas[CLUSTER_MAX_NODES];
     CLUSTER_FOR_EACH_NODE (n, t->cluster) {
         const struct partition *p = replicas[n->slot] = n->has_run ? tiered_replica_on(k, n) : NULL;
-        if (p == NULL)
+        if (p != NULL)
+            follow_remote_log(t, k, p);
+        else if ((p = stopping_replica_on(k, n)) == NULL)
             continue;
-        follow_remote_log(t, k, p);
         counters_add(t->history->counters, "remote_evictions", p->tiering.evicted_offset > k->evicted_offset);
         k->evicted_offset = max_i64(k->evicted_offset, p->tiering.evicted_offset);
         release_offsets(k, p);
