@@ -114,14 +114,6 @@ void retention_apply_start(struct partition *p)
         trim(p, start);
     if (p->machine != NULL || start <= p->start_offset || !raft_group_is_ready_leader(p->group))
         return;
-    if (!remote_log_is_empty(&p->tiering.log) && start > partition_committed_start_offset(p) &&
-        start > p->retention_logged_offset) {
-        p->retention_logged_offset = start;
-        LOG(p->broker->options.logger, LOG_WARN,
-            "the local log does not continue the remote log: the older records are deleted",
-            "group=%s remote_end=%" PRId64 " start=%" PRId64, p->name, remote_log_end_offset(&p->tiering.log),
-            start);
-    }
     retention_propose_start(p, start);
 }
 

@@ -200,6 +200,25 @@ static void start_chunk(struct tiering_work *w)
     upload_chunk(w, from, stable, min_size(max_size(wanted, full), chunk_bytes_max(p)));
 }
 
+/* The recovery of a lost majority can choose a replica whose local log does not continue its remote log. A
+ * chunk without records joins the two, so that the older history is kept. Returns true if there is a gap. */
+static bool close_gap(struct tiering_work *w)
+{
+    struct partition *p = w->partition;
+    int64_t end = remote_log_end_offset(remote_of(w)), local = partition_local_start_offset(p);
+    if (remote_log_is_empty(remote_of(w)) || end >= local || end <= partition_start_offset(p))
+        return false;
+    if (!remote_store_is_writable(p->broker->options.remote)) {
+        retry_later(w, 0);
+        return true;
+    }
+    if (w->failures == 0)
+        LOG(p->broker->options.logger, LOG_ERROR, "records between the remote and the local log are lost",
+            "group=%s from=%" PRId64 " to=%" PRId64, p->name, end, local);
+    upload_chunk(w, end, local, leader_full_chunk_bytes(p));
+    return true;
+}
+
 /* ---- trimming ---- */
 
 static void propose_trim(struct tiering_work *w, int64_t first_offset, uint64_t first_byte)
@@ -306,7 +325,7 @@ void leader_step(struct tiering_work *w)
     if (must_discard(&p->config)) {
         if (!remote_log_is_empty(remote_of(w)) && !w->is_evicting)
             discard(w);
-    } else if (!start_trim(w) && writes && !start_page(w)) {
+    } else if (!start_trim(w) && !close_gap(w) && writes && !start_page(w)) {
         start_chunk(w);
     }
     retire_sequence(w);

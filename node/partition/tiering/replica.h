@@ -11,7 +11,8 @@ struct partition;
 struct tiering {
     struct remote_log log;
     int64_t evicted_offset; /* That of the last applied EVICT command. */
-    /* What is not replicated. NULL until the partition needs it, because most partitions never do. */
+    /* The state that is not replicated. It is NULL until the partition needs it, because most partitions
+     * never do. */
     struct tiering_work *work;
 };
 
@@ -26,7 +27,7 @@ struct uploads {
 bool tiering_is_on(const struct partition *p);
 /* Returns true if the partition uploads, or has a remote log. */
 bool tiering_is_involved(const struct partition *p);
-/* Returns the first offset that this replica can serve, whatever the committed start offset is. */
+/* Returns the offset below which this replica knows the records to be gone, committed or not. */
 int64_t tiering_kept_offset(const struct partition *p);
 /* Returns the size of the records from the start offset on. Those that are in both places count once. The
  * remote log must not be empty. */

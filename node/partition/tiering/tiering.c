@@ -66,14 +66,19 @@ struct remote_source partition_remote(const struct partition *p)
     return (struct remote_source){p->broker->options.remote, p->raft_group_id, &p->tiering.log};
 }
 
+/* A follower can have a local log that begins above the end of its remote log, because its leader has evicted
+ * more than the follower has applied. Missing segments therefore prove no deletion. */
 int64_t tiering_kept_offset(const struct partition *p)
 {
     const struct remote_log *remote = &p->tiering.log;
     int64_t local = log_start_offset(raft_group_log(p->group));
-    if (remote_log_is_empty(remote) || remote_log_end_offset(remote) < local ||
-        env_sabotaged(p->broker->env, SABOTAGE_EVICTION_DELETES))
+    if (env_sabotaged(p->broker->env, SABOTAGE_EVICTION_DELETES))
         return local;
-    return min_i64(local, remote->first_offset);
+    if (tiering_is_involved(p) && !raft_group_is_ready_leader(p->group))
+        return 0;
+    bool has_history =
+        !remote_log_is_empty(remote) && remote_log_end_offset(remote) > partition_committed_start_offset(p);
+    return has_history ? min_i64(local, remote->first_offset) : local;
 }
 
 int64_t partition_local_start_offset(const struct partition *p)

@@ -18,8 +18,9 @@ struct partition;
 
 /* Returns the remote log as of the last applied entry. The result is valid until the next apply. */
 struct remote_source partition_remote(const struct partition *p);
-/* Returns the first offset that this replica has on its disk. It is at least partition_start_offset. On a
- * ready leader, the remote log has every offset between the two. A follower may not have applied that yet. */
+/* Returns the first offset that this replica has on its disk. It is at least partition_start_offset. The
+ * remote log has every offset between the two, except for a gap at its end. A follower closes that gap by
+ * applying entries. A leader has one only after the loss of a majority, and uploads it as a hole. */
 int64_t partition_local_start_offset(const struct partition *p);
 /* Returns the size of the chunks that the remote log has, some of which may also be on the disks. */
 uint64_t partition_remote_bytes(const struct partition *p);

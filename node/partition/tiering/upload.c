@@ -325,6 +325,6 @@ void upload_chunk(struct tiering_work *w, int64_t from_offset, int64_t limit_off
                   remote->parts[remote->count - 1].object.term != w->term &&
                   from_offset > log_start_offset(log);
     /* The offset decides where the chunk begins. The indexes of a topic's copy differ from the original's. */
-    u->change.end_index = log_index_near(log, from_offset - u->overlaps);
+    u->change.end_index = log_index_near(log, max_i64(from_offset - u->overlaps, log_start_offset(log)));
     admit(&p->broker->uploads);
 }

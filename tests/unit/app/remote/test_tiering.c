@@ -538,6 +538,57 @@ static void test_only_replica_that_loses_uploaded_records_continues_after_them(v
     assert_history(0);
 }
 
+/* ---- gaps ---- */
+
+/* Deletes a replica's segments beyond the end of its remote log, as a catch-up does whose leader has evicted
+ * more than the replica has applied. Returns the new local start offset. */
+static int64_t open_gap(struct partition *p)
+{
+    int64_t end = remote_log_end_offset(&p->tiering.log);
+    WAIT_UNTIL(raft_group_secure_snapshot(p->group, raft_group_applied_index(p->group)));
+    assert_int_equal(raft_group_trim(p->group, p->high_watermark - BATCH_RECORDS), 0);
+    WAIT_UNTIL(partition_local_start_offset(p) > end);
+    return partition_local_start_offset(p);
+}
+
+static void on_fetched(struct fetch_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static void test_follower_with_a_gap_keeps_its_start_offset(void **state)
+{
+    (void)state;
+    for (unsigned uploaded = 0; uploaded <= 100; uploaded += 100) {
+        open_with_history(TIERED, uploaded);
+        set_bucket_down(true);
+        write_batches(100);
+        struct partition *follower = replica((leader() + 1) % NODES);
+        open_gap(follower);
+        assert_int_equal(partition_start_offset(follower), 0);
+        close_cluster(NULL);
+    }
+}
+
+/* Only the recovery of a lost majority gives a leader a gap. */
+static void test_leader_with_a_gap_keeps_the_older_history(void **state)
+{
+    (void)state;
+    open_with_history(TIERED, 100);
+    set_bucket_down(true);
+    write_batches(100);
+    int64_t end = remote_log_end_offset(remote()), local_start = open_gap(leading());
+    int status = PENDING;
+    struct fetch_req req = {.data = &status};
+    partition_fetch(leading(), &req, end, 1, NULL, on_fetched);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, ERR_REMOTE_UNAVAILABLE);
+    ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
+    set_bucket_down(false);
+    WAIT_UNTIL(remote_log_end_offset(remote()) >= local_start);
+    assert_history(0);
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
 
 int main(int argc, char **argv)
@@ -566,6 +617,8 @@ int main(int argc, char **argv)
         TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic),
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
         TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
+        TEST(test_follower_with_a_gap_keeps_its_start_offset),
+        TEST(test_leader_with_a_gap_keeps_the_older_history),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
