@@ -1,0 +1,141 @@
+/* The state that the files of the backup's coordinator share. The rest of the backup uses internal.h. */
+#ifndef ARCHIVE_BACKUP_COORDINATOR_H
+#define ARCHIVE_BACKUP_COORDINATOR_H
+
+#include "node/archive/backup/internal.h"
+#include "node/archive/backup/plan.h"
+#include "node/cluster/cluster.h"
+
+enum {
+    /* After this many rounds in which some groups had no leader, the others are archived without them. */
+    LEADERLESS_ROUNDS = 3,
+};
+
+struct participant {
+    uint32_t node_id;
+    bool is_holding;
+    Flotilla__Archive__Response *report, *uploaded;
+};
+
+/* A change of the metadata, which cannot be canceled. */
+struct state_change {
+    struct cluster_op op;
+    struct coordinator *coordinator; /* NULL after coordinator_destroy. */
+};
+
+struct round {
+    uint64_t id; /* Also that of its cut. */
+    uint64_t began_ms;
+    int64_t time_ms;          /* The cluster's time at the hold. */
+    struct archive_meta meta; /* As of the round's start, without the job and the Location. */
+    struct participant participants[CLUSTER_NODES_MAX];
+    unsigned count, released, pending;
+    bool has_late_node, is_read_only;
+    struct cut_plan *plan;
+    uint64_t copy_id; /* The running copy when the plan was made, or 0. */
+    uint64_t settled_group_id;
+    char failure[2 * BUCKET_MESSAGE_SIZE];
+    bool has_conflict, has_other_owner, awaits_accepted_loss;
+    uint64_t damaged_cut; /* The newest cut, if it cannot be loaded. */
+};
+
+struct coordinator {
+    struct backup *backup;
+    struct env *env;
+    uint64_t term;
+    struct env_timer timer;
+    struct catalog catalog;
+    struct history_req history;
+    struct bucket_req request;
+    struct state_change *change;
+    struct round round;
+
+    uint64_t hold_ms;
+    unsigned failed_rounds; /* Since the last moment. */
+    unsigned leaderless_rounds, damaged_rounds;
+    uint32_t stale_groups;
+    int64_t confirmed_ms;
+    uint64_t anchor_cut;                        /* See Status. */
+    uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a moment, and that moment. */
+    uint64_t written_ms; /* The env_now_ms of this controller's last cut, or of its start. */
+    uint64_t appended_bytes;
+    struct rewrite_policy policy;
+    struct sweeper sweeper;
+    uint64_t next_period_ms;
+    struct remote_sweep *remote_sweep; /* NULL unless one is running. */
+    struct spare_keeper *spares;       /* NULL until it is needed. */
+    uint64_t remote_boundary, next_remote_sweep_ms;
+    struct census *census;              /* NULL unless one is running. */
+    uint64_t census_ms, next_census_ms; /* The env_now_ms at which the last one began, and the next is due. */
+    char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
+};
+
+static inline const struct backup_options *options(const struct coordinator *c)
+{
+    return &c->backup->options;
+}
+
+static inline const struct metadata *metadata(const struct coordinator *c)
+{
+    return cluster_metadata(options(c)->cluster);
+}
+
+/* ---- coordinator.c ---- */
+
+/* While the bucket cannot be read, the figures stay those of the previous status. */
+void coordinator_publish_status(struct coordinator *c);
+/* Publishes the status, and begins the next round after the pause. */
+void coordinator_end_round(struct coordinator *c, uint64_t pause_ms);
+/* Keeps only the round's first failure. */
+__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct coordinator *c, const char *format,
+                                                                    ...);
+void coordinator_stop_remote_sweep(void *data);
+/* Ends a round that gave no moment. An election is an everyday cause, so the first failures log nothing. */
+void coordinator_fail_round(struct coordinator *c, const char *reason);
+/* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
+void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remote);
+/* Does the same with the current Location. */
+void coordinator_store_meta(struct coordinator *c);
+/* Ends the round by storing the role. */
+void coordinator_change_role(struct coordinator *c, enum cluster_role role);
+/* Continues a round whose archive has been checked. */
+void coordinator_hold_nodes(struct coordinator *c);
+
+/* ---- coordinator_check.c ---- */
+
+/* Loads and checks the newest cut, and then continues or ends the round. */
+void coordinator_on_probed(struct bucket_req *req, int status);
+
+/* ---- coordinator_cut.c ---- */
+
+void coordinator_fail_for_stale_groups(struct coordinator *c, const char *cause);
+/* Nodes whose clocks disagree use the latest one. The times of cuts never decrease, so a single one from a
+ * clock that is far ahead would give all moments the same time until then. */
+int64_t coordinator_cut_time_ms(const struct coordinator *c, const Flotilla__Archive__Header *previous);
+/* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
+void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Header *previous);
+/* Ends a demotion with a cut that is not final. It changes nothing, so it needs no partition's leader. */
+void coordinator_revoke_final_cut(struct coordinator *c);
+/* Writes the cut of `round.plan` if it has news, and ends the round. */
+void coordinator_finish_cut(struct coordinator *c);
+
+/* ---- coordinator_location.c ---- */
+
+/* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
+bool coordinator_extend_location(struct coordinator *c);
+/* Returns true, and ends the round, if the Location is removed. The catalog must be a current moment, unless
+ * the operator has given up the archive. A running copy may be writing remote objects. */
+bool coordinator_remove_location(struct coordinator *c);
+/* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
+ * must be a current moment. */
+bool coordinator_reduce_location(struct coordinator *c);
+bool coordinator_has_own_location(const struct coordinator *c);
+bool coordinator_can_read_location(struct coordinator *c);
+/* Returns true if a new archive would lack remote records that the operator has not given up. An acceptance
+ * ends with the next restart, and once the new archive has a cut. */
+bool coordinator_would_lose_records(const struct coordinator *c);
+/* The next one is due at the env_now_ms `next_ms`. */
+void coordinator_stop_census(struct coordinator *c, uint64_t next_ms);
+void coordinator_look_for_lost_records(struct coordinator *c);
+
+#endif
