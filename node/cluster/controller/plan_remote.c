@@ -4,6 +4,7 @@
  * them. A topic can therefore break a rule already: older versions ignored these settings, and a stream's
  * limits overwrite the topic's. A rule applies only to a change of the settings that it involves. */
 #include "node/cluster/controller/plan_internal.h"
+#include "node/cluster/metadata/metadata_archive.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -41,7 +42,9 @@ static bool permits_turning_on(const struct cluster *c, const struct topic_meta 
 static bool permits_turning_off(const struct cluster *c, const struct topic_config *after, char *reason,
                                 size_t reason_size)
 {
-    if (after->deletes_remote_on_disable || !c->has_archive)
+    /* Other nodes may have uploaded records although this one lacks `archive`. */
+    bool may_have_records = c->has_archive || metadata_archive(c->metadata_log.metadata)->remote.len > 0;
+    if (after->deletes_remote_on_disable || !may_have_records)
         return true;
     (void)snprintf(reason, reason_size,
                    "turning remote.storage.enable off deletes the records that only the bucket has; confirm "

@@ -115,6 +115,25 @@ static void test_turning_off_needs_explicit_choice(void **state)
     change(f, ALTER, "t", "remote.log.delete.on.disable cleanup.policy=compact", NULL);
 }
 
+/* A node that lacks `archive` can become the controller of a cluster that has remote records. */
+static void test_turning_off_on_controller_without_archive_needs_confirmation(void **state)
+{
+    struct fixture *f = with_archive(state);
+    struct operation o = {0};
+    uint8_t location[] = "\x0a\x09"
+                         "file:///a";
+    change(f, CREATE, "t", ON, NULL);
+    struct archive_meta wanted = *metadata_archive(cluster_metadata(cluster_of(f, 1)));
+    wanted.remote = (ProtobufCBinaryData){sizeof location - 1, location};
+    cluster_set_archive(cluster_of(f, 1), &o.op, &wanted, 0, on_done);
+    RUN_UNTIL(f, o.is_done);
+    assert_int_equal(o.op.status, 0);
+    for (uint32_t id = 1; id <= NODES; id++)
+        cluster_of(f, id)->has_archive = false;
+    change(f, ALTER, "t", "remote.storage.enable=false cleanup.policy=compact", "confirm");
+    change(f, ALTER, "t", "remote.storage.enable=false remote.log.delete.on.disable=true", NULL);
+}
+
 static void test_formerly_ignored_values_permit_other_changes(void **state)
 {
     struct fixture *f = *state;
@@ -133,6 +152,7 @@ int main(void)
         WITH_CLUSTER(test_local_limit_above_total_is_rejected),
         WITH_CLUSTER(test_topic_that_must_stay_local_is_rejected_in_both_directions),
         WITH_CLUSTER(test_turning_off_needs_explicit_choice),
+        WITH_CLUSTER(test_turning_off_on_controller_without_archive_needs_confirmation),
         WITH_CLUSTER(test_formerly_ignored_values_permit_other_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
