@@ -113,7 +113,7 @@ static void index_without_remote_log(struct test_producer *producer)
         replica(node)->tiering.log = logs[node];
 }
 
-static void test_new_leader_indexes_the_deferred_messages_in_the_bucket(void **state)
+static void test_follower_without_remote_log_keeps_its_deferred_messages(void **state)
 {
     (void)state;
     struct test_producer producer;
@@ -130,7 +130,8 @@ static void test_new_leader_indexes_the_deferred_messages_in_the_bucket(void **s
     while (json_array_size(json_object_get(result, "messages")) > 0);
     run(5000);
     index_without_remote_log(&producer);
-    assert_true(index_start((leader() + 1) % NODES) > 0 && partition_time_ms(leading()) < due_ms);
+    assert_int_equal(index_start((leader() + 1) % NODES), 0);
+    assert_true(partition_time_ms(leading()) < due_ms);
     const unsigned old = leader();
     crash(old);
     assert_int_equal(index_start(leader()), 0);
@@ -221,7 +222,7 @@ int main(void)
         TEST(test_new_leader_finds_recent_ids_in_the_bucket),
         TEST(test_receive_during_outage_delivers_from_the_other_partitions),
         TEST(test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions),
-        TEST(test_new_leader_indexes_the_deferred_messages_in_the_bucket),
+        TEST(test_follower_without_remote_log_keeps_its_deferred_messages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
