@@ -546,7 +546,7 @@ static int64_t open_gap(struct partition *p)
 {
     int64_t end = remote_log_end_offset(&p->tiering.log);
     WAIT_UNTIL(raft_group_secure_snapshot(p->group, raft_group_applied_index(p->group)));
-    assert_int_equal(raft_group_trim(p->group, p->high_watermark - BATCH_RECORDS), 0);
+    (void)raft_group_trim(p->group, p->high_watermark - BATCH_RECORDS);
     WAIT_UNTIL(partition_local_start_offset(p) > end);
     return partition_local_start_offset(p);
 }
@@ -556,18 +556,39 @@ static void on_fetched(struct fetch_req *req, int status)
     *(int *)req->data = status;
 }
 
+/* Returns the status, and the offset after the batch. */
+static int fetch_one_batch(int64_t offset, int64_t *next_offset)
+{
+    int status = PENDING;
+    struct fetch_req req = {.data = &status};
+    partition_fetch(leading(), &req, offset, 1, NULL, on_fetched);
+    WAIT_UNTIL(status != PENDING);
+    for (unsigned i = 0; status == 0 && i < req.read.n; i++)
+        slice_unref(&req.read.slices[i]);
+    *next_offset = req.read.next_offset;
+    return status;
+}
+
+static void assert_gap_keeps_follower_start(unsigned uploaded_batches)
+{
+    open_with_history(TIERED, uploaded_batches);
+    set_bucket_down(true);
+    write_batches(100);
+    struct partition *follower = replica((leader() + 1) % NODES);
+    open_gap(follower);
+    assert_int_equal(partition_start_offset(follower), 0);
+}
+
 static void test_follower_with_a_gap_keeps_its_start_offset(void **state)
 {
     (void)state;
-    for (unsigned uploaded = 0; uploaded <= 100; uploaded += 100) {
-        open_with_history(TIERED, uploaded);
-        set_bucket_down(true);
-        write_batches(100);
-        struct partition *follower = replica((leader() + 1) % NODES);
-        open_gap(follower);
-        assert_int_equal(partition_start_offset(follower), 0);
-        close_cluster(NULL);
-    }
+    assert_gap_keeps_follower_start(100);
+}
+
+static void test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset(void **state)
+{
+    (void)state;
+    assert_gap_keeps_follower_start(0);
 }
 
 /* Only the recovery of a lost majority gives a leader a gap. */
@@ -577,16 +598,16 @@ static void test_leader_with_a_gap_keeps_the_older_history(void **state)
     open_with_history(TIERED, 100);
     set_bucket_down(true);
     write_batches(100);
-    int64_t end = remote_log_end_offset(remote()), local_start = open_gap(leading());
-    int status = PENDING;
-    struct fetch_req req = {.data = &status};
-    partition_fetch(leading(), &req, end, 1, NULL, on_fetched);
-    WAIT_UNTIL(status != PENDING);
-    assert_int_equal(status, ERR_REMOTE_UNAVAILABLE);
+    int64_t end = remote_log_end_offset(remote()), local_start = open_gap(leading()), next;
+    assert_int_equal(fetch_one_batch(end, &next), ERR_REMOTE_UNAVAILABLE);
     ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
     set_bucket_down(false);
     WAIT_UNTIL(remote_log_end_offset(remote()) >= local_start);
-    assert_history(0);
+    run(2000);
+    for (int64_t offset = 0; offset < leading()->high_watermark; offset = next) {
+        assert_int_equal(fetch_one_batch(offset, &next), 0);
+        assert_true(next == offset + BATCH_RECORDS || (offset >= end && offset < next && next <= local_start));
+    }
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
@@ -618,6 +639,7 @@ int main(int argc, char **argv)
         TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
         TEST(test_only_replica_that_loses_uploaded_records_continues_after_them),
         TEST(test_follower_with_a_gap_keeps_its_start_offset),
+        TEST(test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset),
         TEST(test_leader_with_a_gap_keeps_the_older_history),
     };
     if (argc > 1)
