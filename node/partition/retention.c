@@ -16,7 +16,6 @@
 #include "node/partition/internal.h"
 #include "proto/util/units.h"
 
-#include "node/cluster/metadata/metadata_archive.h"
 #include "node/cluster/role.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
@@ -126,13 +125,9 @@ static void log_deletion(const struct partition *p, int64_t from, int64_t to, in
         partition_retained_bytes(p));
 }
 
-/* Without a Location, no partition has remote records. A topic can have the setting all the same, because
- * earlier versions accepted it without an archive. */
 static bool trims_by_itself(const struct partition *p)
 {
-    if (!raft_group_disk_is_full(p->group) || !remote_log_is_empty(&p->tiering.log))
-        return false;
-    return !tiering_is_on(p) || metadata_archive(cluster_metadata(p->broker->cluster))->remote.len == 0;
+    return raft_group_disk_is_full(p->group) && !tiering_may_have_records(p);
 }
 
 /* Advances the start offset according to the topic's limits. This runs on the leader, and on any replica

@@ -27,6 +27,8 @@ struct uploads {
 bool tiering_is_on(const struct partition *p);
 /* Returns true if the partition uploads, or has a remote log. */
 bool tiering_is_involved(const struct partition *p);
+/* Returns true if the bucket may have records of the partition, even if this replica knows of none yet. */
+bool tiering_may_have_records(const struct partition *p);
 /* Returns the offset below which this replica knows the records to be gone, committed or not. */
 int64_t tiering_kept_offset(const struct partition *p);
 /* Returns the size of the records from the start offset on. Those that are in both places count once. The

@@ -1,4 +1,5 @@
 /* The views of a partition that span both places, and the events that drive tiering. */
+#include "node/cluster/metadata/metadata_archive.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"
@@ -26,6 +27,14 @@ bool tiering_is_on(const struct partition *p)
 bool tiering_is_involved(const struct partition *p)
 {
     return tiering_is_on(p) || !remote_log_is_empty(&p->tiering.log);
+}
+
+/* Without a Location, no partition has remote records. A topic can have the setting all the same, because
+ * earlier versions accepted it without an archive. */
+bool tiering_may_have_records(const struct partition *p)
+{
+    return !remote_log_is_empty(&p->tiering.log) ||
+           (tiering_is_on(p) && metadata_archive(cluster_metadata(p->broker->cluster))->remote.len > 0);
 }
 
 int64_t tiering_local_bytes(const struct partition *p)
@@ -74,7 +83,7 @@ int64_t tiering_kept_offset(const struct partition *p)
     int64_t local = log_start_offset(raft_group_log(p->group));
     if (env_sabotaged(p->broker->env, SABOTAGE_EVICTION_DELETES))
         return local;
-    if (tiering_is_involved(p) && !raft_group_is_ready_leader(p->group))
+    if (tiering_may_have_records(p) && !raft_group_is_ready_leader(p->group))
         return 0;
     bool has_history =
         !remote_log_is_empty(remote) && remote_log_end_offset(remote) > partition_committed_start_offset(p);
