@@ -13,7 +13,7 @@
 #include <sodium/crypto_shorthash_siphash24.h>
 #include <stdlib.h>
 
-enum { CAPACITY_MIN = 16, COMMIT_POLL_MS = 5, SWEEP_MS = 10000 };
+enum { CAPACITY_MIN = 16, COMMIT_POLL_MS = 5, SWEEP_MS = 10000, CLOCK_STEP_MS = 1000 };
 
 struct recent_id {
     uint64_t hash[2]; /* With 128 bits and a secret key, equal hashes are treated as equal ids. */
@@ -40,6 +40,7 @@ struct recent_ids {
     bool is_for_topic;
     struct time_search *search; /* NULL unless the window begins in the bucket. */
     int64_t search_ms;
+    int64_t latest_ms; /* The latest time by which ids have been removed or left out. */
     struct log_scan scan;
     struct env_timer timer;
     struct env_timer sweep; /* Frees the ids of a topic that no longer receives any. */
@@ -109,10 +110,11 @@ static const struct recent_id *table_find(const struct id_table *t, const struct
 
 /* Returns the time at which the oldest window ends. While a restored cluster is paused, the ids of the
  * restored moment stay, unless they crowd out new ones. */
-static int64_t window_end_ms(const struct recent_ids *ids)
+static int64_t window_end_ms(struct recent_ids *ids)
 {
     const struct queue_log *log = ids->log;
     int64_t now_ms = log->ops->time_ms(log);
+    ids->latest_ms = max_i64(ids->latest_ms, now_ms);
     if (log->ops->paused_ms == NULL || table_count(&ids->table) >= RECENT_IDS_MAX / 2)
         return now_ms;
     return min_i64(now_ms, log->ops->paused_ms(log));
@@ -250,6 +252,33 @@ static void start_loading(struct recent_ids *ids)
         env_timer_start(ids->log->env, &ids->timer, 0, on_timer);
 }
 
+/* Sets the offset at which the table of a topic begins, or starts a search for it. */
+static void find_window(struct recent_ids *ids)
+{
+    int64_t start_ms = window_end_ms(ids) - ids->window_ms;
+    if (ids->search != NULL)
+        time_search_destroy(ids->search);
+    ids->end_offset = ids->log->ops->offset_before(ids->log, start_ms);
+    ids->search = ids->end_offset < 0 ? time_search_create(ids->log, on_searched, ids) : NULL;
+    ids->search_ms = max_i64(start_ms, 0);
+}
+
+/* The time is only an estimate while no majority agrees on it. If it was ahead, ids have expired too early.
+ * The log still has them, because only a trusted clock trims it. */
+static void reload_after_clock_step(struct recent_ids *ids)
+{
+    int64_t now_ms = ids->log->ops->time_ms(ids->log);
+    if (now_ms >= ids->latest_ms - CLOCK_STEP_MS)
+        return;
+    ids->latest_ms = now_ms;
+    log_scan_stop(&ids->scan);
+    ids->table.first = ids->table.end;
+    ids->end_offset = ids->log->ops->start_offset(ids->log);
+    if (ids->is_for_topic)
+        find_window(ids);
+    env_timer_start(ids->log->env, &ids->timer, 0, on_timer);
+}
+
 /* ---- the interface ---- */
 
 struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, void (*loaded)(void *data),
@@ -271,11 +300,7 @@ struct recent_ids *recent_ids_create_for_topic(struct queue_log *log, int64_t wi
 {
     struct recent_ids *ids = recent_ids_create(log, window_ms, NULL, NULL);
     ids->is_for_topic = true;
-    ids->end_offset = log->ops->offset_before(log, window_end_ms(ids) - window_ms);
-    if (ids->end_offset < 0) {
-        ids->search = time_search_create(log, on_searched, ids);
-        ids->search_ms = max_i64(window_end_ms(ids) - window_ms, 0);
-    }
+    find_window(ids);
     ids->proposed_offset = env_sabotaged(log->env, SABOTAGE_TOPIC_IDS_FORGOTTEN) ? 0 : end_offset;
     return ids;
 }
@@ -301,6 +326,7 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
                      int64_t *originals)
 {
     const struct queue_log *log = ids->log;
+    reload_after_clock_step(ids);
     int64_t expired_ms = expire(ids);
     int64_t committed_end = ids->is_for_topic ? log->ops->high_watermark(log) : log->ops->stable_offset(log);
     if (!ids->is_for_topic && ids->end_offset < committed_end)
@@ -343,6 +369,7 @@ void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, c
 
 int64_t recent_ids_first_offset(struct recent_ids *ids)
 {
+    reload_after_clock_step(ids);
     expire(ids);
     return table_count(&ids->table) > 0 ? table_at(&ids->table, ids->table.first)->offset : ids->end_offset;
 }

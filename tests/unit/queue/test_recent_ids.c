@@ -77,6 +77,22 @@ static void test_check_repeated_id_is_duplicate_once_committed(void **state)
     stop(&f);
 }
 
+static void test_ids_that_expired_by_a_wrong_clock_return_with_its_correction(void **state)
+{
+    (void)state;
+    struct fixture f;
+    start(&f);
+    propose(&f, "a", BATCH_NONE);
+    commit(&f);
+    f.log.time_ms += 60000;
+    check(&f, "a", ".");
+    f.log.time_ms -= 60000;
+    check(&f, "a", "wait");
+    array_log_run(&f.log, 10);
+    check(&f, "ab", "D.");
+    stop(&f);
+}
+
 static void test_check_id_outside_window_is_new(void **state)
 {
     (void)state;
@@ -146,6 +162,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_check_repeated_id_is_duplicate_once_committed),
+        cmocka_unit_test(test_ids_that_expired_by_a_wrong_clock_return_with_its_correction),
         cmocka_unit_test(test_check_id_outside_window_is_new),
         cmocka_unit_test(test_create_on_existing_log_rebuilds_table),
         cmocka_unit_test(test_check_full_table_waits_for_expiry),
