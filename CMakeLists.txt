@@ -95,6 +95,8 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(RDKAFKA REQUIRED IMPORTED_TARGET rdkafka) # these two are only for `flotilla migrate`
 pkg_check_modules(RABBITMQ REQUIRED IMPORTED_TARGET librabbitmq)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
+# Debian 12 has no unversioned link to Proton's core library, which lacks the parts that do I/O.
+find_library(PROTON_LIBRARY NAMES qpid-proton-core libqpid-proton-core.so.10 REQUIRED)
 find_library(ISAL_LIBRARY isal REQUIRED)
 find_library(JQ_LIBRARY jq REQUIRED)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
@@ -155,7 +157,7 @@ layer(queue node/queue partition)
 layer(archive node/archive transaction queue)
 layer(service node/service archive schema_avro schema_json schema_protobuf)
 layer(api node/api service PkgConfig::JANSSON)
-layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS)
+layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS ${PROTON_LIBRARY})
 layer(app node/app frontend)
 
 include(client/console/embed.cmake)

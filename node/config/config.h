@@ -131,6 +131,7 @@ struct node_config {
     /* Used only if `listeners` is empty. 0 selects any free port. */
     uint16_t client_port, kafka_port, amqp_port, http_port;
     uint16_t sqs_port, nats_port, management_port; /* Likewise, but 0 turns the protocol off. */
+    uint16_t stomp_port, pulsar_port;
     uint16_t peer_port;
     struct security_config security;
     struct archive_config archive;

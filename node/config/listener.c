@@ -11,8 +11,8 @@ enum key { KEY_NAME, KEY_PROTOCOL, KEY_BIND, KEY_ADVERTISE, KEY_SECURITY, KEYS }
 enum { COMPACT_FORM_SIZE = 2 * ADDRESS_TEXT_SIZE + 128 };
 
 static const char *const key_names[KEYS] = {"name", "protocol", "bind", "advertise", "security"};
-static const char *const protocol_names[LISTENER_PROTOCOLS] = {"native", "kafka", "http",      "amqp",
-                                                               "sqs",    "nats",  "management"};
+static const char *const protocol_names[LISTENER_PROTOCOLS] = {
+    "native", "kafka", "http", "amqp", "sqs", "nats", "management", "stomp", "pulsar"};
 static const char *const security_names[LISTENER_SECURITIES] = {"plaintext", "tls", "mtls"};
 
 const char *listener_protocol_name(enum listener_protocol protocol)

@@ -25,6 +25,8 @@ enum listener_protocol {
     LISTENER_SQS,
     LISTENER_NATS,
     LISTENER_MANAGEMENT, /* RabbitMQ's management HTTP API. */
+    LISTENER_STOMP,
+    LISTENER_PULSAR,
     LISTENER_PROTOCOLS
 };
 enum listener_security {

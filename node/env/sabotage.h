@@ -187,6 +187,16 @@
     X(REMOTE_READ_BLOCKS, "a fetch of local partitions waits for the bucket")                                \
     X(REMOTE_ORPHANS_KEPT, "the sweep keeps chunks that were never committed")                               \
     X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a moment of the window needs")                      \
+    X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
+    X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \
+    X(QUEUE_TXN_ACKS_LOST, "an election undoes the acknowledgement of a committed transaction")              \
+    X(CONSUMER_SELECTOR_IGNORED, "a consumer gets a message that its selector excludes")                     \
+    X(KEY_AFFINITY_IGNORED, "two consumers hold messages of one key although they asked for affinity")       \
+    X(AMQP1_ACCEPTED_EARLY, "an AMQP 1.0 transfer is accepted before it is stored")                          \
+    X(STOMP_RECEIPT_EARLY, "a STOMP receipt precedes the storing of its message")                            \
+    X(PULSAR_RECEIPT_EARLY, "a Pulsar receipt precedes the storing of its message")                          \
+    X(PULSAR_SEQUENCE_IGNORED, "a message that a Pulsar producer repeats is stored again")                   \
+    X(PULSAR_ACK_TOO_FAR, "a cumulative acknowledgement of Pulsar also settles the next message")            \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

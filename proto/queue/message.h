@@ -24,6 +24,7 @@
 #define HEADER_PRIORITY        "flotilla-priority"    /* 0 to 255. Higher priorities are delivered first. */
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
 #define HEADER_DEDUP_ID        "flotilla-dedup-id"    /* See message_dedup_id. */
+#define HEADER_CREATED         "flotilla-created"     /* The sender's time, in ms since the epoch. */
 #define HEADER_USER            "flotilla-user"        /* The publisher's user. See below. */
 /* The broker verifies HEADER_USER for queue publishers only. A producer of a topic can write any header. */
 

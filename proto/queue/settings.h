@@ -30,6 +30,9 @@ enum queue_dead_letter_on { DEAD_LETTER_ON_ALL, DEAD_LETTER_ON_FAILED, DEAD_LETT
 
 enum { AMQP_CONSUMER_TIMEOUT_MS = 30 * 60 * 1000 }; /* The default of a queue that is declared over AMQP. */
 enum queue_amqp_type { AMQP_TYPE_NONE, AMQP_TYPE_CLASSIC, AMQP_TYPE_QUORUM };
+/* With an affinity, all unsettled deliveries of a key are with one consumer, in order. A sticky key stays
+ * there until that consumer leaves. A balanced key also moves to a new consumer, once it has no delivery. */
+enum key_affinity { KEY_AFFINITY_NONE, KEY_AFFINITY_STICKY, KEY_AFFINITY_BALANCED };
 enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
 
 /* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text
@@ -112,6 +115,8 @@ struct queue_settings {
     int64_t segment_bytes; /* segment-bytes [none, which leaves the topic's own value] */
 
     enum queue_amqp_type amqp_type; /* amqp-type: none, classic, quorum; see proto/queue/policy.h [none] */
+
+    enum key_affinity key_affinity; /* key-affinity: none, sticky, balanced; for all consumers [none] */
 };
 
 struct queue_setting {

@@ -8,7 +8,7 @@
 
 #include "node/base/buf.h"
 #include "node/service/service.h"
-#include "proto/queue/message.h"
+#include "proto/queue/settings.h"
 
 enum { PREFETCH_MAX = 65535 };
 
@@ -63,6 +63,14 @@ struct receiver_options {
     bool is_exclusive;
     /* After receiver_cancel, the next single active consumer need not wait for this one's messages. */
     bool hands_over_on_cancel;
+    /* Of the consumers with this flag, only one per partition is active, as with single-active-consumer. */
+    bool is_failover;
+    enum key_affinity affinity; /* KEY_AFFINITY_NONE selects the queue's setting. */
+    /* If not NULL, the receiver gets only the matching messages, and the others stay for other receivers. It
+     * is copied. An invalid one ends the receiver with ERR_INVALID_SELECTOR. */
+    const char *selector;
+    bool selector_is_jms; /* See selector_compile_jms. */
+    bool has_credit;      /* A consumer also needs receiver_set_credit for each message. */
     int32_t priority;
     uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
     struct prefetch_pool *pool; /* May be NULL. */
@@ -84,6 +92,9 @@ struct receiver_options {
     void (*lease_lost)(void *data, struct message_ref ref, int cause);
     /* Reports, repeatedly until the next receiver_poll, that a poll may find messages. May be NULL. */
     void (*available)(void *data);
+    /* Reports that a consumer with `is_failover` has become the active one of a partition, or a standby. May
+     * be NULL. */
+    void (*active_changed)(void *data, uint32_t partition, bool is_active);
     /* Reports, possibly instead of `opened`, that no more messages will come: ERR_UNKNOWN_QUEUE,
      * ERR_EXCLUSIVE_CONSUMER, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED at the limit on receivers,
      * or ERR_SHUTTING_DOWN. Later calls complete without an effect. The owner must still close the receiver.
@@ -100,6 +111,10 @@ void receiver_set_name(struct receiver *r, const char *name, size_t size);
 /* Stops or resumes `deliver` for a consumer, for example while its socket is full. It takes effect
  * immediately. */
 void receiver_pause(struct receiver *r, bool paused);
+
+/* Sets the number of further messages that a consumer with `has_credit` may get, however many it has settled.
+ * It starts at 0, and takes effect immediately. Messages that were leased beyond it return to the queue. */
+void receiver_set_credit(struct receiver *r, uint32_t messages);
 
 /* Reports the outcome of a delivery. `delay_ms` is the back-off or the new duration of the lease, and -1
  * selects the queue's setting. `error` may be NULL, and is copied. Returns 0, or ERR_INVALID_ARGUMENT if this
@@ -136,6 +151,9 @@ typedef void (*receiver_cb)(struct receiver_req *req, int status);
  * consumer cannot poll. Fails with the status of `ended`, with ERR_CANCELED, or with ERR_OVERLOADED while
  * PREFETCH_MAX messages are unsettled. */
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
+/* Delivers the messages that are ready now, within the credit, then sets the credit to 0 and calls back. Only
+ * one drain may be pending. */
+void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 /* Limits the bytes that later polls lease from a partition. The last message may exceed the limit. */
 void receiver_limit_polls(struct receiver *r, size_t max_bytes);
 /* Calls back when the earlier settlements are committed. `lease_lost` has reported those without an effect.

@@ -1,0 +1,53 @@
+/* A queue transaction makes one client's sends and settlements take effect together or not at all, across
+ * queues and through any failure (decision 156). It serves JMS, STOMP and the class `tx` of AMQP 0-9-1.
+ *
+ * It only collects them until the commit, so a slow client holds up no queue. The commit then runs one
+ * transaction of the transaction coordinator (docs/internals/transactions.md).
+ *
+ * Callbacks never run from inside a call to this module. They may call any function of the service. */
+#ifndef SERVICE_QUEUES_QUEUE_TRANSACTION_H
+#define SERVICE_QUEUES_QUEUE_TRANSACTION_H
+
+#include "node/service/queues/publisher.h"
+#include "node/service/queues/receiver.h"
+
+struct queue_transaction;
+
+struct queue_transaction_options {
+    const char *vhost; /* Copied. */
+
+    void *data;
+    /* Reports the end of a commit, after which the transaction is empty and can be used again:
+     *   0                     Everything has taken effect, and no failure can undo it.
+     *   ERR_OUTCOME_UNKNOWN   Everything or nothing takes effect. The frontend must not report a rollback.
+     *   any other error       Nothing has taken effect, as after queue_transaction_rollback. The errors are
+     *                         those of struct publish_result, and ERR_LEASE_LOST.
+     * `message` explains an error, is never NULL, and is valid during the call. */
+    void (*committed)(void *data, int status, const char *message);
+    /* Reports, before a successful `committed`, each mandatory message that has no route. If it is NULL, such
+     * a message fails the commit with ERR_NO_ROUTE. */
+    void (*returned)(void *data, const struct publication *publication);
+};
+
+/* The session must remain valid until queue_transaction_destroy. An empty transaction costs no replicated
+ * state. */
+struct queue_transaction *queue_transaction_create(const struct session *session,
+                                                   const struct queue_transaction_options *options);
+/* Ends the callbacks. A pending commit still takes effect completely or not at all. */
+void queue_transaction_destroy(struct queue_transaction *t);
+
+/* None of the following functions may be called while a commit is pending. */
+
+/* Copies the message, which is routed at the commit. Returns 0, or ERR_TOO_LARGE or ERR_OVERLOADED if it
+ * exceeds the memory of one transaction or of the user. The commit then fails too. */
+int queue_transaction_send(struct queue_transaction *t, const struct publication *publication);
+/* Plans the outcome of a delivery, with the results of receiver_settle. Only OUTCOME_DONE is atomic. The
+ * others follow a successful commit. The commit fails with ERR_LEASE_LOST if the receiver has lost the
+ * message or is closed before it, so a frontend uses receiver_cancel and closes the receiver afterwards. */
+int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, struct message_ref ref,
+                             enum message_outcome outcome);
+void queue_transaction_commit(struct queue_transaction *t);
+/* Discards the messages and the planned outcomes. The deliveries stay unsettled with their receivers. */
+void queue_transaction_rollback(struct queue_transaction *t);
+
+#endif
