@@ -233,8 +233,9 @@ static int open_listener(struct node *n, unsigned index, uint16_t *port)
     if (n->config.host == NULL && core_of_node(n->config.node_id) > 0 &&
         !listener_protocol_redirects(protocol))
         return 0;
-    return protocols[protocol] == NULL ? listen_http(n, l, port)
-                                       : server_listen(&n->server, protocols[protocol], l, index, port);
+    if (protocol == LISTENER_HTTP || protocol == LISTENER_SQS || protocol == LISTENER_MANAGEMENT)
+        return listen_http(n, l, port);
+    return protocols[protocol] != NULL ? server_listen(&n->server, protocols[protocol], l, index, port) : 0;
 }
 
 int listeners_open(struct node *n, char *message, size_t message_size)

@@ -276,7 +276,9 @@ static const char *const port_settings[LISTENER_PROTOCOLS] = {[LISTENER_NATIVE] 
                                                               [LISTENER_AMQP] = "amqp-port",
                                                               [LISTENER_SQS] = "sqs-port",
                                                               [LISTENER_NATS] = "nats-port",
-                                                              [LISTENER_MANAGEMENT] = "management-port"};
+                                                              [LISTENER_MANAGEMENT] = "management-port",
+                                                              [LISTENER_STOMP] = "stomp-port",
+                                                              [LISTENER_PULSAR] = "pulsar-port"};
 
 static void add_default_listener(struct listener_list *list, enum listener_protocol protocol, uint16_t port)
 {
@@ -316,6 +318,10 @@ void config_listeners(const struct node_config *config, struct listener_list *li
             add_default_listener(list, LISTENER_NATS, config->nats_port);
         if (config->management_port != 0)
             add_default_listener(list, LISTENER_MANAGEMENT, config->management_port);
+        if (config->stomp_port != 0)
+            add_default_listener(list, LISTENER_STOMP, config->stomp_port);
+        if (config->pulsar_port != 0)
+            add_default_listener(list, LISTENER_PULSAR, config->pulsar_port);
     }
     for (unsigned i = 0; i < list->count; i++)
         resolve_listener(config, &list->items[i]);

@@ -14,7 +14,7 @@
 
 #define LISTENER_DEFAULT_NAME "default"
 
-enum { LISTENERS_MAX = 16, LISTENER_NAME_SIZE = 32 };
+enum { LISTENERS_MAX = 24, LISTENER_NAME_SIZE = 32 };
 
 /* The values of both enums are stored in the metadata log and must not change. */
 enum listener_protocol {

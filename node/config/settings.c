@@ -57,10 +57,9 @@ static const struct setting table[] = {
      "one listener named default for each port setting",
      "Ports for clients, each with the address to advertise, for example "
      "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. The protocols are native, kafka, amqp, sqs, "
-     "nats, management and "
-     "http. A client receives the addresses of the listeners that have the same name as the one it connected "
-     "to. Replaces "
-     "client-port, kafka-port, amqp-port, sqs-port, nats-port, management-port and http-port."},
+     "nats, stomp, pulsar, management and http. A client receives the addresses of the listeners that have "
+     "the same name as the one it connected to. Replaces client-port, kafka-port, amqp-port, sqs-port, "
+     "nats-port, stomp-port, pulsar-port, management-port and http-port."},
     {"client-port", SETTING_PORT, FIELD(client_port), 0, 65535, "9192", NULL,
      "Port for the native client protocol. 0 selects any free port."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
@@ -72,11 +71,15 @@ static const struct setting table[] = {
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
      "Port for the Kafka protocol. 0 selects any free port."},
     {"amqp-port", SETTING_PORT, FIELD(amqp_port), 0, 65535, "5672", NULL,
-     "Port for AMQP 0-9-1, with or without TLS. 0 selects any free port."},
+     "Port for AMQP 0-9-1 and 1.0, with or without TLS. 0 selects any free port."},
     {"sqs-port", SETTING_PORT, FIELD(sqs_port), 1, 65535, "", "no SQS listener",
      "Port for the JSON protocol of Amazon SQS, usually 9324."},
     {"nats-port", SETTING_PORT, FIELD(nats_port), 1, 65535, "", "no NATS listener",
      "Port for NATS and JetStream, usually 4222."},
+    {"stomp-port", SETTING_PORT, FIELD(stomp_port), 1, 65535, "", "no STOMP listener",
+     "Port for STOMP, usually 61613."},
+    {"pulsar-port", SETTING_PORT, FIELD(pulsar_port), 1, 65535, "", "no Pulsar listener",
+     "Port for the binary protocol of Apache Pulsar, usually 6650."},
     {"management-port", SETTING_PORT, FIELD(management_port), 1, 65535, "", "no management listener",
      "Port for the management HTTP API of RabbitMQ, usually 15672."},
     {"advertise-host", SETTING_HOST, FIELD(advertise_host), 0, 0, "",

@@ -31,6 +31,8 @@ eval "$(flotilla local env --dir "$directory/c")"
 expect 0 'FLOTILLA_HTTP=http' flotilla local env --dir "$directory/c"
 expect 0 'AMQP_URL=amqp://guest:guest@127.0.0.1:[0-9]*,amqp://' flotilla local env --dir "$directory/c"
 expect 0 'SQS_ENDPOINT=http://127.0.0.1:[0-9]*,http://' flotilla local env --dir "$directory/c"
+expect 0 'STOMP_URL=stomp://127.0.0.1:[0-9]*,stomp://' flotilla local env --dir "$directory/c"
+expect 0 'PULSAR_URL=pulsar://127.0.0.1:[0-9]*,127' flotilla local env --dir "$directory/c"
 expect 0 'NATS_URL=nats://127.0.0.1:[0-9]*,nats://' flotilla local env --dir "$directory/c"
 expect 0 '^ *1 +running' flotilla local status --dir "$directory/c"
 

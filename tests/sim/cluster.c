@@ -34,8 +34,8 @@ static void configure_listeners(struct node_config *c, bool has_protocols)
                         cluster_outside_port(CLUSTER_OUTSIDE_CLIENT_PORT, c->node_id),
                         cluster_outside_port(CLUSTER_OUTSIDE_KAFKA_PORT, c->node_id));
     if (has_protocols)
-        snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d", CLUSTER_AMQP_PORT,
-                 CLUSTER_NATS_PORT);
+        snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d stomp://:%d pulsar://:%d",
+                 CLUSTER_AMQP_PORT, CLUSTER_NATS_PORT, CLUSTER_STOMP_PORT, CLUSTER_PULSAR_PORT);
     ASSERT(listener_list_parse(&c->listeners, text, message, sizeof(message)) == 0);
 }
 

@@ -26,9 +26,11 @@ enum {
     CLUSTER_MAX_FOUNDERS = 7,
     CLUSTER_NATS_PORT = 4222,
     CLUSTER_AMQP_PORT = 5672,
+    CLUSTER_PULSAR_PORT = 6650,
     CLUSTER_KAFKA_PORT = 9092,
     CLUSTER_CLIENT_PORT = 9192,
     CLUSTER_PEER_PORT = 9292,
+    CLUSTER_STOMP_PORT = 61613,
     /* Each node also has listeners named "outside" (cluster_outside_port). No client uses them. */
     CLUSTER_OUTSIDE_KAFKA_PORT = 31100,
     CLUSTER_OUTSIDE_CLIENT_PORT = 31200
@@ -106,8 +108,8 @@ struct sim_cluster_options {
     enum sabotage sabotage; /* The enabled sabotage. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
-    bool has_protocols; /* If true, the nodes listen for AMQP and NATS, and transient queues have little
-                           memory. */
+    bool has_protocols; /* If true, the nodes listen for AMQP, NATS, STOMP and Pulsar, and transient queues
+                           have little memory. */
     bool has_default_throttle; /* If false, node 1 has the lowest limit. */
     bool stores_access;        /* If true, access-control is permissive. */
     bool is_secure; /* If true, access-control is enforced, with the users of security/accounts.h. */

@@ -343,6 +343,8 @@ static int dev(const struct cli_command *self, int argc, char **argv)
         dev_ports_option(&d.ports, LISTENER_KAFKA),
         dev_ports_option(&d.ports, LISTENER_AMQP),
         dev_ports_option(&d.ports, LISTENER_NATS),
+        dev_ports_option(&d.ports, LISTENER_STOMP),
+        dev_ports_option(&d.ports, LISTENER_PULSAR),
         dev_ports_option(&d.ports, LISTENER_SQS),
         dev_ports_option(&d.ports, LISTENER_MANAGEMENT),
         dev_ports_option(&d.ports, LISTENER_HTTP),

@@ -149,12 +149,13 @@ static void print_status_json(const struct local_cluster *c)
         pid_t pid = 0;
         enum local_state state = local_node_state(c, n->id, &pid);
         json_array_append_new(
-            nodes, json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id", (int)n->id,
-                             "state", state_name(n, state), "pid", (int)pid, "rss_bytes",
+            nodes, json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id",
+                             (int)n->id, "state", state_name(n, state), "pid", (int)pid, "rss_bytes",
                              (json_int_t)(pid != 0 ? resident_bytes(pid) : 0), "client_port", n->client_port,
                              "kafka_port", n->kafka_port, "amqp_port", n->amqp_port, "sqs_port", n->sqs_port,
-                             "nats_port", n->nats_port, "management_port", n->management_port, "peer_port",
-                             n->peer_port, "http_port", n->http_port));
+                             "nats_port", n->nats_port, "stomp_port", n->stomp_port, "pulsar_port",
+                             n->pulsar_port, "management_port", n->management_port, "peer_port", n->peer_port,
+                             "http_port", n->http_port));
         if (state == LOCAL_DOWN) {
             char end[LOCAL_END_SIZE];
             json_object_set_new(json_array_get(nodes, i), "end",
@@ -174,9 +175,10 @@ static void print_status_json(const struct local_cluster *c)
 
 static void print_status(const struct local_cluster *c)
 {
-    static const char *const headings[] = {"NODE", "STATE", "PID",  "MEMORY", "CLIENTS", "KAFKA",
-                                           "AMQP", "SQS",   "NATS", "PEERS",  "HTTP"};
-    static const bool right[] = {true, false, true, true, true, true, true, true, true, true, true};
+    static const char *const headings[] = {"NODE", "STATE", "PID",   "MEMORY", "CLIENTS", "KAFKA", "AMQP",
+                                           "SQS",  "NATS",  "STOMP", "PULSAR", "PEERS",   "HTTP"};
+    static const bool right[] = {true, false, true, true, true, true, true,
+                                 true, true,  true, true, true, true};
     struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
@@ -195,6 +197,8 @@ static void print_status(const struct local_cluster *c)
         cli_table_cell(table, "%u", n->amqp_port);
         cli_table_cell(table, "%u", n->sqs_port);
         cli_table_cell(table, "%u", n->nats_port);
+        cli_table_cell(table, "%u", n->stomp_port);
+        cli_table_cell(table, "%u", n->pulsar_port);
         cli_table_cell(table, "%u", n->peer_port);
         cli_table_cell(table, "%u", n->http_port);
     }
@@ -423,6 +427,16 @@ static void print_addresses(const struct local_cluster *c, const char *variable,
     printf("%s\n", quote);
 }
 
+/* Pulsar's clients take one scheme, followed by all addresses. */
+static void print_pulsar_url(const struct local_cluster *c)
+{
+    printf("export PULSAR_URL=%s://", c->secure ? "pulsar+ssl" : "pulsar");
+    for (unsigned i = 0; i < c->count; i++) {
+        printf("%s%s:%u", i > 0 ? "," : "", c->nodes[i].host, c->nodes[i].pulsar_port);
+    }
+    putchar('\n');
+}
+
 static void print_protocol_urls(const struct local_cluster *c)
 {
     print_addresses(c, "AMQP_URL", c->secure ? "amqps://" ADMIN_LOGIN : "amqp://guest:guest@",
@@ -431,6 +445,11 @@ static void print_protocol_urls(const struct local_cluster *c)
                     offsetof(struct local_node, sqs_port));
     print_addresses(c, "NATS_URL", c->secure ? "tls://" ADMIN_LOGIN : "nats://",
                     offsetof(struct local_node, nats_port));
+    if (c->nodes[0].stomp_port != 0) {
+        print_addresses(c, "STOMP_URL", c->secure ? "stomp+ssl://" ADMIN_LOGIN : "stomp://",
+                        offsetof(struct local_node, stomp_port));
+        print_pulsar_url(c);
+    }
     print_addresses(c, "RABBITMQ_MANAGEMENT_URL", c->secure ? "https://" ADMIN_LOGIN : "http://guest:guest@",
                     offsetof(struct local_node, management_port));
     print_addresses(c, "SCHEMA_REGISTRY_URL", c->secure ? "https://" ADMIN_LOGIN : "http://",

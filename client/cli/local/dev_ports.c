@@ -19,10 +19,12 @@ static const struct {
     [LISTENER_NATIVE] = {"client-port", "port of the native protocol (default: 9192)", 9192},
     [LISTENER_KAFKA] = {"kafka-port", "port of the Kafka protocol (default: 9092)", 9092},
     [LISTENER_HTTP] = {"http-port", "port of the console, the API and the registry (default: 9392)", 9392},
-    [LISTENER_AMQP] = {"amqp-port", "port of AMQP 0-9-1 (default: 5672)", 5672},
+    [LISTENER_AMQP] = {"amqp-port", "port of AMQP 0-9-1 and 1.0 (default: 5672)", 5672},
     [LISTENER_SQS] = {"sqs-port", "port of SQS (default: 9324)", 9324},
     [LISTENER_NATS] = {"nats-port", "port of NATS (default: 4222)", 4222},
     [LISTENER_MANAGEMENT] = {"management-port", "port of RabbitMQ's management API (default: 15672)", 15672},
+    [LISTENER_STOMP] = {"stomp-port", "port of STOMP (default: 61613)", 61613},
+    [LISTENER_PULSAR] = {"pulsar-port", "port of Pulsar's protocol (default: 6650)", 6650},
 };
 
 void dev_ports_init(struct dev_ports *p, const struct cli_command *command)
@@ -42,8 +44,8 @@ struct cli_option dev_ports_option(struct dev_ports *p, enum listener_protocol p
 
 static bool advertise_one(struct dev_ports *p, char *item)
 {
-    char message[512] =
-        "use HOST, or PROTOCOL=HOST:PORT with native, kafka, amqp, sqs, nats, management or http";
+    char message[512] = "use HOST, or PROTOCOL=HOST:PORT with native, kafka, amqp, sqs, nats, stomp, pulsar, "
+                        "management or http";
     char *address = strchr(item, '=');
     if (address == NULL && host_parse(item, p->advertised_host, message, sizeof(message)) == 0)
         return true;
@@ -221,6 +223,8 @@ void dev_ports_print(const struct dev_ports *p, bool json)
         {"AMQP", "amqp", LISTENER_AMQP, "amqp://guest:guest@", ""},
         {"RabbitMQ management", "management", LISTENER_MANAGEMENT, "http://", ""},
         {"NATS", "nats", LISTENER_NATS, "nats://", ""},
+        {"STOMP", "stomp", LISTENER_STOMP, "stomp://", ""},
+        {"Pulsar", "pulsar", LISTENER_PULSAR, "pulsar://", ""},
         {"SQS", "sqs", LISTENER_SQS, "http://", ""},
         {"API, schema registry", "http", LISTENER_HTTP, "http://", ""},
         {"flotilla, libflotilla", "native", LISTENER_NATIVE, "", ""},

@@ -28,6 +28,8 @@ static const struct {
     {"amqp-port", "use the option --amqp-port of dev", false},
     {"management-port", "use the option --management-port of dev", false},
     {"nats-port", "use the option --nats-port of dev", false},
+    {"stomp-port", "use the option --stomp-port of dev", false},
+    {"pulsar-port", "use the option --pulsar-port of dev", false},
     {"sqs-port", "use the option --sqs-port of dev", false},
     {"http-port", "use the option --http-port of dev", false},
     {"peers", FOR_A_CLUSTER, false},

@@ -14,8 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_NODE = 10, PORTS_PER_CLUSTER = 100 };
-enum { SQS_PORT_OFFSET = 1, NATS_PORT_OFFSET = 2, MANAGEMENT_PORT_OFFSET = 3 }; /* From the AMQP port. */
+enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_CLUSTER = 100 };
+/* Offsets from the AMQP port. */
+enum { SQS_PORT_OFFSET = 1, NATS_PORT_OFFSET, MANAGEMENT_PORT_OFFSET, STOMP_PORT_OFFSET, PULSAR_PORT_OFFSET };
 enum { CORES_MAX_LOWEST = 8 };
 
 #define LOOPBACK "127.0.0.1"
@@ -64,7 +65,7 @@ static bool port_free(uint16_t port)
 
 static int64_t ports_per_node(const struct local_cluster *c)
 {
-    return c->cores_max == 1 ? PORTS_PER_NODE : 3 * (int64_t)c->cores_max + 6;
+    return 3 * (int64_t)c->cores_max + 2 + PULSAR_PORT_OFFSET;
 }
 
 /* The native, the peer and the Kafka port are each followed by those of the further cores. */
@@ -80,7 +81,9 @@ static struct local_node node_with_ports(const struct local_cluster *c, unsigned
                                .amqp_port = (uint16_t)amqp,
                                .sqs_port = (uint16_t)(amqp + SQS_PORT_OFFSET),
                                .nats_port = (uint16_t)(amqp + NATS_PORT_OFFSET),
-                               .management_port = (uint16_t)(amqp + MANAGEMENT_PORT_OFFSET)};
+                               .management_port = (uint16_t)(amqp + MANAGEMENT_PORT_OFFSET),
+                               .stomp_port = (uint16_t)(amqp + STOMP_PORT_OFFSET),
+                               .pulsar_port = (uint16_t)(amqp + PULSAR_PORT_OFFSET)};
 }
 
 static void assign_ports(struct local_cluster *c, int64_t base)
@@ -92,7 +95,7 @@ static void assign_ports(struct local_cluster *c, int64_t base)
 
 static bool node_ports_free(const struct local_node *n, uint16_t *taken)
 {
-    for (unsigned port = n->client_port; port <= n->management_port; port++) {
+    for (unsigned port = n->client_port; port <= (unsigned)n->amqp_port + PULSAR_PORT_OFFSET; port++) {
         if (!port_free((uint16_t)port)) {
             *taken = (uint16_t)port;
             return false;
@@ -169,10 +172,11 @@ bool local_save(struct local_cluster *c)
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         json_array_append_new(json_object_get(root, "nodes"),
-                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id, "client_port",
-                                        n->client_port, "peer_port", n->peer_port, "http_port", n->http_port,
-                                        "kafka_port", n->kafka_port, "amqp_port", n->amqp_port, "replaces",
-                                        n->replaces));
+                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id,
+                                        "client_port", n->client_port, "peer_port", n->peer_port, "http_port",
+                                        n->http_port, "kafka_port", n->kafka_port, "amqp_port", n->amqp_port,
+                                        "stomp_port", n->stomp_port, "pulsar_port", n->pulsar_port,
+                                        "replaces", n->replaces));
     }
     int rc = json_dump_file(root, path, JSON_INDENT(2));
     json_decref(root);
@@ -195,6 +199,8 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
     n->sqs_port = (uint16_t)(n->amqp_port + SQS_PORT_OFFSET);
     n->nats_port = (uint16_t)(n->amqp_port + NATS_PORT_OFFSET);
     n->management_port = (uint16_t)(n->amqp_port + MANAGEMENT_PORT_OFFSET);
+    port_of(json, "stomp_port", &n->stomp_port);
+    port_of(json, "pulsar_port", &n->pulsar_port);
     return n->id == expected_id && has_amqp_port && port_of(json, "client_port", &n->client_port) &&
            port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
            port_of(json, "kafka_port", &n->kafka_port);

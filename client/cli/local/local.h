@@ -43,8 +43,9 @@ struct local_node {
     uint16_t sqs_port;
     uint16_t nats_port;
     uint16_t management_port;
-    unsigned replaces; /* The node that this one replaced when it joined, or 0. */
-    bool is_retired;   /* See local_find_retired. */
+    uint16_t stomp_port, pulsar_port; /* 0 in a cluster that was created without space for them. */
+    unsigned replaces;                /* The node that this one replaced when it joined, or 0. */
+    bool is_retired;                  /* See local_find_retired. */
 };
 
 struct local_cluster {

@@ -279,6 +279,10 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
         secrets_key_argument(c, a);
         memory_argument(c, a);
     }
+    if (!is_other && n->stomp_port != 0) {
+        argument(a, "--stomp-port=%u", n->stomp_port);
+        argument(a, "--pulsar-port=%u", n->pulsar_port);
+    }
     if (is_recent && strstr(c->extra, "--cores") == NULL) {
         argument(a, "--cores=%u", c->cores);
     }

@@ -443,7 +443,7 @@ static void test_listeners_over_the_limit_are_rejected(void **state)
         load(&l, flags, "");
         assert_int_equal(l.status, count <= LISTENERS_MAX ? 0 : ERR_INVALID_CONFIG);
     }
-    assert_contains(l.message, "at most 16 listeners");
+    assert_contains(l.message, "at most 24 listeners");
 }
 
 /* ---- security ---- */
@@ -475,7 +475,9 @@ static void test_security_defaults_are_strict_once_credentials_are_set(void **st
     load_ok(&l, "", "");
     assert_int_equal(l.config.security.peer_security, PEER_SECURITY_OFF);
     assert_int_equal(l.config.security.access_control, ACCESS_OFF);
-    load_ok(&l, REMOTE PEER_FILES TLS_FILES ADMIN "--sqs-port=9324|--nats-port=4222|--management-port=15672",
+    load_ok(&l,
+            REMOTE PEER_FILES TLS_FILES ADMIN "--sqs-port=9324|--nats-port=4222|--management-port=15672|"
+                                              "--stomp-port=61613|--pulsar-port=6650",
             "");
     assert_int_equal(l.config.security.peer_security, PEER_SECURITY_REQUIRE);
     assert_int_equal(l.config.security.access_control, ACCESS_ENFORCE);
