@@ -109,11 +109,13 @@ set(GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/schema/*.proto)
 foreach(file ${PROTO_FILES})
   get_filename_component(name ${file} NAME_WE)
+  set(imports ${PROTO_FILES})
+  list(FILTER imports EXCLUDE REGEX "/pulsar\\.proto$") # No other file imports it.
   add_custom_command(
     OUTPUT ${GENERATED}/proto/schema/${name}.pb-c.c ${GENERATED}/proto/schema/${name}.pb-c.h
     COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/proto/schema
     COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/schema/${name}.proto
-    DEPENDS ${PROTO_FILES}
+    DEPENDS ${file} ${imports}
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   list(APPEND PROTO_GENERATED ${GENERATED}/proto/schema/${name}.pb-c.c)
 endforeach()

@@ -1,0 +1,49 @@
+/* Maps Pulsar's topic names and message ids to ours, and back. All functions are pure.
+ *
+ *    persistent://public/default/NAME     NAME
+ *    persistent://TENANT/NAMESPACE/NAME   TENANT__NAMESPACE__NAME
+ *    either with -partition-N             partition N of that topic
+ *
+ * A name that would not map back to itself is rejected. */
+#ifndef FRONTEND_PULSAR_NAMES_H
+#define FRONTEND_PULSAR_NAMES_H
+
+#include "proto/schema/pulsar.pb-c.h"
+#include <stdbool.h>
+
+enum { PULSAR_TOPIC_SIZE = 250, PULSAR_NAME_SIZE = 320 }; /* Both include the terminating zero. */
+
+struct pulsar_topic {
+    char name[PULSAR_TOPIC_SIZE]; /* Ours. */
+    uint32_t partition;
+    bool has_suffix; /* False if the client has named no partition. `partition` is then 0. */
+    /* True if the client decodes values with the Avro schemas of the registry; see pulsar_send_delivery. */
+    bool reads_avro;
+};
+
+/* Returns NULL, or a static text that explains why the name is rejected. */
+const char *pulsar_topic_parse(const char *text, struct pulsar_topic *topic);
+/* Writes the full Pulsar name of our topic, without a partition. Returns false if it has none. */
+bool pulsar_topic_format(const char *name, char out[PULSAR_NAME_SIZE]);
+
+/* Returns the id of the record at `offset`. -1 gives the id that precedes all messages. */
+static inline Pulsar__MessageId pulsar_message_id(const struct pulsar_topic *topic, int64_t offset)
+{
+    Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
+    id.entry = (uint64_t)offset;
+    id.has_partition = topic->has_suffix;
+    id.partition = topic->has_suffix ? (int32_t)topic->partition : -1;
+    return id;
+}
+
+/* Returns the offset that an id names: -1 for the earliest id, and INT64_MAX for the latest. A producer's
+ * batch has the entry of its first record. */
+static inline int64_t pulsar_message_offset(const Pulsar__MessageId *id)
+{
+    int64_t entry = (int64_t)id->entry, index = id->batch_index > 0 ? id->batch_index : 0;
+    if ((int64_t)id->ledger < 0 || entry < 0)
+        return -1;
+    return id->ledger > 0 || entry > INT64_MAX - index ? INT64_MAX : entry + index;
+}
+
+#endif

@@ -1,0 +1,90 @@
+/* A Pulsar client's connection, which carries any number of producers and consumers. A frame is
+ *
+ *    size (4) | command size (4) | command | [0x0e01 | CRC-32C (4) | metadata size (4) | metadata | payload]
+ *
+ * Commands start in the order of their arrival. One that needs its topic or a schema first stops the reading
+ * until it has them (call.h).
+ *
+ * Internal to the Pulsar frontend. */
+#ifndef FRONTEND_PULSAR_PULSAR_CONNECTION_H
+#define FRONTEND_PULSAR_PULSAR_CONNECTION_H
+
+#include "node/frontend/pulsar/names.h"
+#include "node/frontend/pulsar/pulsar_frontend.h"
+#include "node/service/discovery.h"
+#include "proto/batch.h"
+
+enum {
+    PULSAR_PROTOCOL_VERSION = 21,
+    PULSAR_CHECKSUM_MAGIC = 0x0e01,
+    PULSAR_MESSAGE_MAX_BYTES = 5 * 1024 * 1024, /* Pulsar's default. */
+    PULSAR_FRAME_MAX_BYTES = PULSAR_MESSAGE_MAX_BYTES + 16 * 1024,
+    PULSAR_KEEP_ALIVE_MS = 30000,
+};
+
+/* The reasons for which a connection does not read, as bits. */
+enum pulsar_wait {
+    PULSAR_WAIT_METADATA = 1,  /* CONNECT arrived while the node was starting. */
+    PULSAR_WAIT_CALL = 2,      /* See call.h. */
+    PULSAR_WAIT_EXPANSION = 4, /* A worker thread decompresses a payload. */
+    PULSAR_WAIT_PUBLISHER = 8, /* See publisher_is_full. */
+    PULSAR_WAIT_CONSUMERS = 16
+};
+
+struct pulsar_connection {
+    struct connection base;
+    struct pulsar_frontend *frontend;
+    int32_t protocol_version;           /* The lower of the client's and ours. */
+    struct pulsar_producers *producers; /* NULL before the first producer. */
+    struct pulsar_consumers *consumers; /* Belongs to consumers/. It starts as NULL. */
+    struct pulsar_call *call;           /* The command that waits, or NULL. */
+    unsigned waits;                     /* Bits of enum pulsar_wait. */
+    struct discovery metadata_wait;
+    struct env_timer keep_alive, refresh;
+    unsigned silent_intervals;
+    bool refreshes_login;
+};
+
+static inline struct pulsar_connection *pulsar_connection_of(struct connection *base)
+{
+    return (struct pulsar_connection *)base;
+}
+
+/* ---- pulsar_connection.c ---- */
+
+void pulsar_begin_wait(struct pulsar_connection *c, enum pulsar_wait wait);
+/* Has no effect unless the connection waits for that reason. */
+void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait);
+/* Logs `text`, and closes the connection after its remaining output. The client reconnects. */
+void pulsar_fail(struct pulsar_connection *c, const char *text);
+
+/* ---- handshake.c ---- */
+
+void pulsar_connect(struct pulsar_connection *c, const Pulsar__Connect *connect);
+void pulsar_renew_login(struct pulsar_connection *c, const Pulsar__Auth *response);
+void pulsar_login_result(struct connection *base, struct request *r, const struct login_result *result);
+
+/* ---- output.c: these functions send nothing once the connection is closing ---- */
+
+/* Sends `body`, which must be the message that Pulsar__Command has for `type`. */
+void pulsar_send(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body);
+/* Works like pulsar_send for a command with a payload. */
+void pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
+                         const Pulsar__Metadata *metadata, const void *payload, size_t size);
+void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id);
+/* Counts and logs a rejection, which the caller sends. */
+void pulsar_note_rejection(struct pulsar_connection *c, Pulsar__Code code, const char *text);
+/* Sends ERROR, after pulsar_note_rejection. */
+void pulsar_send_error(struct pulsar_connection *c, uint64_t request_id, Pulsar__Code code, const char *text);
+/* Returns the code for one of our errors: NOT_READY if the client should try again, and NOT_ALLOWED for a
+ * final error that Pulsar has no code for. */
+Pulsar__Code pulsar_code_of(int status);
+
+/* ---- export.c ---- */
+
+/* Sends any record as one message that is no batch, and so uses one permit. The caller fills in `delivery`.
+ */
+void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
+                          const Pulsar__Delivery *delivery, const struct record *record);
+
+#endif

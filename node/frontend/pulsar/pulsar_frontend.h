@@ -1,0 +1,27 @@
+/* The frontend of Pulsar's binary protocol (docs/reference/pulsar.md, decision 160). This header has the
+ * state that a node's Pulsar connections share. */
+#ifndef FRONTEND_PULSAR_PULSAR_FRONTEND_H
+#define FRONTEND_PULSAR_PULSAR_FRONTEND_H
+
+#include "node/frontend/common/connection.h"
+#include "proto/arena.h"
+#include "proto/bytes.h"
+
+extern const struct connection_protocol pulsar_protocol;
+
+enum pulsar_counter {
+    PULSAR_COMMANDS,
+    PULSAR_PUBLISHED,
+    PULSAR_DUPLICATES,
+    PULSAR_DELIVERIES,
+    PULSAR_REJECTIONS,
+    PULSAR_COUNTERS
+};
+
+struct pulsar_frontend {
+    struct arena arena; /* Holds the command that is being executed. */
+    uint64_t counters[PULSAR_COUNTERS];
+    struct metric metrics[PULSAR_COUNTERS];
+};
+
+#endif
