@@ -2,6 +2,7 @@
 #include "node/selector/selector_lexer.h"
 
 #include "proto/amqp/message.h"
+#include "proto/util/minmax.h"
 #include <jansson.h>
 #include <math.h>
 #include <strings.h>
@@ -10,6 +11,7 @@ struct evaluation {
     const struct record *record;
     json_t *json; /* NULL if the body is not JSON. */
     bool is_parsed;
+    struct bytes message_id; /* Empty until JMSMessageID needs a prefix. */
 };
 
 static struct value evaluate(struct evaluation *ev, const struct expression *e);
@@ -100,6 +102,63 @@ static struct value property_value(const struct record *record, struct value nam
     if (amqp_value_real(v, &number) && !isnan(number))
         return (struct value){.type = VALUE_REAL, .real = number};
     return v.type == AMQP_VOID ? null : (struct value){.type = VALUE_COMPOUND};
+}
+
+static struct value header_string(const struct record_header *h)
+{
+    return h != NULL ? string(VALUE_STRING, h->value, h->value_size) : null;
+}
+
+static int64_t header_number(const struct record *record, const char *name, int64_t fallback)
+{
+    int64_t number;
+    return message_header_number(message_header(record, name), &number) ? number : fallback;
+}
+
+/* Every id in JMS begins with "ID:". Qpid JMS shows any other with this prefix. */
+static struct value jms_message_id(struct evaluation *ev)
+{
+    static const char prefix[] = "ID:AMQP_NO_PREFIX:";
+    struct value id = header_string(amqp_export_property(ev->record, HEADER_MESSAGE_ID));
+    if (id.type == VALUE_NULL || (id.size >= 3 && memcmp(id.bytes, prefix, 3) == 0))
+        return id;
+    if (ev->message_id.size == 0) {
+        bytes_append(&ev->message_id, prefix, strlen(prefix));
+        bytes_append(&ev->message_id, id.bytes, id.size);
+    }
+    return string(VALUE_STRING, ev->message_id.data, ev->message_id.size);
+}
+
+static struct value jms_value(struct evaluation *ev, enum jms_field field)
+{
+    enum { DEFAULT_PRIORITY = 4, HIGHEST_PRIORITY = 9, NON_PERSISTENT = 1 };
+    const struct record *record = ev->record;
+    int64_t number;
+    switch (field) {
+    case JMS_PRIORITY:
+        return integer(min_i64(header_number(record, HEADER_PRIORITY, DEFAULT_PRIORITY), HIGHEST_PRIORITY));
+    case JMS_MESSAGE_ID:
+        return jms_message_id(ev);
+    case JMS_CORRELATION_ID:
+        return header_string(amqp_export_property(record, HEADER_CORRELATION_ID));
+    case JMS_TYPE:
+        return header_string(amqp_export_property(record, "type"));
+    case JMS_TIMESTAMP:
+        return integer(header_number(record, HEADER_CREATED, 0));
+    case JMS_DELIVERY_MODE: {
+        bool is_transient = message_header_number(amqp_export_property(record, "delivery-mode"), &number) &&
+                            number == NON_PERSISTENT;
+        const char *mode = is_transient ? "NON_PERSISTENT" : "PERSISTENT";
+        return string(VALUE_STRING, mode, strlen(mode));
+    }
+    case JMS_GROUP_ID:
+        return string(VALUE_STRING, record->key, record->key_size);
+    case JMS_USER_ID:
+        return header_string(message_header(record, HEADER_USER));
+    case JMS_FIELDS:
+        break;
+    }
+    return null;
 }
 
 static json_t *parse_body(const struct record *record)
@@ -291,6 +350,8 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
         return header_value(record, e->value);
     case EXPRESSION_PROPERTY:
         return property_value(record, e->value);
+    case EXPRESSION_JMS:
+        return jms_value(ev, (enum jms_field)e->value.integer);
     case EXPRESSION_FIELD:
         return field_value(ev, e->right);
     case EXPRESSION_NOT:
@@ -324,5 +385,34 @@ bool selector_matches(const struct selector *selector, const struct record *reco
     struct evaluation ev = {.record = record};
     struct value result = as_boolean(evaluate(&ev, selector->root));
     json_decref(ev.json);
+    bytes_close(&ev.message_id);
     return result.type == VALUE_BOOLEAN && result.boolean;
+}
+
+/* ---- correlation ids ---- */
+
+static bool is_correlation_id(const struct expression *e)
+{
+    if (e->kind == EXPRESSION_JMS)
+        return e->value.integer == JMS_CORRELATION_ID;
+    return e->kind == EXPRESSION_HEADER && e->value.size == strlen(HEADER_CORRELATION_ID) &&
+           memcmp(e->value.bytes, HEADER_CORRELATION_ID, e->value.size) == 0;
+}
+
+static const struct value *required_id(const struct expression *e)
+{
+    if (e->kind == EXPRESSION_AND) {
+        const struct value *id = required_id(e->left);
+        return id != NULL ? id : required_id(e->right);
+    }
+    bool is_test = e->kind == EXPRESSION_COMPARE && e->orders == ORDER_EQUAL && is_correlation_id(e->left) &&
+                   e->right->kind == EXPRESSION_LITERAL && e->right->value.type == VALUE_STRING;
+    return is_test ? &e->right->value : NULL;
+}
+
+const unsigned char *selector_correlation_id(const struct selector *selector, size_t *size)
+{
+    const struct value *id = required_id(selector->root);
+    *size = id != NULL ? id->size : 0;
+    return id != NULL ? id->bytes : NULL;
 }

@@ -37,6 +37,9 @@ int selector_compile_jms(const char *text, struct selector **selector, char *mes
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);
+/* Returns a value that one of the `correlation-id` headers of every matching record has, or NULL if the
+ * selector does not obviously require one. */
+const unsigned char *selector_correlation_id(const struct selector *selector, size_t *size);
 
 struct record_sizes {
     size_t body_bytes;

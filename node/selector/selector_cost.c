@@ -11,12 +11,17 @@ enum {
     JSON_BYTE_COST = 60,
 };
 
+static bool is_typed(const struct expression *e)
+{
+    return e->kind == EXPRESSION_PROPERTY || e->kind == EXPRESSION_JMS;
+}
+
 /* Adds the cost of reading the value of `e`. */
 static void add_reading(struct selector_weights *w, const struct expression *e, uint32_t per_byte)
 {
     if (e->kind == EXPRESSION_BODY || e->kind == EXPRESSION_FIELD)
         w->per_body_byte += per_byte;
-    else if (e->kind == EXPRESSION_KEY || e->kind == EXPRESSION_HEADER || e->kind == EXPRESSION_PROPERTY)
+    else if (e->kind == EXPRESSION_KEY || e->kind == EXPRESSION_HEADER || is_typed(e))
         w->per_other_byte += per_byte;
     else if (e->kind == EXPRESSION_LITERAL)
         w->fixed += per_byte * (uint32_t)e->value.size;
@@ -25,9 +30,8 @@ static void add_reading(struct selector_weights *w, const struct expression *e, 
 static void add_expression(struct selector_weights *w, const struct expression *e)
 {
     w->fixed += NODE_COST;
-    w->per_header += e->kind == EXPRESSION_HEADER     ? HEADER_COST
-                     : e->kind == EXPRESSION_PROPERTY ? PROPERTY_COST
-                                                      : 0;
+    w->per_header += e->kind == EXPRESSION_HEADER ? HEADER_COST : is_typed(e) ? PROPERTY_COST : 0;
+    w->per_other_byte += e->kind == EXPRESSION_JMS; /* An id may be copied. */
     w->parses_json |= e->kind == EXPRESSION_FIELD;
     if (e->kind == EXPRESSION_LIKE) {
         uint32_t words = (uint32_t)like_words(e->pattern);

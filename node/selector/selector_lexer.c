@@ -2,6 +2,7 @@
 #include "node/selector/selector_lexer.h"
 
 #include <errno.h>
+#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -91,4 +92,25 @@ struct value selector_number(const void *text, size_t size)
         return (struct value){.type = VALUE_INTEGER, .integer = integer};
     double real = strtod(copy, &end);
     return *end == '\0' && isfinite(real) ? (struct value){.type = VALUE_REAL, .real = real} : malformed;
+}
+
+struct value selector_java_number(const void *text, size_t size)
+{
+    char copy[NUMBER_TEXT_MAX + 1], *end;
+    if (size == 0 || size > NUMBER_TEXT_MAX)
+        return (struct value){.type = VALUE_NULL};
+    memcpy(copy, text, size);
+    copy[size] = '\0';
+    errno = 0;
+    int64_t integer = strtoll(copy, &end, 0); /* Java has C's prefixes for octal and hexadecimal numbers. */
+    if (errno == 0 && (*end == '\0' || strcasecmp(end, "L") == 0))
+        return (struct value){.type = VALUE_INTEGER, .integer = integer};
+    bool is_float = strcasecmp(copy + size - 1, "F") == 0;
+    bool has_suffix = is_float || strcasecmp(copy + size - 1, "D") == 0;
+    struct value number = selector_number(copy, size - has_suffix);
+    if (number.type == VALUE_INTEGER) /* Without a suffix, it is a malformed octal number. */
+        number = (struct value){.type = has_suffix ? VALUE_REAL : VALUE_NULL, .real = (double)number.integer};
+    if (number.type == VALUE_REAL && is_float && fabs(number.real) <= FLT_MAX)
+        number.real = (double)(float)number.real;
+    return number;
 }

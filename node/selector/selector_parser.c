@@ -19,12 +19,18 @@
 
 enum { QUOTED_TOKEN_MAX = 32 };
 
+enum dialect {
+    DIALECT_FILTER,
+    DIALECT_CHECKED_FILTER, /* See reject_bare_word. */
+    DIALECT_JMS,
+};
+
 struct parser {
     const char *text;
     struct token token;
     struct arena *arena;
     unsigned depth;
-    bool rejects_bare_words; /* See reject_bare_word. */
+    enum dialect dialect;
     bool failed;
     char *message;
     size_t message_size;
@@ -122,7 +128,8 @@ static struct value take_string(struct parser *p)
 
 static struct expression *parse_number(struct parser *p)
 {
-    struct value number = selector_number(p->token.text, p->token.size);
+    struct value number =
+        (p->dialect == DIALECT_JMS ? selector_java_number : selector_number)(p->token.text, p->token.size);
     if (number.type == VALUE_NULL)
         return fail(p, "a decimal number");
     take(p);
@@ -169,8 +176,40 @@ static bool is_keyword(struct token token)
     return false;
 }
 
+static struct expression *parse_jms_identifier(struct parser *p)
+{
+    static const char *const fields[JMS_FIELDS] = {
+        [JMS_PRIORITY] = "JMSPriority",
+        [JMS_MESSAGE_ID] = "JMSMessageID",
+        [JMS_CORRELATION_ID] = "JMSCorrelationID",
+        [JMS_TYPE] = "JMSType",
+        [JMS_TIMESTAMP] = "JMSTimestamp",
+        [JMS_DELIVERY_MODE] = "JMSDeliveryMode",
+        [JMS_GROUP_ID] = "JMSXGroupID",
+        [JMS_USER_ID] = "JMSXUserID",
+    };
+    /* As properties, these would be NULL, and the selector would silently match nothing. */
+    static const char *const excluded[] = {"JMSDestination",  "JMSReplyTo",     "JMSExpiration",
+                                           "JMSDeliveryTime", "JMSRedelivered", "JMSXDeliveryCount"};
+    struct token name = p->token;
+    for (size_t i = 0; i < sizeof excluded / sizeof *excluded; i++)
+        if (accept_identifier(p, excluded[i]))
+            fail_at(p, name, "a property or a header field that JMS allows in selectors");
+    if (p->failed)
+        return fail(p, "a value");
+    struct expression *e = expression_make(p->arena, EXPRESSION_JMS, NULL, NULL);
+    for (e->value.integer = 0; e->value.integer < JMS_FIELDS; e->value.integer++)
+        if (accept_identifier(p, fields[e->value.integer]))
+            return e;
+    e->kind = EXPRESSION_PROPERTY;
+    e->value = take_string(p);
+    return e;
+}
+
 static struct expression *parse_identifier(struct parser *p)
 {
+    if (p->dialect == DIALECT_JMS)
+        return parse_jms_identifier(p);
     if (accept_identifier(p, "key"))
         return expression_make(p->arena, EXPRESSION_KEY, NULL, NULL);
     if (accept_identifier(p, "offset"))
@@ -287,7 +326,7 @@ static void reject_bare_word(struct parser *p, struct token first, const struct 
     bool is_name = first.kind == TOKEN_WORD || first.kind == TOKEN_QUOTED;
     bool has_hyphen = first.text[first.size] == '-' && right->kind == EXPRESSION_SUBTRACT &&
                       right->left->kind == EXPRESSION_HEADER;
-    if (!p->rejects_bare_words || p->failed || left->kind == EXPRESSION_LITERAL || !is_name ||
+    if (p->dialect != DIALECT_CHECKED_FILTER || p->failed || left->kind == EXPRESSION_LITERAL || !is_name ||
         (right->kind != EXPRESSION_HEADER && !has_hyphen))
         return;
     fail_at(p, first, "text in single quotes");
@@ -392,7 +431,7 @@ static struct expression *parse_predicate(struct parser *p)
     } else if (accept(p, "LIKE")) {
         require(p, first, left, TYPE_STRING);
         e = parse_like(p, left);
-    } else if (accept(p, "MATCHES")) {
+    } else if (p->dialect != DIALECT_JMS && accept(p, "MATCHES")) {
         require(p, first, left, TYPE_STRING);
         e = parse_matches(p, left);
     } else {
@@ -434,7 +473,7 @@ static struct expression *parse_selector(struct parser *p)
     return root;
 }
 
-static int compile(const char *text, bool rejects_bare_words, struct selector **selector, char *message,
+static int compile(const char *text, enum dialect dialect, struct selector **selector, char *message,
                    size_t message_size)
 {
     *selector = NULL;
@@ -446,7 +485,7 @@ static int compile(const char *text, bool rejects_bare_words, struct selector **
     struct parser p = {.text = text,
                        .token = token_at(text),
                        .arena = &s->arena,
-                       .rejects_bare_words = rejects_bare_words,
+                       .dialect = dialect,
                        .message = message,
                        .message_size = message_size};
     s->root = parse_selector(&p);
@@ -461,7 +500,12 @@ static int compile(const char *text, bool rejects_bare_words, struct selector **
 
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size)
 {
-    return compile(text, false, selector, message, message_size);
+    return compile(text, DIALECT_FILTER, selector, message, message_size);
+}
+
+int selector_compile_jms(const char *text, struct selector **selector, char *message, size_t message_size)
+{
+    return compile(text, DIALECT_JMS, selector, message, message_size);
 }
 
 static bool has_only_words(const struct expression *e)
@@ -478,7 +522,7 @@ static bool has_only_words(const struct expression *e)
 int selector_check(const char *text, const char *advice, char *message, size_t message_size)
 {
     struct selector *s;
-    int status = compile(text, true, &s, message, message_size);
+    int status = compile(text, DIALECT_CHECKED_FILTER, &s, message, message_size);
     if (status == 0 && has_only_words(s->root)) {
         snprintf(message, message_size, "a filter needs a comparison, such as urgent = TRUE");
         status = ERR_INVALID_SELECTOR;

@@ -77,6 +77,7 @@ unsigned expression_types(const struct expression *e)
     case EXPRESSION_BODY:
     case EXPRESSION_HEADER:
     case EXPRESSION_PROPERTY:
+    case EXPRESSION_JMS:
     case EXPRESSION_FIELD:
         return TYPE_ANY;
     case EXPRESSION_OFFSET:

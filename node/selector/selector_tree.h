@@ -34,6 +34,7 @@ enum expression_kind {
     EXPRESSION_BODY,
     EXPRESSION_HEADER,   /* `value` is the name. */
     EXPRESSION_PROPERTY, /* `value` is the name of a header, which has its AMQP type. */
+    EXPRESSION_JMS,      /* `value.integer` is an enum jms_field. */
     EXPRESSION_FIELD,    /* `right` is the list of literals that form the path: names and array indexes. */
     EXPRESSION_NOT,      /* `left` */
     EXPRESSION_AND,      /* `left` and `right`, as in the kinds that follow. */
@@ -47,6 +48,18 @@ enum expression_kind {
     EXPRESSION_IS_NULL, /* `left` */
     EXPRESSION_LIKE,    /* `left` and `pattern` */
     EXPRESSION_MATCHES, /* `right` is a list of literals. */
+};
+
+enum jms_field {
+    JMS_PRIORITY,
+    JMS_MESSAGE_ID,
+    JMS_CORRELATION_ID,
+    JMS_TYPE,
+    JMS_TIMESTAMP,
+    JMS_DELIVERY_MODE,
+    JMS_GROUP_ID,
+    JMS_USER_ID,
+    JMS_FIELDS,
 };
 
 enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };

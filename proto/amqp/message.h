@@ -63,6 +63,8 @@ void amqp_export_header(struct bytes *out, const struct record *record,
  * x-stream-offset. */
 void amqp_export_stream_header(struct bytes *out, const struct record *record,
                                const struct amqp_export_options *options, struct bytes *scratch);
+/* Returns the first header with this name that is neither reserved nor an application header, or NULL. */
+const struct record_header *amqp_export_property(const struct record *record, const char *name);
 /* Returns the first application header with this name, or AMQP_VOID if there is none. Properties and reserved
  * headers do not count. The value points into the record or into `buffer`. */
 struct amqp_value amqp_export_field(const struct record *record, struct amqp_text name,

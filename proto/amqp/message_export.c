@@ -315,6 +315,19 @@ struct amqp_value amqp_export_field(const struct record *record, struct amqp_tex
     return (struct amqp_value){.type = AMQP_VOID};
 }
 
+const struct record_header *amqp_export_property(const struct record *record, const char *name)
+{
+    struct export e = {.record = record};
+    find_types(&e);
+    for (size_t i = 0, index = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        if (!message_header_is_reserved(h) && letter_of(&e, index++) == AMQP_PROPERTY_LETTER &&
+            amqp_text_is(name_of(h), name))
+            return h;
+    }
+    return NULL;
+}
+
 static struct amqp_text short_header(const struct record *record, const char *name, const char *fallback)
 {
     const struct record_header *h = message_header(record, name);

@@ -1,0 +1,111 @@
+/* Tests selectors with the rules of JMS. */
+#include "node/selector/selector.h"
+#include "proto/error.h"
+#include "proto/queue/message.h"
+#include "tests/unit/proto/helper_cmocka.h"
+
+#define HEADER(name, value)                                                                                  \
+    {                                                                                                        \
+        name, sizeof(name) - 1, (const unsigned char *)(value), sizeof(value) - 1                            \
+    }
+
+static const struct record_header headers[] = {
+    HEADER("type", "own"),
+    HEADER("type", "car"),
+    HEADER(HEADER_MESSAGE_ID, "m1"),
+    HEADER(HEADER_CORRELATION_ID, "17"),
+    HEADER("delivery-mode", "1"),
+    HEADER(HEADER_PRIORITY, "200"),
+    HEADER(HEADER_CREATED, "1700000000000"),
+    HEADER(HEADER_USER, "ann"),
+    HEADER("n", "31"),
+    HEADER("digits", "31"),
+    HEADER("key", "true"),
+    HEADER("tenth", "\x3d\xcc\xcc\xcd"),
+    HEADER(HEADER_TYPES, "SppppIStf"),
+};
+static const struct record full = {.key = (const unsigned char *)"g",
+                                   .key_size = 1,
+                                   .headers = headers,
+                                   .header_count = sizeof headers / sizeof *headers};
+
+static struct selector *compile(const char *text)
+{
+    struct selector *selector;
+    char message[160];
+    if (selector_compile_jms(text, &selector, message, sizeof message) != 0)
+        fail_msg("%s: %s", text, message);
+    return selector;
+}
+
+static void assert_matches(const struct record *record, const char *text)
+{
+    struct selector *selector = compile(text);
+    if (!selector_matches(selector, record))
+        fail_msg("%s", text);
+    selector_destroy(selector);
+}
+
+static void test_header_fields_have_their_jms_values(void **state)
+{
+    (void)state;
+    assert_matches(&full, "JMSType = 'car' AND type = 'own'");
+    assert_matches(&full, "JMSMessageID = 'ID:AMQP_NO_PREFIX:m1' AND JMSMessageID LIKE 'ID:%'");
+    assert_matches(&full, "JMSCorrelationID = '17' AND NOT JMSCorrelationID = 17");
+    assert_matches(&full, "JMSPriority = 9 AND JMSTimestamp = 1700000000000");
+    assert_matches(&full, "JMSDeliveryMode = 'NON_PERSISTENT' AND JMSXGroupID = 'g' AND JMSXUserID = 'ann'");
+    assert_matches(&full, "jmstype IS NULL");
+    const struct record empty = {0};
+    assert_matches(&empty, "JMSPriority = 4 AND JMSDeliveryMode = 'PERSISTENT' AND JMSTimestamp = 0");
+    assert_matches(&empty, "JMSType IS NULL AND JMSMessageID IS NULL AND JMSXGroupID IS NULL");
+    const struct record_header id = HEADER(HEADER_MESSAGE_ID, "ID:a:1");
+    assert_matches(&(struct record){.headers = &id, .header_count = 1}, "JMSMessageID = 'ID:a:1'");
+}
+
+static void test_properties_keep_their_types_and_literals_are_javas(void **state)
+{
+    (void)state;
+    assert_matches(&full, "");
+    assert_matches(&full, "key AND offset IS NULL AND body IS NULL");
+    assert_matches(&full, "NOT digits = 31 AND NOT n = '31' AND digits IN ('30', '31')");
+    assert_matches(&full, "n = 31L AND n = 0x1F AND n = 037 AND n = 31. AND n = 3.1E1 AND n = 31d");
+    assert_matches(&full, "tenth = 0.1f AND tenth <> 0.1 AND n-n = 0 AND 1f / 2 = .5");
+}
+
+static void test_invalid_selectors_are_rejected(void **state)
+{
+    (void)state;
+    const char *const texts[] = {"n =",           "n = 08",    "n = 1.5L", "JMSRedelivered",
+                                 "a MATCHES 'b'", "body.a = 1"};
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        struct selector *selector;
+        char message[160];
+        assert_int_equal(selector_compile_jms(texts[i], &selector, message, sizeof message),
+                         ERR_INVALID_SELECTOR);
+    }
+}
+
+static void test_correlation_id_is_reported_only_if_required(void **state)
+{
+    (void)state;
+    const char *const texts[] = {"n > 1 AND JMSCorrelationID = 'ab'", "n > 1 OR JMSCorrelationID = 'ab'",
+                                 "JMSCorrelationID <> 'ab'", "NOT JMSCorrelationID = 'ab'", "JMSType = 'ab'"};
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        struct selector *selector = compile(texts[i]);
+        size_t size;
+        const unsigned char *id = selector_correlation_id(selector, &size);
+        assert_true(i == 0 ? size == 2 && memcmp(id, "ab", 2) == 0 : id == NULL);
+        selector_destroy(selector);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_header_fields_have_their_jms_values),
+        cmocka_unit_test(test_properties_keep_their_types_and_literals_are_javas),
+        cmocka_unit_test(test_invalid_selectors_are_rejected),
+        cmocka_unit_test(test_correlation_id_is_reported_only_if_required),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
