@@ -8,6 +8,8 @@
 
 #include "node/service/queues/publisher.h"
 
+#define TEMPORARY_TOPIC_PREFIX "amq.temp-topic."
+
 enum destination_kind {
     DESTINATION_QUEUE,
     DESTINATION_TOPIC,
@@ -22,7 +24,8 @@ struct destination {
     enum destination_kind kind;
     bool must_exist; /* True for the forms of address that never create a queue. */
     char name[QUEUE_NAME_MAX + 1];
-    char routing_key[QUEUE_NAME_MAX + 1]; /* Only for DESTINATION_EXCHANGE. */
+    /* For DESTINATION_EXCHANGE. For a queue, it is empty or the topic to which a consumer binds the queue. */
+    char routing_key[QUEUE_NAME_MAX + 1];
 };
 
 /* Parses ActiveMQ's, Artemis's and RabbitMQ's forms of address. A name without a prefix has `plain_kind`,
@@ -34,6 +37,8 @@ int destination_parse(const char *text, size_t size, enum destination_kind plain
 void destination_format(const struct destination *d, char text[DESTINATION_TEXT_SIZE]);
 /* Sets the exchange, the routing key and `is_mandatory`. They point into `d`. */
 void destination_route(const struct destination *d, struct publication *publication);
+/* Returns true for a topic with a wildcard, to which nothing can be sent. */
+bool destination_is_pattern(const struct destination *d);
 /* Returns the destination to which a message from the queue was sent. */
 void destination_of_message(const struct record *record, const char *queue, struct destination *d);
 
@@ -99,12 +104,12 @@ struct subscription {
 };
 
 /* Finds or creates the queue from which a consumer receives. A durable subscription whose topic or selector
- * differs is replaced, unless it has a consumer (ERR_IN_USE). Other errors: ERR_INVALID_SELECTOR, and those
- * of queue_declare. */
+ * differs is replaced, unless it has a consumer (ERR_IN_USE). Other errors: ERR_INVALID_SELECTOR,
+ * ERR_UNSUPPORTED for a stream, and those of queue_declare and binding_add. */
 void subscription_open(struct destinations *all, struct destination_req *req,
                        const struct subscription_options *options, destination_cb cb);
-/* Frees the subscription, after its receiver has closed. One that is not durable ends with its last consumer.
- */
+/* Frees the subscription, after the call of receiver_close. One that is not durable ends with its last
+ * consumer. destinations_close frees the remaining ones. */
 void subscription_release(struct subscription *s);
 /* Deletes a durable subscription with its messages. Fails with ERR_UNKNOWN_QUEUE, or with ERR_IN_USE while it
  * has a consumer. */

@@ -1,5 +1,6 @@
 /* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/selector.h"
@@ -26,6 +27,7 @@ struct routing_scratch {
     struct sorted_set reached;             /* The exchanges that the message has reached, by address. */
     const struct exchange_entry **pending; /* Those of them whose bindings have not been followed yet. */
     size_t pending_count, pending_capacity;
+    const struct record *record;
     struct record_sizes sizes; /* Those of the message, once `has_sizes` is set. */
     bool has_sizes;
     bool has_match; /* A binding of the current exchange has matched. */
@@ -36,6 +38,23 @@ static bool spend(struct routing *r, uint64_t cost)
 {
     r->cost += cost;
     return r->cost <= ROUTING_COST_MAX;
+}
+
+/* Returns the cost of testing a binding's arguments. */
+static uint64_t test_cost(const struct binding_meta *b, const struct selector *selector,
+                          struct record_sizes sizes)
+{
+    return BINDING_COST + (selector != NULL ? selector_cost(selector, sizes)
+                                            : b->argument_count * (HEADER_COST * (sizes.headers + 1) +
+                                                                   sizes.other_bytes / 32));
+}
+
+static struct record_sizes message_sizes(struct routing_scratch *s)
+{
+    if (!s->has_sizes)
+        s->sizes = record_sizes_of(s->record);
+    s->has_sizes = true;
+    return s->sizes;
 }
 
 /* ---- collecting destinations ---- */
@@ -156,10 +175,23 @@ static uint64_t narrow_cost(struct range range, struct word word)
     return 2 * (uint64_t)(64 - __builtin_clzll(range.count | 1)) * (PROBE_COST + word.size / 8);
 }
 
+static bool passes_filter(struct routing *r, const struct binding_entry *b)
+{
+    struct routing_scratch *s = r->scratch;
+    if (b->meta.argument_count == 0)
+        return true;
+    if (!spend(r, HEADER_COST * (b->meta.argument_count + s->record->header_count)) ||
+        binding_skips_origin(&b->meta, s->record))
+        return false;
+    return b->selector == NULL || (spend(r, test_cost(&b->meta, b->selector, message_sizes(s))) &&
+                                   selector_matches(b->selector, s->record));
+}
+
 static void follow_all(struct routing *r, struct range range)
 {
     for (size_t i = 0; i < range.count && r->cost <= ROUTING_COST_MAX; i++)
-        follow(r, range.items[i]);
+        if (passes_filter(r, range.items[i]))
+            follow(r, range.items[i]);
 }
 
 /* Topic exchanges.
@@ -457,15 +489,6 @@ static void follow_by_hash(struct routing *r, const struct exchange_entry *e,
 
 /* ---- costs ---- */
 
-/* Returns the cost of testing a binding of a headers or x-jms-topic exchange. */
-static uint64_t test_cost(const struct binding_meta *b, const struct selector *selector,
-                          struct record_sizes sizes)
-{
-    return BINDING_COST + (selector != NULL ? selector_cost(selector, sizes)
-                                            : b->argument_count * (HEADER_COST * (sizes.headers + 1) +
-                                                                   sizes.other_bytes / 32));
-}
-
 /* Few patterns with few wildcards can match one key, but the number grows exponentially with the wildcards.
  */
 static uint64_t pattern_cost(const char *pattern)
@@ -493,6 +516,8 @@ uint64_t binding_cost(enum exchange_type source, const struct binding_meta *bind
         return subscription_cost(binding);
     if (source == EXCHANGE_CONSISTENT_HASH)
         return cost + HASH_BINDING_COST;
+    if (selector != NULL)
+        cost += test_cost(binding, selector, ordinary);
     return source == EXCHANGE_TOPIC ? cost + pattern_cost(binding->routing_key) : cost;
 }
 
@@ -506,13 +531,9 @@ uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost)
 
 static void test_bindings(struct routing *r, struct range all, const struct record *record)
 {
-    struct routing_scratch *s = r->scratch;
-    if (!s->has_sizes)
-        s->sizes = record_sizes_of(record);
-    s->has_sizes = true;
     for (size_t i = 0; i < all.count; i++) {
         const struct binding_entry *b = all.items[i];
-        if (!spend(r, test_cost(&b->meta, b->selector, s->sizes)))
+        if (!spend(r, test_cost(&b->meta, b->selector, message_sizes(r->scratch))))
             return;
         if (b->selector != NULL ? selector_matches(b->selector, record) : matches_headers(&b->meta, record))
             follow(r, b);
@@ -564,6 +585,7 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
     struct routing_scratch *s = routing->scratch;
     routing->count = routing->cost = s->pending_count = 0;
     routing->subscription_count = routing->filtered_count = 0;
+    s->record = input->record;
     s->has_sizes = false;
     sorted_set_reset(&s->reached);
     if (!enter(routing, vhost, input->exchange, input))

@@ -1,6 +1,7 @@
 /* Stores virtual hosts, queues, exchanges and bindings; see queue_tables.h. */
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/selector.h"
@@ -147,14 +148,16 @@ struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flot
     return found;
 }
 
-/* Returns NULL if the binding has no valid selector. */
-static struct selector *selector_of(const Flotilla__BindingRecord *record)
+static int compile_selector(enum exchange_type source, const Flotilla__BindingRecord *record,
+                            struct selector **selector)
 {
-    struct selector *selector;
     const struct binding_meta binding = binding_decode(record);
-    (void)binding_compile_selector(&binding, &selector, NULL, 0);
+    char reason[8];
+    int rc = source == EXCHANGE_JMS_TOPIC
+                 ? binding_compile_selector(&binding, selector, NULL, 0)
+                 : binding_compile_filter(source, &binding, selector, reason, sizeof reason);
     free((void *)binding.arguments);
-    return selector;
+    return rc;
 }
 
 static void insert_binding(struct queue_tables *t, struct binding_entry *b)
@@ -205,7 +208,7 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
         return ERR_INVALID_ARGUMENT;
     if (tables_binding_of(t, record) != NULL)
         return ERR_EXISTS;
-    if (ends.source->meta.type == EXCHANGE_JMS_TOPIC && (ends.selector = selector_of(record)) == NULL)
+    if (compile_selector(ends.source->meta.type, record, &ends.selector) != 0)
         return ERR_INVALID_SELECTOR;
     if (ends.source->meta.type == EXCHANGE_CONSISTENT_HASH) {
         ends.weight = binding_weight(record->routing_key);

@@ -1,4 +1,5 @@
 /* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
+#include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/sns/topics.h"
@@ -199,8 +200,11 @@ static int check_arguments(struct definition_op *op)
                        b->source, BINDING_WEIGHT_MAX);
     char reason[128];
     struct selector *selector = NULL;
-    int rc = type == EXCHANGE_JMS_TOPIC ? binding_compile_selector(b, &selector, reason, sizeof(reason)) : 0;
+    int rc = binding_compile_filter(type, b, &selector, reason, sizeof(reason));
     if (rc != 0)
+        return op_fail(op, rc, "invalid filter for exchange '%s': %s", b->source, reason);
+    if (type == EXCHANGE_JMS_TOPIC &&
+        (rc = binding_compile_selector(b, &selector, reason, sizeof(reason))) != 0)
         return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason);
     if (type == EXCHANGE_SNS && (rc = op_check_subscription(op, b)) != 0)
         return rc;

@@ -8,6 +8,7 @@
 #include "node/service/sns/documents.h"
 #include "node/service/sns/fan_out.h"
 #include "node/service/sns/topics.h"
+#include "proto/queue/binding_filter.h"
 #include "proto/queue/death.h"
 #include "proto/queue/import.h"
 #include "proto/util/memory.h"
@@ -43,7 +44,8 @@ static bool is_replaced(const struct record_header *h, const struct attempt *a)
     if (is_named(h, HEADER_SNS_TYPE)) /* A raw subscription would pass the body on as a document of SNS. */
         return a->publication->exchange[0] != '\0' && a->placer->routing.subscription_count > 0;
     return is_named(h, HEADER_IMPORT) || is_named(h, HEADER_CARRIED) || is_named(h, HEADER_DEAD_CHAIN) ||
-           is_named(h, HEADER_SNS_PROTOCOL) || (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
+           is_named(h, HEADER_SNS_PROTOCOL) || is_named(h, HEADER_ORIGIN) ||
+           (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message

@@ -1,0 +1,13 @@
+/* The arguments with which a binding of a direct, fanout or topic exchange selects among the messages that
+ * its routing key matches (docs/reference/filters.md). */
+#ifndef PROTO_QUEUE_BINDING_FILTER_H
+#define PROTO_QUEUE_BINDING_FILTER_H
+
+#define BINDING_JMS_SELECTOR "x-flotilla-selector" /* In the syntax of JMS. */
+/* The binding skips the messages whose HEADER_ORIGIN begins with this value. */
+#define BINDING_NO_LOCAL "x-flotilla-no-local"
+
+/* Identifies a message's sender for routing. It is not stored. */
+#define HEADER_ORIGIN "flotilla-origin"
+
+#endif
