@@ -2,6 +2,7 @@
 #include "proto/queue/message.h"
 
 #include "proto/error.h"
+#include "proto/queue/expiry.h"
 #include "proto/record.h"
 
 /* ---- headers ---- */
@@ -78,7 +79,12 @@ static struct message_facts facts_without_headers(int64_t timestamp_ms, const un
                                   .priority = MESSAGE_NO_PRIORITY};
 }
 
-enum { SEEN_ID = 1, SEEN_DUE = 2, SEEN_TTL = 4, SEEN_PRIORITY = 8 };
+enum { SEEN_ID = 1, SEEN_DUE = 2, SEEN_TTL = 4, SEEN_PRIORITY = 8, SEEN_EXPIRES = 16 };
+
+struct facts_scan {
+    unsigned seen;
+    int64_t expires_ms; /* 0 if there is none. */
+};
 
 /* Returns true for the first header of a name, which is the one that message_header finds. */
 static inline bool is_first(const struct record_header *header, const char *name, unsigned bit,
@@ -90,8 +96,10 @@ static inline bool is_first(const struct record_header *header, const char *name
     return true;
 }
 
-static void facts_add_header(struct message_facts *facts, const struct record_header *header, unsigned *seen)
+static void facts_add_header(struct message_facts *facts, const struct record_header *header,
+                             struct facts_scan *scan)
 {
+    unsigned *seen = &scan->seen;
     int64_t priority;
     if (is_first(header, HEADER_MESSAGE_ID, SEEN_ID, seen))
         facts->has_id = header->value_size > 0;
@@ -99,18 +107,32 @@ static void facts_add_header(struct message_facts *facts, const struct record_he
         message_header_number(header, &facts->due_ms);
     else if (is_first(header, HEADER_TTL, SEEN_TTL, seen))
         message_header_number(header, &facts->ttl_ms);
+    else if (is_first(header, HEADER_EXPIRES, SEEN_EXPIRES, seen))
+        message_header_number(header, &scan->expires_ms);
     else if (is_first(header, HEADER_PRIORITY, SEEN_PRIORITY, seen) &&
              message_header_number(header, &priority))
         facts->priority =
             (int16_t)(priority < MESSAGE_PRIORITY_LEVELS ? priority : MESSAGE_PRIORITY_LEVELS - 1);
 }
 
+/* Converts HEADER_EXPIRES to a lifetime, which starts at the append or the due time. */
+static void facts_finish(struct message_facts *facts, const struct facts_scan *scan)
+{
+    if (scan->expires_ms == 0)
+        return;
+    int64_t since_ms = facts->timestamp_ms > facts->due_ms ? facts->timestamp_ms : facts->due_ms;
+    int64_t left_ms = scan->expires_ms > since_ms ? scan->expires_ms - since_ms : MESSAGE_EXPIRED_TTL;
+    if (facts->ttl_ms == MESSAGE_NO_TTL || left_ms < facts->ttl_ms)
+        facts->ttl_ms = left_ms;
+}
+
 void message_facts_of(const struct record *record, struct message_facts *facts)
 {
-    unsigned seen = 0;
+    struct facts_scan scan = {0};
     *facts = facts_without_headers(record->timestamp_ms, record->key, record->key_size, record->value_size);
     for (size_t i = 0; i < record->header_count; i++)
-        facts_add_header(facts, &record->headers[i], &seen);
+        facts_add_header(facts, &record->headers[i], &scan);
+    facts_finish(facts, &scan);
 }
 
 /* ---- runs ---- */
@@ -185,16 +207,17 @@ int run_reader_next_facts(struct run_reader *r, struct message_facts *facts)
     int status = run_reader_read(r, &f);
     if (status != 1)
         return status;
-    unsigned seen = 0;
+    struct facts_scan scan = {0};
     *facts = facts_without_headers(run_timestamp_ms(&r->run, &f), f.key, f.key_size, f.value_size);
     for (size_t i = 0; i < f.header_count; i++) {
         struct record_header header;
         if (!record_header_read(&f.headers, &header))
             return run_reader_fail(r);
-        facts_add_header(facts, &header, &seen);
+        facts_add_header(facts, &header, &scan);
         if (i + 1 == f.header_count)
             read_carried(&header, &facts->timestamp_ms);
     }
+    facts_finish(facts, &scan);
     return reader_left(&f.headers) == 0 ? 1 : run_reader_fail(r);
 }
 

@@ -411,7 +411,7 @@ struct head head_of(const struct cached_record *record)
 static int64_t own_ttl_ms(const struct served_queue *q, const struct head *head)
 {
     bool is_restored = (q->state->flags & QUEUE_RESTORED) && head->since_ms < q->created_ms;
-    return head->ttl_ms != MESSAGE_NO_TTL && !is_restored ? head->ttl_ms : INT64_MAX;
+    return head->ttl_ms != MESSAGE_NO_TTL && !is_restored ? max_i64(head->ttl_ms, 0) : INT64_MAX;
 }
 
 /* Returns INT64_MAX if the message does not expire. A record without a timestamp has no age. */

@@ -1,5 +1,6 @@
 #include "node/queue/move/letter.h"
 
+#include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -81,7 +82,7 @@ static bool is_replaced(const struct record_header *header, const struct letter_
     if (input->departure->reason == 0)
         return false;
     if (message_header_has_name(header, HEADER_TTL) || message_header_has_name(header, HEADER_DUE) ||
-        message_header_has_name(header, HEADER_DEATH))
+        message_header_has_name(header, HEADER_EXPIRES) || message_header_has_name(header, HEADER_DEATH))
         return true;
     if (input->envelope->size == 0)
         return false;

@@ -1,5 +1,6 @@
 /* Tests the facts of a message and the run reader. */
 #include "proto/error.h"
+#include "proto/queue/expiry.h"
 #include "proto/queue/message.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdlib.h>
@@ -41,6 +42,29 @@ static void test_facts_repeated_header_first_one_counts(void **state)
     assert_int_equal(facts.key_hash, 0);
     assert_true(message_header_is_reserved(&headers[0]));
     assert_false(message_header_is_reserved(&headers[5]));
+}
+
+static void test_facts_absolute_expiry_shortens_the_lifetime(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *expires, *due, *ttl;
+        int64_t ttl_ms;
+    } cases[] = {{"150", "", "", 50},
+                 {"150", "120", "", 30},
+                 {"150", "", "7", 7},
+                 {"150", "", "70", 50},
+                 {"100", "", "70", MESSAGE_EXPIRED_TTL},
+                 {"150", "151", "", MESSAGE_EXPIRED_TTL},
+                 {"0", "", "", MESSAGE_NO_TTL}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct record_header headers[] = {header(HEADER_EXPIRES, cases[i].expires),
+                                          header(HEADER_DUE, cases[i].due), header(HEADER_TTL, cases[i].ttl)};
+        struct message_facts facts;
+        message_facts_of(&(struct record){.timestamp_ms = 100, .headers = headers, .header_count = 3},
+                         &facts);
+        assert_int_equal(facts.ttl_ms, cases[i].ttl_ms);
+    }
 }
 
 static void test_facts_key_hash_equals_published_fnv1a_vector(void **state)
@@ -119,6 +143,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_header_number_malformed_or_too_large_is_rejected),
         cmocka_unit_test(test_facts_repeated_header_first_one_counts),
+        cmocka_unit_test(test_facts_absolute_expiry_shortens_the_lifetime),
         cmocka_unit_test(test_facts_key_hash_equals_published_fnv1a_vector),
         cmocka_unit_test(test_run_reader_part_of_batch_keeps_offsets_and_timestamps),
         cmocka_unit_test(test_run_reader_wrong_size_or_count_returns_corrupt),
