@@ -3,6 +3,7 @@
  *
  * The first pass over the headers finds the properties, which determine the space that is left for the table.
  * The second pass writes the table. */
+#include "proto/amqp/header_types.h"
 #include "proto/amqp/message.h"
 #include "proto/amqp/x_death.h"
 #include <stdio.h>
@@ -46,22 +47,23 @@ static bool has_prefix(const struct record_header *h, const char *prefix)
 
 /* ---- types and properties ---- */
 
-/* Ignores HEADER_TYPES if it has the wrong length. A client has then changed the headers and kept it. */
+struct amqp_text amqp_header_types(const struct record *record)
+{
+    const struct record_header *header = message_header(record, HEADER_TYPES);
+    if (header == NULL || header->value_size == 0)
+        return (struct amqp_text){NULL, 0};
+    struct amqp_text types = value_of(header);
+    size_t count = 0;
+    types.size -= types.data[types.size - 1] == AMQP_EMPTY_TABLE_LETTER;
+    for (size_t i = 0; i < record->header_count; i++)
+        count += !message_header_is_reserved(&record->headers[i]);
+    return count == types.size ? types : (struct amqp_text){NULL, 0};
+}
+
 static void find_types(struct export *e)
 {
-    const struct record_header *header = message_header(e->record, HEADER_TYPES);
-    if (header == NULL || header->value_size == 0)
-        return;
-    struct amqp_text types = value_of(header);
-    bool has_table = types.data[types.size - 1] == AMQP_EMPTY_TABLE_LETTER;
-    size_t count = 0;
-    types.size -= has_table;
-    for (size_t i = 0; i < e->record->header_count; i++)
-        count += !message_header_is_reserved(&e->record->headers[i]);
-    if (count != types.size)
-        return;
-    e->types = types;
-    if (has_table)
+    e->types = amqp_header_types(e->record);
+    if (e->types.data != NULL && message_header(e->record, HEADER_TYPES)->value_size > e->types.size)
         e->content.properties[AMQP_HEADERS] = amqp_text_of("");
 }
 

@@ -23,16 +23,17 @@ struct amqp1_import {
     enum destination_kind to_kind; /* From x-opt-jms-dest; DESTINATION_QUEUE without it. */
     char error[320];
 
-    struct bytes headers, types, rest; /* These fields are private. */
+    struct bytes headers, types, rest, joined; /* These fields are private. */
     struct arena arena;
+    bool needs_types;
 };
 
 void amqp1_import_init(struct amqp1_import *import);
 void amqp1_import_close(struct amqp1_import *import);
 /* Converts the payload of a complete delivery, which need not be trusted. The result points into `data` and
- * `import`. `now_ms` is the time since the epoch. Returns 0, or sets `error` and returns ERR_PROTOCOL
+ * `import`. Returns 0, or sets `error` and returns ERR_PROTOCOL
  * (amqp:decode-error), ERR_TOO_LARGE, or ERR_UNSUPPORTED (amqp:not-implemented). */
-int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size, int64_t now_ms);
+int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size);
 /* Adds a reserved header, such as that of destination_origin, to the record. Has no effect for NULL. */
 void amqp1_import_add_header(struct amqp1_import *import, const struct record_header *header);
 
@@ -51,6 +52,8 @@ struct amqp1_export {
     struct bytes head;
     struct amqp_text body; /* Points into the record. */
     struct bytes tail;
+
+    struct bytes scratch; /* Private. */
 };
 
 /* Converts any record to a valid message. */
