@@ -115,6 +115,8 @@ void receiver_pause(struct receiver *r, bool paused);
 /* Sets the number of further messages that a consumer with `has_credit` may get, however many it has settled.
  * It starts at 0, and takes effect immediately. Messages that were leased beyond it return to the queue. */
 void receiver_set_credit(struct receiver *r, uint32_t messages);
+/* Returns the credit that is left. During `deliver`, that message has used its credit. */
+uint32_t receiver_credit(const struct receiver *r);
 
 /* Reports the outcome of a delivery. `delay_ms` is the back-off or the new duration of the lease, and -1
  * selects the queue's setting. `error` may be NULL, and is copied. Returns 0, or ERR_INVALID_ARGUMENT if this
@@ -152,7 +154,8 @@ typedef void (*receiver_cb)(struct receiver_req *req, int status);
  * PREFETCH_MAX messages are unsettled. */
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
 /* Delivers the messages that are ready now, within the credit, then sets the credit to 0 and calls back. Only
- * one drain may be pending. */
+ * one drain may be pending. It waits for partitions without a leader, and while the consumer is paused, but
+ * not for settlements. Fails with the status of `ended`, or with ERR_CANCELED. */
 void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 /* Limits the bytes that later polls lease from a partition. The last message may exceed the limit. */
 void receiver_limit_polls(struct receiver *r, size_t max_bytes);

@@ -488,6 +488,8 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
 {
     holder_end_poll(q, h, 0, 0);
     list_remove(&h->awaiting);
+    if (poll->withdraws_credit)
+        h->credit = (struct credit){0};
     h->poll.is_pending = true;
     h->poll.notify = poll->notify;
     h->poll.is_prefetch = poll->is_prefetch;

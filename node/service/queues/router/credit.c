@@ -3,7 +3,10 @@
  * Standing credit is the fast way: the leader leases a message in the same commit that stores it, or that
  * settles an earlier one. But credit at an idle partition would be missing at a busy one. So a consumer whose
  * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
- * have reported work, and a poll leaves no credit behind. */
+ * have reported work, and a poll leaves no credit behind.
+ *
+ * A client's own credit (receiver_set_credit) is one more limit. A drain withdraws the standing credit, and
+ * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
 #include "node/base/assert.h"
 #include "node/service/queues/router/receiver_internal.h"
 #include "proto/util/memory.h"
@@ -109,13 +112,23 @@ static size_t prefetch_of(const struct receiver *r)
     return applies ? min_size(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
 }
 
+static size_t credit_of(const struct receiver *r)
+{
+    return r->options.has_credit ? r->credit : SIZE_MAX;
+}
+
 bool credit_allows_delivery(const struct receiver *r)
 {
-    return r->unsettled < prefetch_of(r) && (!has_limited_pool(r) || r->pool->unsettled < r->pool->limit);
+    return credit_of(r) > 0 && r->unsettled < prefetch_of(r) &&
+           (!has_limited_pool(r) || r->pool->unsettled < r->pool->limit);
 }
 
 void credit_delivered(struct receiver *r, uint32_t count)
 {
+    if (r->options.has_credit)
+        r->credit -= count;
+    if (r->options.settles_on_delivery)
+        return;
     r->unsettled += count;
     if (r->pool != NULL)
         r->pool->unsettled += count;
@@ -150,6 +163,8 @@ size_t credit_window_bytes(const struct receiver *r)
  * holder must have no credit left, or later messages could overtake the returned ones. */
 bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 {
+    if (credit_of(r) == 0 && h->is_idle)
+        return true;
     return (r->is_paused || r->awaits_output) &&
            r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) && h->credit_bytes <= 0 &&
            !log_request_is_pending(&h->poll);
@@ -157,7 +172,7 @@ bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 
 static void top_up(struct holder *h, size_t messages, size_t bytes)
 {
-    if (!h->is_attached)
+    if (!h->is_attached || log_request_is_pending(&h->poll))
         return;
     int64_t more_messages = (int64_t)messages - h->credit_messages;
     int64_t more_bytes = (int64_t)bytes - h->credit_bytes;
@@ -166,9 +181,10 @@ static void top_up(struct holder *h, size_t messages, size_t bytes)
                           more_bytes > 0 ? (uint64_t)more_bytes : 0);
 }
 
-static bool can_poll(const struct holder *h)
+static bool can_poll(const struct receiver *r, const struct holder *h)
 {
-    return h->is_attached && h->has_work && !log_request_is_pending(&h->poll);
+    return h->is_attached && (r->drain != NULL ? !h->is_drained : h->has_work) &&
+           !log_request_is_pending(&h->poll);
 }
 
 /* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */
@@ -176,16 +192,16 @@ static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
 {
     size_t candidates = 0, asked = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
-        candidates += can_poll(r->holders[i]);
+        candidates += can_poll(r, r->holders[i]);
     if (candidates == 0 || bytes == 0)
         return 0;
     size_t bytes_each = bytes / r->logs.count + 1;
     while (candidates > 0 && asked < messages) {
         struct holder *h = r->holders[r->next_poll++ % r->logs.count];
-        if (!can_poll(h))
+        if (!can_poll(r, h))
             continue;
         size_t share = (messages - asked + candidates - 1) / candidates;
-        holder_poll(h, (uint32_t)share, bytes_each, true);
+        holder_poll(h, (uint32_t)share, bytes_each, r->drain == NULL);
         asked += share;
         candidates--;
     }
@@ -213,6 +229,33 @@ static size_t count_reserved(const struct receiver *r)
     return reserved;
 }
 
+/* Takes back what the leaders could lease beyond the client's credit. */
+static void withdraw_excess(struct receiver *r)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct holder *h = r->holders[i];
+        size_t allowed = r->drain != NULL ? 0 : room(r->credit, h->buffered.size);
+        bool awaits_return = r->credit == 0 && h->buffered.size > 0 && !h->is_idle;
+        if (h->is_attached && !log_request_is_pending(&h->poll) &&
+            (h->credit_messages > (int64_t)allowed || awaits_return))
+            holder_withdraw_credit(h);
+    }
+}
+
+bool credit_is_drained(const struct receiver *r)
+{
+    if (!credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
+        return true;
+    bool is_empty = true;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        if (log_request_is_pending(&r->holders[i]->poll))
+            return false;
+        is_empty &= r->holders[i]->is_drained && r->holders[i]->buffered.size == 0;
+    }
+    /* A last attempt would wait for settlements, which the client may only send after the drain. */
+    return is_empty || (last_attempt_is_pending(r) && !last_attempt_may_begin(r));
+}
+
 /* Asks for at most `limit` messages. Returns the number that it polled for. */
 static size_t ask(struct receiver *r, size_t limit)
 {
@@ -221,11 +264,12 @@ static size_t ask(struct receiver *r, size_t limit)
     select_mode(r);
     if (r->is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
         return 0;
-    size_t messages = min_size(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
+    size_t wanted = min_size(room(prefetch_of(r), r->unsettled), credit_of(r));
+    size_t messages = min_size(room(wanted, count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);
     for (uint32_t i = 0; i < r->logs.count; i++)
         bytes = room(bytes, r->holders[i]->buffered_bytes);
-    if (!r->has_standing_credit)
+    if (!r->has_standing_credit || r->drain != NULL)
         return poll_partitions(r, messages, bytes);
     top_up(r->holders[0], messages, bytes);
     return 0;
@@ -270,6 +314,8 @@ static void on_pool_task(struct env_task *task)
 
 void credit_replenish(struct receiver *r)
 {
+    if (r->options.has_credit && r->goal == HOLDER_STAY)
+        withdraw_excess(r);
     if (has_limited_pool(r))
         env_defer(r->pool->env, &r->pool->task, on_pool_task);
     else

@@ -350,6 +350,7 @@ static void use_credit(struct holder *h, const Flotilla__RecordRun *run)
 {
     if (log_request_is_pending(&h->poll)) {
         h->polled_messages -= run->count < h->polled_messages ? run->count : h->polled_messages;
+        h->poll_is_empty = false;
     } else {
         h->credit_messages -= run->count;
         h->credit_bytes -= run->size;
@@ -515,6 +516,7 @@ void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
     credit.bytes = bytes;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CREDIT);
     frame.credit = &credit;
+    h->is_idle = false;
     h->credit_messages += messages;
     h->credit_bytes += (int64_t)bytes;
     log_client_send(&h->client, &frame, NULL);
@@ -530,6 +532,20 @@ static void on_polled(struct log_request *req, const Flotilla__QueueResult *resu
         return;
     h->was_polled = true;
     h->remaining = result->count;
+    h->is_idle = h->credit_messages <= 0;
+    h->is_drained |= h->poll_is_empty;
+}
+
+static void send_poll(struct holder *h, Flotilla__QueuePoll *poll)
+{
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_POLL);
+    poll->is_prefetch = h->owner->prefetches;
+    frame.poll = poll;
+    h->polled_messages = poll->messages;
+    h->has_work = !poll->notify;
+    h->is_idle = false;
+    h->poll_is_empty = poll->messages > 0 && !poll->notify;
+    log_client_request(&h->client, &h->poll, &frame, NULL, on_polled);
 }
 
 void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify)
@@ -538,12 +554,20 @@ void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notif
     poll.messages = messages;
     poll.bytes = bytes;
     poll.notify = notify;
-    poll.is_prefetch = h->owner->prefetches;
-    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_POLL);
-    frame.poll = &poll;
-    h->polled_messages = messages;
-    h->has_work = false;
-    log_client_request(&h->client, &h->poll, &frame, NULL, on_polled);
+    send_poll(h, &poll);
+}
+
+void holder_withdraw_credit(struct holder *h)
+{
+    Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
+    poll.withdraws_credit = true;
+    h->credit_messages = h->credit_bytes = 0;
+    send_poll(h, &poll);
+}
+
+void holder_begin_drain(struct holder *h)
+{
+    h->is_drained = h->poll_is_empty = false;
 }
 
 /* ---- attaching ---- */
@@ -617,7 +641,7 @@ static void on_connected(struct log_client *c)
 static void on_disconnected(struct log_client *c)
 {
     struct holder *h = container_of(c, struct holder, client);
-    h->is_attached = h->is_canceled = h->has_handed_over = false;
+    h->is_attached = h->is_canceled = h->has_handed_over = h->is_idle = false;
     h->credit_messages = h->credit_bytes = 0;
     h->polled_messages = 0;
     h->owner->changed(h->owner);

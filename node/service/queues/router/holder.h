@@ -57,6 +57,9 @@ struct holder {
     bool has_work;                         /* A poll may find messages. */
     bool was_polled;                       /* Set by the result of a poll. */
     uint64_t remaining;                    /* The ready messages that the last poll left. */
+    bool is_idle;                          /* The leader has no credit, and no message is on its way. */
+    bool poll_is_empty; /* The pending poll belongs to the drain, and has found nothing so far. */
+    bool is_drained;    /* A poll without `notify` has found nothing since holder_begin_drain. */
 
     struct list runs; /* The bytes of the buffered messages. */
     struct run_reader reader;
@@ -81,9 +84,12 @@ void holder_end(struct holder *h);
 /* Attaches again, which withdraws the credit and applies the owner's current terms. */
 void holder_reattach(struct holder *h);
 
-/* These two need an attachment. Only one poll may be pending. */
+/* These three need an attachment. Only one poll may be pending. */
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
 void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
+/* Removes the standing credit with a poll, whose result follows the last message that the credit leased. */
+void holder_withdraw_credit(struct holder *h);
+void holder_begin_drain(struct holder *h);
 
 enum holder_selection { SELECT_FIRST_DELIVERIES, SELECT_ALL_BUT_LAST_ATTEMPTS, SELECT_ALL };
 

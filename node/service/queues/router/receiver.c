@@ -166,8 +166,7 @@ static size_t deliver_messages(struct receiver *r, struct holder *h, enum holder
         r->owner.router->counters.delivered++;
         if (r->poll != NULL)
             r->poll->delivered++;
-        if (!r->options.settles_on_delivery)
-            credit_delivered(r, 1);
+        credit_delivered(r, 1);
         if (delivery.is_alone && isolates(r))
             last_attempt_begin(r, h, delivery.ref);
         r->options.deliver(r->options.data, &delivery);
@@ -282,6 +281,16 @@ static void advance_poll(struct receiver *r)
         complete_poll(r, 0);
 }
 
+static void advance_drain(struct receiver *r)
+{
+    if (r->goal == HOLDER_STAY && !(r->is_opened && credit_is_drained(r)))
+        return;
+    struct receiver_req *req = r->drain;
+    r->drain = NULL;
+    receiver_set_credit(r, 0);
+    req->cb(req, r->goal == HOLDER_STAY ? 0 : r->end_status != 0 ? r->end_status : ERR_CANCELED);
+}
+
 static void report_available(struct receiver *r)
 {
     for (uint32_t i = 0; i < r->logs.count; i++) {
@@ -392,13 +401,15 @@ static void on_run(struct env_task *task)
     deliver(r);
     last_attempt_advance(r);
     bool have_ended = advance_holders(r);
+    if (r->drain != NULL)
+        advance_drain(r);
     credit_replenish(r);
     if (r->poll != NULL)
         advance_poll(r);
     else if (r->options.available != NULL && r->goal == HOLDER_STAY)
         report_available(r);
     complete_requests(r);
-    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL)
+    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL && r->drain == NULL)
         free_receiver(r);
 }
 
@@ -585,6 +596,18 @@ void receiver_pause(struct receiver *r, bool paused)
     r->is_paused = paused;
 }
 
+void receiver_set_credit(struct receiver *r, uint32_t messages)
+{
+    ASSERT(r->options.has_credit && r->options.is_consumer);
+    r->credit = messages;
+    receiver_wake(r);
+}
+
+uint32_t receiver_credit(const struct receiver *r)
+{
+    return r->credit;
+}
+
 int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
                     int64_t delay_ms, const char *error)
 {
@@ -653,6 +676,16 @@ void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, r
     r->poll = req;
     for (uint32_t i = 0; i < r->logs.count; i++)
         r->holders[i]->was_polled = false;
+    receiver_wake(r);
+}
+
+void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    ASSERT(r->drain == NULL && r->options.has_credit);
+    req->cb = cb;
+    r->drain = req;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        holder_begin_drain(r->holders[i]);
     receiver_wake(r);
 }
 

@@ -33,9 +33,10 @@ struct receiver {
     struct holder **holders;           /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
-    struct list requests;      /* The receiver_reqs other than the poll. */
+    struct list requests;      /* The receiver_reqs other than the poll and the drain. */
     struct receiver_req *poll; /* Its `position` is the number of messages that it asks for. */
     size_t poll_max_bytes;
+    struct receiver_req *drain;
 
     enum holder_goal goal;
     bool is_opened, is_paused, is_closed;
@@ -46,6 +47,7 @@ struct receiver {
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;
+    uint32_t credit; /* With options.has_credit. */
     struct prefetch_pool *pool;
     struct list pool_node;
     size_t pool_reserved;        /* This receiver's part of the pool's `reserved`. */
@@ -70,11 +72,14 @@ void receiver_wake(struct receiver *r);
 
 void credit_open(struct receiver *r);
 void credit_close(struct receiver *r); /* Leaves the pool. May be called more than once. */
-/* Returns true if the prefetch limits allow another delivery. */
+/* Returns true if the credit and the prefetch limits allow another delivery. */
 bool credit_allows_delivery(const struct receiver *r);
-/* Returns true if a paused consumer must return the holder's buffered messages, to free the node's memory. */
+/* Returns true if the holder's buffered messages must return: they exceed the client's credit, or the
+ * consumer is paused and the node needs the memory. */
 bool credit_evicts_buffered(const struct receiver *r, const struct holder *h);
 void credit_delivered(struct receiver *r, uint32_t count);
+/* Returns true once the pending drain can deliver nothing more. */
+bool credit_is_drained(const struct receiver *r);
 void credit_settled(struct receiver *r, uint32_t count);
 /* Asks the leaders for as many messages as a consumer has room for. */
 void credit_replenish(struct receiver *r);

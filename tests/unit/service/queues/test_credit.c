@@ -1,0 +1,172 @@
+/* Tests consumers whose client grants credit, and their drains, on three simulated nodes. */
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 11 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+
+static struct call_outcome outcome;
+static struct receiver_req req = {.data = &outcome};
+
+/* The state is the queue's settings. */
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    router_fixture_declare(&f, *state);
+    test_receiver_open(
+        r, &f.at[f.follower],
+        (struct receiver_options){.queue_id = f.queue_id, .is_consumer = true, .has_credit = true});
+    *state = &f;
+    return 0;
+}
+
+static void publish(unsigned count)
+{
+    while (count-- > 0) { /* Separate loop iterations spread them over the partitions. */
+        test_publish(p, "q", 1);
+        test_publisher_confirm(p);
+    }
+}
+
+static uint64_t in_flight(void)
+{
+    return visitor_describe(&f.at[f.follower], f.queue_id).in_flight;
+}
+
+/* Returns the number of messages that the drain has delivered. */
+static unsigned drain(uint32_t credit)
+{
+    unsigned before = r->count;
+    receiver_set_credit(r->receiver, credit);
+    receiver_drain(r->receiver, &req, on_receiver_done);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_int_equal(receiver_credit(r->receiver), 0);
+    return r->count - before;
+}
+
+static void test_credit_limits_leases_whatever_is_settled(void **state)
+{
+    (void)state;
+    publish(10);
+    test_receiver_expect(r, 0);
+    assert_int_equal(in_flight(), 0);
+    receiver_set_credit(r->receiver, 3);
+    test_receiver_expect(r, 3);
+    test_settle(r, 3, OUTCOME_DONE);
+    test_receiver_expect(r, 3);
+    assert_int_equal(in_flight(), 0);
+    receiver_set_credit(r->receiver, UINT32_MAX);
+    test_receiver_expect(r, 10);
+}
+
+static void test_lowered_credit_returns_leases_without_an_attempt(void **state)
+{
+    (void)state;
+    receiver_set_credit(r->receiver, 100);
+    router_fixture_run(&f, SETTLE_MS);
+    receiver_pause(r->receiver, true);
+    publish(10);
+    receiver_set_credit(r->receiver, 2);
+    receiver_pause(r->receiver, false);
+    test_receiver_expect(r, 2);
+    publish(2);
+    assert_int_equal(in_flight(), 2);
+    test_consume(second, &f.at[f.leader], f.queue_id, 0);
+    test_receiver_expect(second, 10);
+    for (unsigned i = 0; i < second->count; i++)
+        assert_true(second->messages[i].ref.delivery == 1 && second->messages[i].failures == 0);
+}
+
+static void test_drain_finds_each_confirmed_message_and_leaves_no_credit(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 8; i++) {
+        if (i % 2 == 1) { /* The credit is at the leader when the drain begins. */
+            receiver_set_credit(r->receiver, 1);
+            router_fixture_run(&f, 10);
+        }
+        assert_int_equal(drain(1), 0);
+        publish(1);
+        assert_int_equal(in_flight(), i);
+        assert_int_equal(drain(1), 1);
+    }
+    publish(5);
+    assert_int_equal(drain(3), 3);
+    assert_int_equal(drain(1000), 2);
+}
+
+static void test_drain_beyond_the_window_delivers_everything(void **state)
+{
+    (void)state;
+    p->padding = 500000;
+    publish(20);
+    assert_int_equal(drain(1000), 20);
+}
+
+static void test_drain_during_an_election_waits_for_the_leader(void **state)
+{
+    (void)state;
+    publish(6);
+    local_nodes_kill_node(cluster, f.leader);
+    assert_int_equal(drain(1000), 6);
+}
+
+static void test_credit_outlives_the_leader(void **state)
+{
+    (void)state;
+    receiver_set_credit(r->receiver, 5);
+    publish(2);
+    local_nodes_kill_node(cluster, f.leader);
+    publish(6);
+    test_receiver_expect(r, 5);
+    assert_int_equal(in_flight(), 5);
+}
+
+static void test_drain_does_not_wait_for_a_last_attempt(void **state)
+{
+    (void)state;
+    publish(2);
+    assert_int_equal(drain(2), 2);
+    receiver_settle(r->receiver, r->messages[1].ref, OUTCOME_RETRY, 0, NULL);
+    assert_int_equal(drain(1), 0);
+    test_settle(r, 1, OUTCOME_DONE);
+    assert_int_equal(drain(1), 1);
+    assert_int_equal(r->messages[2].failures, 1);
+}
+
+static void test_drain_pending_at_close_is_canceled(void **state)
+{
+    (void)state;
+    receiver_set_credit(r->receiver, 1);
+    receiver_drain(r->receiver, &req, on_receiver_done);
+    test_receiver_close(r);
+    assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
+}
+
+#define TEST(name, settings)                                                                                 \
+    {                                                                                                        \
+#name " " settings, name, set_up, router_fixture_tear_down, (void *)settings                         \
+    }
+#define TEST_BOTH(name) TEST(name, ""), TEST(name, "partitions=3")
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST_BOTH(test_credit_limits_leases_whatever_is_settled),
+        TEST_BOTH(test_lowered_credit_returns_leases_without_an_attempt),
+        TEST_BOTH(test_drain_finds_each_confirmed_message_and_leaves_no_credit),
+        TEST_BOTH(test_drain_beyond_the_window_delivers_everything),
+        TEST_BOTH(test_drain_during_an_election_waits_for_the_leader),
+        TEST_BOTH(test_credit_outlives_the_leader),
+        TEST(test_drain_does_not_wait_for_a_last_attempt, "max-attempts=2"),
+        TEST(test_drain_pending_at_close_is_canceled, ""),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
