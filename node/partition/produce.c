@@ -6,6 +6,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
+#include "node/partition/chain.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -434,6 +435,7 @@ struct gap_check {
     struct read_index_req read_index;
     struct partition *partition;
     struct produce_req *req;
+    int error;
 };
 
 static void on_gap_checked(struct read_index_req *read_index, int status)
@@ -441,8 +443,7 @@ static void on_gap_checked(struct read_index_req *read_index, int status)
     struct gap_check *check = container_of(read_index, struct gap_check, read_index);
     if (status != 0)
         check->req->message[0] = '\0';
-    produce_complete(check->partition->broker, check->req,
-                     status == 0 ? ERR_OUT_OF_ORDER_SEQUENCE : ERR_NOT_LEADER);
+    produce_complete(check->partition->broker, check->req, status == 0 ? check->error : ERR_NOT_LEADER);
     partition_unref(check->partition);
     free(check);
 }
@@ -450,11 +451,12 @@ static void on_gap_checked(struct read_index_req *read_index, int status)
 /* Reports a sequence gap only after a majority has confirmed the leadership (ReadIndex). A deposed leader
  * sees a false gap where its successor has stored batches, and ERR_OUT_OF_ORDER_SEQUENCE can be fatal to a
  * Kafka client. */
-static int report_gap_if_leader(struct partition *p, struct produce_req *req)
+static int report_gap_if_leader(struct partition *p, struct produce_req *req, int error)
 {
     struct gap_check *check = memory_zalloc(sizeof *check);
     check->partition = p;
     check->req = req;
+    check->error = error;
     int status = raft_group_read_index(p->group, &check->read_index, on_gap_checked);
     if (status != 0) {
         req->message[0] = '\0';
@@ -497,11 +499,26 @@ static int append(struct partition *p, struct produce_req *req, const struct sli
     return status != 0 ? status : propose(p, req, batch, header);
 }
 
+static int append_to_chain(struct partition *p, struct produce_req *req, const struct slice *batch,
+                           const struct batch_header *header)
+{
+    struct chain_end end;
+    if (!producer_table_chain_end(p->producers, header->producer_id, &end))
+        return produce_fail(req, ERR_EARLIER_BATCH_MISSING, "the producer's last batch is not committed yet");
+    if (header->base_offset != end.offset)
+        return report_gap_if_leader(
+            p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark));
+    int status = end.offset < 0 ? producers_admit(p, req->message, sizeof req->message) : 0;
+    return status != 0 ? status : propose(p, req, batch, header);
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
     if (header->producer_id < 0)
         return req->check_status != 0 ? req->check_status : propose(p, req, batch, header);
+    if (producer_is_chained(header->producer_id) && !req->is_from_client)
+        return append_to_chain(p, req, batch, header);
     /* A transaction could otherwise commit without a batch that the next leader lacks. */
     if (batch_is_transactional(header) && req->acks != ACKS_ALL && !req->is_joined)
         return produce_fail(req, ERR_INVALID_ARGUMENT, "a transactional batch needs acks=all");
@@ -540,8 +557,9 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
             follows_rejected_batch(p))
             return reject_after_earlier(p, req);
         reject_sequence(req, verdict, header, &found);
-        return verdict == ERR_OUT_OF_ORDER_SEQUENCE && req->earlier.tracked ? report_gap_if_leader(p, req)
-                                                                            : verdict;
+        return verdict == ERR_OUT_OF_ORDER_SEQUENCE && req->earlier.tracked
+                   ? report_gap_if_leader(p, req, verdict)
+                   : verdict;
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
+#include "node/partition/chain.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -145,6 +146,18 @@ static struct producer_position position_of(const struct producer *producer)
 struct producer_position producer_table_position(const struct producer_table *t, int64_t producer_id)
 {
     return position_of(producer_find(t, producer_id));
+}
+
+bool producer_table_chain_end(const struct producer_table *t, int64_t producer_id, struct chain_end *end)
+{
+    const struct producer *producer = producer_find(t, producer_id);
+    *end = (struct chain_end){-1, -1};
+    if (producer != NULL && producer->committed.count > 0) {
+        const struct producer_batch *last = &producer->committed.batches[producer->committed.count - 1];
+        end->offset = last->base_offset + ((last->last_sequence - last->base_sequence) & INT32_MAX);
+        end->mark = (int64_t)producer->committed.epoch << 31 | last->last_sequence;
+    }
+    return producer == NULL || list_empty(&producer->pending);
 }
 
 /* ---- checking sequences ---- */
@@ -449,7 +462,7 @@ size_t producer_table_expire(struct producer_table *t, int64_t offset)
     for (struct producer *oldest; (oldest = first_of(&t->by_age)) != NULL;) {
         if (oldest->committed.last_offset >= offset)
             break;
-        if (oldest->committed.id > t->max_expired_id)
+        if (oldest->committed.id > t->max_expired_id && !producer_is_chained(oldest->committed.id))
             t->max_expired_id = oldest->committed.id;
         producer_evict(t, oldest);
     }

@@ -458,18 +458,27 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
 
 static void note_queue(void *data, const struct queue_meta *q)
 {
-    struct appender *a = data;
-    if (q->id > a->attached_queue_id)
-        a->attached_queue_id = q->id;
+    uint64_t *newest = data;
+    if (q->id > *newest)
+        *newest = q->id;
+}
+
+uint64_t appender_newest_queue(const struct queue_router *r, uint64_t log_id)
+{
+    const struct metadata *m = router_metadata(r);
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, log_id, &partition);
+    uint64_t newest = 0;
+    if (topic != NULL)
+        metadata_each_queue_of_topic(m, topic->id, note_queue, &newest);
+    return newest;
 }
 
 static void note_all_queues(struct appender *a)
 {
-    const struct metadata *m = router_metadata(a->client.router);
-    const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(m, a->client.log_id, &partition);
-    if (topic != NULL)
-        metadata_each_queue_of_topic(m, topic->id, note_queue, a);
+    uint64_t newest = appender_newest_queue(a->client.router, a->client.log_id);
+    if (newest > a->attached_queue_id)
+        a->attached_queue_id = newest;
 }
 
 static void send_batch(struct appender *a, struct outgoing_batch *b)

@@ -51,6 +51,9 @@ struct append_target {
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
                   size_t size, struct append_req *req);
 
+/* Returns the highest id of the queues that are attached to the log's topic, or 0. */
+uint64_t appender_newest_queue(const struct queue_router *r, uint64_t log_id);
+
 /* Frees the appenders of deleted logs. Their messages succeed, as if the deletion had followed them. */
 void appenders_check_logs(struct queue_router *r);
 /* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */

@@ -13,6 +13,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
 #include "node/service/pools.h"
+#include "node/service/queues/router/diversion.h"
 #include "node/service/queues/router/publish_check.h"
 #include "node/service/sns/fifo_claim.h"
 #include "proto/util/memory.h"
@@ -72,6 +73,7 @@ struct publisher {
     struct publisher_options options;
     char *vhost;
     struct write_rights rights;
+    publisher_divert_fn *divert; /* May be NULL. */
     struct env_task report;
     struct env_timer timeout, quota_delay;
 
@@ -391,6 +393,12 @@ static void on_report(struct env_task *task)
 
 static void store(struct message *m, const struct publication *pub, const struct placement *placement)
 {
+    const struct publisher *owner = m->publisher;
+    if (owner->divert != NULL) {
+        if (!owner->is_destroyed)
+            owner->divert(owner->options.data, m->sequence, placement);
+        return;
+    }
     if (placement->is_reply) {
         replies_send(m->router, pub->routing_key, &placement->record);
         return;
@@ -712,6 +720,11 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
     if (!publisher_is_full(p) && exceeds_limits(p))
         list_push(&r->full_publishers, &p->full_node);
     return m->sequence;
+}
+
+void publisher_divert(struct publisher *p, publisher_divert_fn *divert)
+{
+    p->divert = divert;
 }
 
 bool publisher_is_full(const struct publisher *p)

@@ -1,0 +1,33 @@
+/* A chained producer is identified by a name that outlives its connection, and does not number its records
+ * consecutively (decision 160). Each of its batches carries a *mark*, which is opaque to the partition, and
+ * names the offset of the producer's previous record. The leader appends the batch only if that is correct.
+ *
+ * The batch header holds both. The epoch and the last sequence number are the mark, so the producer table
+ * replicates, limits and expires it like any other producer's state. The base offset, until the leader
+ * replaces it, is that of the previous record, or -1. Only nodes append such batches. */
+#ifndef PARTITION_CHAIN_H
+#define PARTITION_CHAIN_H
+
+#include "node/partition/produce_req.h"
+#include <inttypes.h>
+
+#define PRODUCER_ID_FIRST_CHAINED (INT64_C(1) << 61)
+#define CHAIN_MARK_MAX            ((INT64_C(1) << 46) - 1)
+/* The message of ERR_CONFLICT, which rejects a batch that names another offset. The router parses it. */
+#define CHAIN_CONFLICT_FORMAT "the producer's last record has offset %" PRId64 " and mark %" PRId64
+
+/* Both fields are -1 if the producer is unknown. */
+struct chain_end {
+    int64_t offset, mark;
+};
+
+static inline bool producer_is_chained(int64_t id)
+{
+    return id >= PRODUCER_ID_FIRST_CHAINED && id < PRODUCER_ID_FIRST_KEY;
+}
+
+struct producer_table;
+/* Stores the producer's committed state. Returns false if it also has a pending batch. */
+bool producer_table_chain_end(const struct producer_table *t, int64_t producer_id, struct chain_end *end);
+
+#endif

@@ -1,0 +1,66 @@
+/* A sequencer appends the messages of one named producer to one partition, in *groups*. A group is stored
+ * atomically, at consecutive offsets, and once, even if the client sends it again through another node
+ * (decision 160). Messages are checked and charged like those of a publisher (publisher.h).
+ *
+ * The partition remembers the last group of each name (node/partition/chain.h). What a duplicate is depends
+ * on the topic:
+ *
+ *   with dedup.window.ms   any group whose id is not above the last one; such a sequencer is *strict*
+ *   otherwise              after a reconnect, the groups up to the one with the last id and fingerprint
+ *
+ * The second rule relies on the client repeating all unconfirmed groups in order, and on the stored groups
+ * being a prefix of them. An error that a repetition might not get therefore fails all later groups too.
+ *
+ * The caller limits the memory in flight. Callbacks never run from inside a call to this module, and may
+ * destroy the sequencer. */
+#ifndef SERVICE_QUEUES_SEQUENCER_H
+#define SERVICE_QUEUES_SEQUENCER_H
+
+#include "node/service/service.h"
+#include "proto/batch.h"
+
+struct sequencer;
+struct topic_meta;
+
+struct group_result {
+    /* 0, the group's own `status`, an error of publish_result, or ERR_FENCED_PRODUCER if another producer of
+     * this name has written to a strict topic. After a retriable error, the group may have been stored. */
+    int status;
+    const char *message; /* Explains an error; never NULL. */
+    bool has_stopped;    /* All later groups get the same error. The client needs a new sequencer. */
+    bool is_duplicate;
+    int64_t offset; /* Of the first record. It is -1 after an error, and for most duplicates. */
+};
+
+struct sequencer_options {
+    const char *name;
+    /* Distinguishes the producers of one name and address, unless the sequencer is strict. */
+    uint64_t instance;
+    bool is_resending; /* The producer has reconnected. */
+
+    void *data;
+    /* Runs once, before any group may be sent. `last_id` is -1 unless a strict sequencer's name is known. */
+    void (*opened)(void *data, int status, const char *message, int64_t last_id);
+    /* Reports each group, in order. */
+    void (*completed)(void *data, const struct group_result *result);
+};
+
+/* The session must remain valid until sequencer_destroy, and have the right to write to the topic. Returns
+ * NULL if the node is stopping. */
+struct sequencer *sequencer_create(const struct session *session, const struct topic_meta *topic,
+                                   uint32_t partition, const struct sequencer_options *options);
+/* Ends the callbacks. The groups that have not been reported may be stored or not. */
+void sequencer_destroy(struct sequencer *s);
+
+/* Copies a message into the next group. Returns false once the group has failed, as by being too large. */
+bool sequencer_add(struct sequencer *s, const struct record *record);
+
+struct group_end {
+    uint64_t id;          /* The client's number for the last message. */
+    uint32_t fingerprint; /* The same in each repetition, and unlikely to be for another group. */
+    int status;           /* If not 0, the group fails with it. Otherwise it must have a message. */
+    const char *message;
+};
+void sequencer_end_group(struct sequencer *s, const struct group_end *end);
+
+#endif
