@@ -17,7 +17,7 @@
 enum {
     PULSAR_PROTOCOL_VERSION = 21,
     PULSAR_CHECKSUM_MAGIC = 0x0e01,
-    PULSAR_MESSAGE_MAX_BYTES = 5 * 1024 * 1024, /* Pulsar's default. */
+    PULSAR_MESSAGE_MAX_BYTES = 16 * 1024 * 1024, /* Clients also receive nothing larger. */
     PULSAR_FRAME_MAX_BYTES = PULSAR_MESSAGE_MAX_BYTES + 16 * 1024,
     PULSAR_KEEP_ALIVE_MS = 30000,
 };
@@ -27,8 +27,7 @@ enum pulsar_wait {
     PULSAR_WAIT_METADATA = 1,  /* CONNECT arrived while the node was starting. */
     PULSAR_WAIT_CALL = 2,      /* See call.h. */
     PULSAR_WAIT_EXPANSION = 4, /* A worker thread decompresses a payload. */
-    PULSAR_WAIT_PUBLISHER = 8, /* See publisher_is_full. */
-    PULSAR_WAIT_CONSUMERS = 16
+    PULSAR_WAIT_CONSUMERS = 8
 };
 
 struct pulsar_connection {
@@ -50,12 +49,20 @@ static inline struct pulsar_connection *pulsar_connection_of(struct connection *
     return (struct pulsar_connection *)base;
 }
 
+/* Returns the text for a field of a message that is only packed. */
+static inline char *pulsar_text(const char *text)
+{
+    return (char *)(uintptr_t)text;
+}
+
 /* ---- pulsar_connection.c ---- */
 
 void pulsar_begin_wait(struct pulsar_connection *c, enum pulsar_wait wait);
 /* Has no effect unless the connection waits for that reason. */
 void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait);
-/* Logs `text`, and closes the connection after its remaining output. The client reconnects. */
+/* These two close the connection after its remaining output, and the client reconnects. The second logs
+ * `text`. */
+void pulsar_finish(struct pulsar_connection *c);
 void pulsar_fail(struct pulsar_connection *c, const char *text);
 
 /* ---- handshake.c ---- */

@@ -9,6 +9,10 @@
 
 extern const struct connection_protocol pulsar_protocol;
 
+#define PULSAR_ADMIN_REJECTION                                                                               \
+    "Flotilla does not serve Pulsar's REST API for administration, lookups and functions; use a pulsar:// "  \
+    "URL for clients, and the flotilla command or its HTTP API for administration"
+
 enum pulsar_counter {
     PULSAR_COMMANDS,
     PULSAR_PUBLISHED,
@@ -19,7 +23,8 @@ enum pulsar_counter {
 };
 
 struct pulsar_frontend {
-    struct arena arena; /* Holds the command that is being executed. */
+    struct arena arena;                      /* Holds the command that is being executed. */
+    struct pulsar_producer *named_producers; /* Hash table by topic, partition, user and name. */
     uint64_t counters[PULSAR_COUNTERS];
     struct metric metrics[PULSAR_COUNTERS];
 };

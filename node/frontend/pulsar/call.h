@@ -1,0 +1,58 @@
+/* A command that names a topic. It finds or creates the topic, consults the schema registry, and is then
+ * executed. Its connection does not read meanwhile. Internal to the Pulsar frontend. */
+#ifndef FRONTEND_PULSAR_CALL_H
+#define FRONTEND_PULSAR_CALL_H
+
+#include "node/frontend/pulsar/message.h"
+#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/service/metadata_view.h"
+
+struct pulsar_call {
+    struct pulsar_connection *connection; /* NULL once it has closed. */
+    struct arena arena;                   /* Holds the command. */
+    const Pulsar__Command *command;
+    uint64_t request_id;
+    struct pulsar_topic topic;
+    const Pulsar__Schema *schema; /* The command's, or NULL if that stands for plain bytes. */
+    bool has_version;
+    unsigned char version[PULSAR_VERSION_SIZE]; /* Of the schema, once it is registered or found. */
+
+    /* Private to call.c and schemas.c. */
+    bool may_create, is_busy;
+    unsigned polls;
+    struct auto_create_req creation;
+    struct env_timer poll;
+    struct bytes schema_text;
+    char subject[PULSAR_TOPIC_SIZE + sizeof "-value"];
+};
+
+/* ---- call.c ---- */
+
+/* Executes PARTITIONS, PRODUCER, SUBSCRIBE, GET_SCHEMA or ADD_SCHEMA. Decodes its own copy of the command. */
+void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command, size_t size);
+void pulsar_call_detach(struct pulsar_connection *c);
+/* Ends a wait for another module, which `is_busy` marks. Returns false if that has freed the call, because
+ * the connection has closed. */
+bool pulsar_call_resume(struct pulsar_call *call);
+/* These two end the call. The first executes the command, whose schema has been dealt with. */
+void pulsar_call_execute(struct pulsar_call *call);
+void pulsar_call_fail(struct pulsar_call *call, Pulsar__Code code, const char *text);
+
+void pulsar_lookup(struct pulsar_connection *c, const Pulsar__Lookup *lookup);
+void pulsar_list_topics(struct pulsar_connection *c, const Pulsar__ListTopics *list);
+
+/* ---- schemas.c ---- */
+
+/* Registers, checks or reads the schema, as the command requires, and then ends the call. */
+void pulsar_call_consult_registry(struct pulsar_call *call);
+
+/* ---- producers.c ---- */
+
+void pulsar_producer_open(const struct pulsar_call *call, const struct topic_meta *topic);
+/* `rest` is the part of the frame that follows the command. */
+void pulsar_producer_send(struct pulsar_connection *c, const Pulsar__Send *send, struct reader rest);
+void pulsar_producer_close(struct pulsar_connection *c, const Pulsar__CloseProducer *close);
+/* Ends all producers and their requests. May be called repeatedly. */
+void pulsar_producers_detach(struct pulsar_connection *c);
+
+#endif

@@ -1,0 +1,111 @@
+/* Converts any record to a Pulsar message (docs/reference/messages.md). */
+#include "node/frontend/pulsar/message.h"
+#include "node/frontend/pulsar/pulsar_connection.h"
+#include "proto/queue/message.h"
+#include "proto/security/base64.h"
+#include "proto/util/memory.h"
+#include "proto/util/utf8.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+static ProtobufCBinaryData field_of(const void *data, size_t size)
+{
+    return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)(size > 0 ? data : "")};
+}
+
+static bool is_text(const void *data, size_t size)
+{
+    return size == 0 || utf8_span(data, size) == size;
+}
+
+static int64_t number_or(const struct record *record, const char *name, int64_t fallback)
+{
+    int64_t value;
+    return message_header_number(message_header(record, name), &value) ? value : fallback;
+}
+
+/* Returns the memory of an encoded key, or NULL. */
+static char *export_keys(const struct record *record, Pulsar__Metadata *m)
+{
+    const struct record_header *own = message_header(record, HEADER_PULSAR_KEY);
+    const unsigned char *key = own != NULL ? own->value : record->key;
+    size_t size = own != NULL ? own->value_size : record->key_size;
+    m->has_ordering_key = own != NULL && record->key != NULL;
+    m->ordering_key = field_of(record->key, record->key_size);
+    m->has_key = key != NULL;
+    m->key = field_of(key, size);
+    if (key == NULL || (is_text(key, size) && message_header(record, HEADER_PULSAR_BINARY) == NULL))
+        return NULL;
+    char *text = memory_alloc(BASE64_TEXT_SIZE(size));
+    base64_encode(key, size, text);
+    m->key = field_of(text, BASE64_TEXT_SIZE(size) - 1);
+    m->has_key_is_base64 = m->key_is_base64 = true;
+    return text;
+}
+
+static void add_property(Pulsar__Metadata *m, Pulsar__Property *properties, const struct record_header *h)
+{
+    Pulsar__Property *p = &properties[m->n_properties];
+    pulsar__property__init(p);
+    p->key = field_of(h->key, h->key_size);
+    p->value = field_of(h->value, h->value_size);
+    m->properties[m->n_properties++] = p;
+}
+
+/* Allocates m->properties, together with its items. */
+static void export_properties(const struct record *record, Pulsar__Metadata *m, char count[24])
+{
+    size_t capacity = record->header_count + 1, omitted = 0;
+    m->properties = memory_alloc(capacity * (sizeof(Pulsar__Property *) + sizeof(Pulsar__Property)));
+    Pulsar__Property *properties = (Pulsar__Property *)(m->properties + capacity);
+    for (size_t i = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        if (message_header_is_reserved(h))
+            continue;
+        if (m->producer_name.len > 0 || (is_text(h->key, h->key_size) && is_text(h->value, h->value_size)))
+            add_property(m, properties, h);
+        else
+            omitted++;
+    }
+    if (omitted > 0)
+        add_property(m, properties,
+                     &(struct record_header){HEADER_OMITTED, strlen(HEADER_OMITTED), (unsigned char *)count,
+                                             (size_t)snprintf(count, 24, "%zu", omitted)});
+}
+
+void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
+                          const Pulsar__Delivery *delivery, const struct record *record)
+{
+    Pulsar__Metadata m = PULSAR__METADATA__INIT;
+    const struct record_header *producer = message_header(record, HEADER_PULSAR_PRODUCER);
+    m.producer_name = producer != NULL ? field_of(producer->value, producer->value_size) : field_of("", 0);
+    m.sequence_id = (uint64_t)number_or(record, HEADER_PULSAR_SEQUENCE, record->offset);
+    m.publish_time_ms = (uint64_t)number_or(record, HEADER_CREATED, record->timestamp_ms);
+    m.event_time_ms = (uint64_t)number_or(record, HEADER_PULSAR_EVENT_TIME, 0);
+    m.has_event_time_ms = m.event_time_ms != 0;
+    m.deliver_at_ms = number_or(record, HEADER_DUE, 0);
+    m.has_deliver_at_ms = m.deliver_at_ms != 0;
+    m.has_value_is_null = m.value_is_null = record->value == NULL;
+
+    unsigned char version_bytes[PULSAR_VERSION_SIZE];
+    int64_t version = number_or(record, HEADER_PULSAR_SCHEMA, -1);
+    size_t prefix = 0;
+    if (record->value_size >= PULSAR_AVRO_PREFIX_SIZE && record->value[0] == 0 &&
+        (version >= 0 ? version < PULSAR_VERSION_WRAPPED : topic->reads_avro && producer == NULL)) {
+        version = load_be32(record->value + 1);
+        prefix = PULSAR_AVRO_PREFIX_SIZE;
+    }
+    store_be64(version_bytes, (uint64_t)version);
+    m.has_schema_version = version >= 0;
+    m.schema_version = field_of(version_bytes, sizeof version_bytes);
+    m.has_uncompressed_size = true;
+    m.uncompressed_size = (uint32_t)(record->value_size - prefix);
+
+    char count[24], *key = export_keys(record, &m);
+    export_properties(record, &m, count);
+    c->frontend->counters[PULSAR_DELIVERIES]++;
+    pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m,
+                        prefix > 0 ? record->value + prefix : record->value, m.uncompressed_size);
+    free(m.properties);
+    free(key);
+}

@@ -1,0 +1,39 @@
+/* Converts Pulsar's messages to records (docs/reference/messages.md). export.c has the other direction. */
+#ifndef FRONTEND_PULSAR_MESSAGE_H
+#define FRONTEND_PULSAR_MESSAGE_H
+
+#include "node/service/queues/sequencer.h"
+#include "proto/arena.h"
+#include "proto/schema/pulsar.pb-c.h"
+
+#define HEADER_PULSAR_PRODUCER   "flotilla-pulsar-producer"
+#define HEADER_PULSAR_SEQUENCE   "flotilla-pulsar-sequence"
+#define HEADER_PULSAR_EVENT_TIME "flotilla-pulsar-event-time"
+#define HEADER_PULSAR_SCHEMA     "flotilla-pulsar-schema"
+/* Present if the record's key is an ordering key. It has the message's key, which may be null. */
+#define HEADER_PULSAR_KEY    "flotilla-pulsar-key"
+#define HEADER_PULSAR_BINARY "flotilla-pulsar-binary-key" /* Present if the client sent the key as base64.   \
+                                                           */
+#define HEADER_OMITTED "flotilla-omitted-headers"
+
+/* A schema version is the registry's id, plus this unless the schema is Avro. It has 8 bytes on the wire. */
+#define PULSAR_VERSION_WRAPPED (INT64_C(1) << 32)
+
+enum {
+    PULSAR_VERSION_SIZE = 8,
+    PULSAR_AVRO_PREFIX_SIZE = 5, /* A zero and the schema's id, as Kafka's serializers write them. */
+    PULSAR_BATCH_MESSAGES_MAX = 32768,
+    PULSAR_METADATA_MEMORY_MAX = 2 * 1024 * 1024, /* For a decoded command, or the metadata of a message. */
+};
+
+/* Returns NULL, or why no message with this metadata is accepted. */
+const char *pulsar_check_metadata(const Pulsar__Metadata *metadata);
+/* Writes exactly metadata->uncompressed_size bytes to `out`, or returns false. [any thread] */
+bool pulsar_expand(const Pulsar__Metadata *metadata, const unsigned char *data, size_t size,
+                   unsigned char *out);
+/* Adds each message of an uncompressed payload to the sequencer's group, and raises `*last_id` to the highest
+ * sequence id. Returns NULL, or why the group must fail. */
+const char *pulsar_import(struct sequencer *s, const Pulsar__Metadata *metadata, const unsigned char *payload,
+                          size_t size, bool is_compacted, uint64_t *last_id);
+
+#endif

@@ -1,0 +1,389 @@
+/* A producer is a sequencer, and each SEND is one of its groups. A SEND is also a `struct request` until its
+ * response, which limits the memory in flight. */
+#include "node/base/hash.h"
+#include "node/env/decode_pool.h"
+#include "node/env/sabotage.h"
+#include "node/frontend/common/request.h"
+#include "node/frontend/pulsar/call.h"
+#include "proto/crc32c.h"
+#include "proto/error.h"
+#include "proto/queue/message.h"
+#include "proto/util/memory.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    PRODUCERS_MAX = 10000, /* For each connection. */
+    PRODUCER_NAME_MAX = 255,
+    INLINE_EXPANSION_BYTES = 16 * 1024,
+    RECORD_OVERHEAD_BYTES = 160, /* What a message's headers add to it, apart from the producer's name. */
+};
+
+struct pulsar_producer {
+    struct pulsar_connection *connection;
+    uint64_t id;
+    uint64_t request_id; /* Of PRODUCER until it has a response, and later of CLOSE_PRODUCER. */
+    struct pulsar_topic topic;
+    struct sequencer *sequencer;
+    struct list sends;
+    Pulsar__ProducerSuccess success;
+    unsigned char version[PULSAR_VERSION_SIZE];
+    bool is_open, is_closing, is_compacted, is_named;
+    UT_hash_handle hh, by_name;
+    char name[]; /* The topic, the partition, the user and the producer's name, which is `success.name`. */
+};
+
+struct expansion {
+    struct decode_job job;
+    struct pulsar_connection *connection; /* NULL once it has closed. */
+    Pulsar__Send send;
+    struct arena arena;
+    const Pulsar__Metadata *metadata;
+    uint32_t checksum;
+    struct slice payload;
+    unsigned char *plain; /* NULL if the payload is corrupt. */
+};
+
+struct pulsar_producers {
+    struct pulsar_producer *by_id;
+    struct expansion *expansion; /* May be NULL. */
+};
+
+static struct pulsar_producer *find(const struct pulsar_connection *c, uint64_t id)
+{
+    struct pulsar_producer *p = NULL;
+    if (c->producers != NULL)
+        HASH_FIND(hh, c->producers->by_id, &id, sizeof id, p);
+    return p;
+}
+
+/* Ending a request may close the connection, so that comes last. */
+static void destroy(struct pulsar_producer *p)
+{
+    struct pulsar_connection *c = p->connection;
+    struct list sends;
+    list_move(&p->sends, &sends);
+    if (p->is_closing)
+        pulsar_send_success(c, p->request_id);
+    HASH_DELETE(hh, c->producers->by_id, p);
+    if (p->is_named)
+        HASH_DELETE(by_name, c->frontend->named_producers, p);
+    sequencer_destroy(p->sequencer);
+    free(p);
+    while (!list_empty(&sends))
+        request_finish(LIST_ITEM(list_first(&sends), struct request, node));
+}
+
+void pulsar_producers_detach(struct pulsar_connection *c)
+{
+    if (c->producers == NULL)
+        return;
+    while (c->producers->by_id != NULL)
+        destroy(c->producers->by_id);
+    if (c->producers->expansion != NULL)
+        c->producers->expansion->connection = NULL;
+    free(c->producers);
+    c->producers = NULL;
+}
+
+/* ---- responses ---- */
+
+static void send_receipt(struct pulsar_producer *p, const struct request *r, int64_t offset)
+{
+    Pulsar__MessageId id = pulsar_message_id(&p->topic, offset);
+    Pulsar__SendReceipt receipt = PULSAR__SEND_RECEIPT__INIT;
+    id.ledger = offset < 0 ? UINT64_MAX : id.ledger; /* Pulsar's id for a duplicate. */
+    receipt.producer_id = p->id;
+    receipt.sequence_id = r->correlation;
+    receipt.has_highest_sequence_id = true;
+    receipt.highest_sequence_id = *(const uint64_t *)r->state;
+    receipt.id = &id;
+    pulsar_send(p->connection, PULSAR__COMMAND__TYPE__SEND_RECEIPT, &receipt);
+}
+
+/* After all other codes, a client reconnects and sends the message again until it times out. Go's client does
+ * so after any code that it handles at all. */
+static Pulsar__Code final_code(const struct pulsar_connection *c)
+{
+    const char *client = c->base.session.client_id;
+    return strstr(client, "Pulsar-CPP") != NULL  ? PULSAR__CODE__CHECKSUM
+           : strstr(client, "Pulsar Go") != NULL ? PULSAR__CODE__UNKNOWN
+                                                 : PULSAR__CODE__NOT_ALLOWED;
+}
+
+static void send_error(struct pulsar_connection *c, uint64_t producer_id, uint64_t sequence_id,
+                       const char *text)
+{
+    Pulsar__SendError error = PULSAR__SEND_ERROR__INIT;
+    error.producer_id = producer_id;
+    error.sequence_id = sequence_id;
+    error.code = final_code(c);
+    error.text = pulsar_text(text);
+    pulsar_note_rejection(c, error.code, text);
+    pulsar_send(c, PULSAR__COMMAND__TYPE__SEND_ERROR, &error);
+}
+
+/* The client opens the producer again after a back-off, and repeats the messages that have no response. */
+static void dismiss(struct pulsar_producer *p)
+{
+    Pulsar__CloseProducer close = PULSAR__CLOSE_PRODUCER__INIT;
+    close.producer_id = p->id;
+    close.request_id = UINT64_MAX;
+    if (!p->is_closing)
+        pulsar_send(p->connection, PULSAR__COMMAND__TYPE__CLOSE_PRODUCER, &close);
+    destroy(p);
+}
+
+static void on_completed(void *data, const struct group_result *result)
+{
+    struct pulsar_producer *p = data;
+    struct pulsar_connection *c = p->connection;
+    struct request *r = LIST_ITEM(list_first(&p->sends), struct request, node);
+    bool is_last = r->node.next == &p->sends;
+    /* A topic that was deleted may be created again. */
+    if (result->status == ERR_UNKNOWN_TOPIC || result->status == ERR_NOT_PRIMARY ||
+        (result->status != 0 && pulsar_code_of(result->status) == PULSAR__CODE__NOT_READY)) {
+        pulsar_note_rejection(c, PULSAR__CODE__PERSISTENCE, result->message);
+        dismiss(p);
+        return;
+    }
+    c->frontend->counters[PULSAR_DUPLICATES] += result->is_duplicate;
+    c->frontend->counters[PULSAR_PUBLISHED] += result->status == 0 && !result->is_duplicate;
+    if (result->status != 0)
+        send_error(c, p->id, r->correlation, result->message);
+    else if (!r->responded)
+        send_receipt(p, r, result->offset);
+    /* A fenced producer stays, because after a reconnect its messages would count as duplicates. */
+    if (is_last && (p->is_closing || (result->has_stopped && result->status != ERR_FENCED_PRODUCER)))
+        dismiss(p);
+    else
+        request_finish(r);
+}
+
+/* ---- SEND ---- */
+
+/* `fault` is NULL, or the reason to reject the message in its turn. */
+static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pulsar__Metadata *metadata,
+                   uint32_t checksum, struct reader payload, const char *fault)
+{
+    struct connection *base = &p->connection->base;
+    struct request *r = request_create(base, &p->sends, slice_none(), 0);
+    r->correlation = send->sequence_id;
+    *(uint64_t *)request_state(r, sizeof(uint64_t)) = send->highest_sequence_id;
+    struct group_end end = {.id = send->sequence_id, .fingerprint = checksum};
+    if (fault == NULL) {
+        size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
+        request_hold(r, reader_left(&payload) + pulsar__metadata__get_packed_size(metadata) +
+                            count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len));
+        fault = pulsar_import(p->sequencer, metadata, payload.at, reader_left(&payload), p->is_compacted,
+                              &end.id);
+    }
+    end.status = fault != NULL ? ERR_INVALID_ARGUMENT : 0;
+    end.message = fault;
+    sequencer_end_group(p->sequencer, &end);
+    r->responded = fault == NULL && env_sabotaged(base->server->env, SABOTAGE_PULSAR_RECEIPT_EARLY);
+    if (r->responded)
+        send_receipt(p, r, -1);
+}
+
+static void expand(struct decode_job *job)
+{
+    struct expansion *e = container_of(job, struct expansion, job);
+    size_t size = e->metadata->uncompressed_size;
+    job->needs_more = 2 * size > job->max_bytes;
+    if (job->needs_more)
+        return;
+    e->plain = memory_alloc(size + 1);
+    if (!pulsar_expand(e->metadata, e->payload.data, e->payload.size, e->plain)) {
+        free(e->plain);
+        e->plain = NULL;
+    }
+}
+
+static void on_expanded(struct decode_job *job)
+{
+    struct expansion *e = container_of(job, struct expansion, job);
+    struct pulsar_connection *c = e->connection;
+    struct pulsar_producer *p =
+        c != NULL && connection_is_open(&c->base) ? find(c, e->send.producer_id) : NULL;
+    struct reader plain;
+    reader_init(&plain, e->plain, e->plain != NULL ? e->metadata->uncompressed_size : 0);
+    if (p != NULL)
+        submit(p, &e->send, e->metadata, e->checksum, plain,
+               e->plain == NULL ? "the message cannot be decompressed" : NULL);
+    if (c != NULL) {
+        c->producers->expansion = NULL;
+        pulsar_end_wait(c, PULSAR_WAIT_EXPANSION);
+    }
+    free(e->plain);
+    slice_unref(&e->payload);
+    arena_close(&e->arena);
+    free(e);
+}
+
+static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *send, uint32_t checksum,
+                            struct reader metadata, struct reader payload)
+{
+    struct expansion *e = c->producers->expansion = memory_zalloc(sizeof *e);
+    e->connection = c;
+    e->send = *send;
+    e->checksum = checksum;
+    e->payload = slice_copy(payload.at, reader_left(&payload));
+    arena_init(&e->arena, 2 * PULSAR_METADATA_MEMORY_MAX);
+    e->metadata = pulsar__metadata__unpack(arena_allocator(&e->arena), reader_left(&metadata), metadata.at);
+    if (e->metadata == NULL) {
+        on_expanded(&e->job);
+    } else if (e->metadata->uncompressed_size <= INLINE_EXPANSION_BYTES &&
+               e->payload.size <= INLINE_EXPANSION_BYTES) {
+        e->job.max_bytes = SIZE_MAX;
+        expand(&e->job);
+        on_expanded(&e->job);
+    } else {
+        pulsar_begin_wait(c, PULSAR_WAIT_EXPANSION);
+        decode_job_start_for(c->base.server->env, &e->job, turn_owner_of(c->base.session.user), expand,
+                             on_expanded);
+    }
+}
+
+void pulsar_producer_send(struct pulsar_connection *c, const Pulsar__Send *send, struct reader rest)
+{
+    struct pulsar_producer *p = find(c, send->producer_id);
+    if (p == NULL || !p->is_open || p->is_closing) /* The client has yet to receive CLOSE_PRODUCER. */
+        return;
+    bool has_checksum = reader_left(&rest) >= 6 && load_be16(rest.at) == PULSAR_CHECKSUM_MAGIC;
+    uint32_t claimed = has_checksum ? load_be32(reader_bytes(&rest, 6) + 2) : 0;
+    uint32_t checksum = crc32c(0, rest.at, reader_left(&rest));
+    if (has_checksum &&
+        checksum != claimed) { /* The client reconnects, and repeats it with the later ones. */
+        pulsar_fail(c, "a message does not match its checksum");
+        return;
+    }
+    uint32_t size = reader_u32(&rest);
+    struct reader packed;
+    const unsigned char *bytes = reader_bytes(&rest, size);
+    reader_init(&packed, bytes, rest.failed ? 0 : size);
+    const Pulsar__Metadata *m =
+        rest.failed || size > MESSAGE_HEADER_BYTES_MAX
+            ? NULL
+            : pulsar__metadata__unpack(arena_allocator(&c->frontend->arena), size, bytes);
+    const char *fault =
+        m == NULL ? "the message's metadata is malformed, or exceeds 256 KiB" : pulsar_check_metadata(m);
+    bool is_compressed = fault == NULL && m->compression != PULSAR__METADATA__COMPRESSION__NONE;
+    if (is_compressed && m->uncompressed_size > PULSAR_MESSAGE_MAX_BYTES)
+        fault = "the message or batch exceeds 16 MiB after decompression";
+    if (is_compressed && fault == NULL)
+        start_expansion(c, send, checksum, packed, rest);
+    else
+        submit(p, send, m, checksum, rest, fault);
+}
+
+/* ---- opening and closing ---- */
+
+static void on_opened(void *data, int status, const char *message, int64_t last_id)
+{
+    struct pulsar_producer *p = data;
+    if (status != 0) {
+        pulsar_send_error(p->connection, p->request_id, pulsar_code_of(status), message);
+        destroy(p);
+        return;
+    }
+    p->is_open = true;
+    p->success.request_id = p->request_id;
+    p->success.last_sequence_id = last_id;
+    pulsar_send(p->connection, PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS, &p->success);
+}
+
+static const char *check_producer(const struct pulsar_connection *c, const Pulsar__Producer *request,
+                                  const struct topic_meta *topic)
+{
+    if (topic->internal)
+        return "only the nodes write to an internal topic";
+    if (request->access_mode != 0)
+        return "exclusive access for producers is not supported; use the access mode Shared";
+    if (request->is_encrypted)
+        return "encrypted messages are not supported; encrypt the value in the application";
+    if (request->name != NULL && strlen(request->name) > PRODUCER_NAME_MAX)
+        return "a producer's name has at most 255 bytes";
+    if (HASH_CNT(hh, c->producers->by_id) >= PRODUCERS_MAX)
+        return "a connection has at most 10000 producers";
+    return NULL;
+}
+
+static struct pulsar_producer *create(const struct pulsar_call *call)
+{
+    const Pulsar__Producer *request = call->command->producer;
+    struct pulsar_connection *c = call->connection;
+    char name[PULSAR_TOPIC_SIZE + USER_NAME_MAX + PRODUCER_NAME_MAX + 16];
+    size_t start = (size_t)snprintf(name, sizeof name, "%s %u %s ", call->topic.name, call->topic.partition,
+                                    c->base.session.user);
+    if (request->name != NULL && request->name[0] != '\0')
+        strcpy(name + start, request->name);
+    else
+        snprintf(name + start, sizeof name - start, "flotilla-%016" PRIx64, env_random(c->base.server->env));
+    struct pulsar_producer *p = memory_zalloc(sizeof *p + strlen(name) + 1);
+    p->connection = c;
+    p->id = request->producer_id;
+    p->request_id = request->request_id;
+    p->topic = call->topic;
+    list_init(&p->sends);
+    pulsar__producer_success__init(&p->success);
+    p->success.name = strcpy(p->name, name) + start;
+    p->success.is_ready = p->success.has_schema_version = true;
+    p->success.schema_version = (ProtobufCBinaryData){call->has_version ? sizeof p->version : 0,
+                                                      memcpy(p->version, call->version, sizeof p->version)};
+    return p;
+}
+
+void pulsar_producer_open(const struct pulsar_call *call, const struct topic_meta *topic)
+{
+    const Pulsar__Producer *request = call->command->producer;
+    struct pulsar_connection *c = call->connection;
+    if (c->producers == NULL)
+        c->producers = memory_zalloc(sizeof *c->producers);
+    if (find(c, request->producer_id) != NULL) { /* The client has given up on the first request. */
+        pulsar_send_error(c, request->request_id, PULSAR__CODE__NOT_READY, "the producer's id is in use");
+        destroy(find(c, request->producer_id));
+        return;
+    }
+    const char *fault = check_producer(c, request, topic);
+    if (fault != NULL) {
+        pulsar_send_error(c, request->request_id, PULSAR__CODE__NOT_ALLOWED, fault);
+        return;
+    }
+    struct pulsar_producer *p = create(call), *namesake;
+    HASH_FIND(by_name, c->frontend->named_producers, p->name, strlen(p->name), namesake);
+    bool is_busy = namesake != NULL && request->epoch == 0; /* Otherwise that may be its old connection. */
+    const struct sequencer_options options = {.name = p->success.name,
+                                              .instance = p->id,
+                                              .is_resending = request->epoch > 0,
+                                              .data = p,
+                                              .opened = on_opened,
+                                              .completed = on_completed};
+    p->sequencer = is_busy ? NULL : sequencer_create(&c->base.session, topic, p->topic.partition, &options);
+    if (p->sequencer == NULL) {
+        pulsar_send_error(c, p->request_id, is_busy ? PULSAR__CODE__PRODUCER_BUSY : PULSAR__CODE__NOT_READY,
+                          is_busy ? "a producer with this name is already connected to the topic"
+                                  : error_text(ERR_SHUTTING_DOWN));
+        free(p);
+        return;
+    }
+    p->is_compacted = (topic->config.cleanup & TOPIC_CLEANUP_COMPACT) != 0;
+    p->is_named = namesake == NULL;
+    HASH_ADD(hh, c->producers->by_id, id, sizeof p->id, p);
+    if (p->is_named)
+        HASH_ADD_KEYPTR(by_name, c->frontend->named_producers, p->name, strlen(p->name), p);
+}
+
+void pulsar_producer_close(struct pulsar_connection *c, const Pulsar__CloseProducer *close)
+{
+    struct pulsar_producer *p = find(c, close->producer_id);
+    if (p == NULL || p->is_closing) {
+        pulsar_send_success(c, close->request_id);
+        return;
+    }
+    p->is_closing = true;
+    p->request_id = close->request_id;
+    if (list_empty(&p->sends))
+        destroy(p);
+}

@@ -1,0 +1,158 @@
+/* Keeps a topic's Pulsar schemas in the registry's subject TOPIC-value. An Avro schema is registered as it
+ * is. Any other is *wrapped* in an Avro record, whose `doc` has the original. The record's name has the type,
+ * so the registry finds two types incompatible. Pulsar defines JSON and Protobuf schemas in Avro's language,
+ * and the record has that definition as its field, so the registry also checks their evolution. */
+#include "node/frontend/pulsar/call.h"
+#include "node/service/schemas/registry.h"
+#include "proto/crc32c.h"
+#include "proto/error.h"
+#include "proto/security/base64.h"
+#include "proto/util/memory.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define WRAPPED_MARK "flotilla-pulsar:"
+
+static void append_text(struct bytes *out, const char *text)
+{
+    bytes_append(out, text, strlen(text));
+}
+
+/* Returns a checksum of what must not change in a schema that the registry cannot compare. */
+static uint32_t identity_of(const Pulsar__Schema *schema)
+{
+    static const char root[] = "\"rootMessageTypeName\"";
+    const unsigned char *data = schema->definition.data;
+    size_t size = schema->definition.len;
+    if (size == 0 || (schema->type != PULSAR__SCHEMA__TYPE__KEY_VALUE &&
+                      schema->type != PULSAR__SCHEMA__TYPE__PROTOBUF_NATIVE))
+        return 0;
+    const unsigned char *name = memmem(data, size, root, strlen(root));
+    if (schema->type == PULSAR__SCHEMA__TYPE__KEY_VALUE || name == NULL)
+        return crc32c(0, data, size);
+    uint32_t crc = 0;
+    for (name += strlen(root); name < data + size && *name != ',' && *name != '}'; name++)
+        if (*name > ' ')
+            crc = crc32c(crc, name, 1);
+    return crc;
+}
+
+static void wrap(const Pulsar__Schema *schema, struct bytes *out)
+{
+    char head[128];
+    Pulsar__Schema nameless = *schema;
+    nameless.name = pulsar_text("");
+    size_t size = pulsar__schema__get_packed_size(&nameless);
+    unsigned char *packed = memory_alloc(size);
+    pulsar__schema__pack(&nameless, packed);
+    snprintf(head, sizeof head, "{\"type\":\"record\",\"name\":\"PulsarType%u_%08x\",\"doc\":\"" WRAPPED_MARK,
+             (unsigned)schema->type, identity_of(schema));
+    append_text(out, head);
+    base64_encode(packed, size, (char *)bytes_extend(out, BASE64_TEXT_SIZE(size)));
+    out->size--;
+    free(packed);
+    append_text(out, "\",\"fields\":[");
+    if (schema->type == PULSAR__SCHEMA__TYPE__JSON || schema->type == PULSAR__SCHEMA__TYPE__PROTOBUF) {
+        append_text(out, "{\"name\":\"value\",\"type\":");
+        bytes_append(out, schema->definition.data, schema->definition.len);
+        append_text(out, "}");
+    }
+    append_text(out, "]}");
+}
+
+/* Returns the original in the arena, or NULL if the registry's schema is not a wrapped one. */
+static Pulsar__Schema *unwrap(struct pulsar_call *call, const struct registry_schema *schema)
+{
+    const char *text = strstr(schema->text, "\"" WRAPPED_MARK);
+    if (text == NULL)
+        return NULL;
+    text += 1 + strlen(WRAPPED_MARK);
+    size_t length = strcspn(text, "\"");
+    unsigned char *packed = arena_alloc(&call->arena, length);
+    ssize_t size = packed != NULL ? base64_decode(text, length, packed, length) : -1;
+    return size < 0 ? NULL : pulsar__schema__unpack(arena_allocator(&call->arena), (size_t)size, packed);
+}
+
+static void set_version(struct pulsar_call *call, int32_t id, bool is_wrapped)
+{
+    call->has_version = true;
+    store_be64(call->version, (uint64_t)(id + (is_wrapped ? PULSAR_VERSION_WRAPPED : 0)));
+}
+
+static bool is_avro(const struct registry_schema *schema)
+{
+    return strcmp(schema->format, "AVRO") == 0 && schema->reference_count == 0;
+}
+
+static void send_schema(struct pulsar_call *call, const struct registry_entry *entry)
+{
+    Pulsar__Schema avro = PULSAR__SCHEMA__INIT, *original = unwrap(call, &entry->schema);
+    avro.type = PULSAR__SCHEMA__TYPE__AVRO;
+    avro.definition = (ProtobufCBinaryData){entry->schema.size, (uint8_t *)pulsar_text(entry->schema.text)};
+    set_version(call, entry->id, original != NULL);
+    Pulsar__GetSchemaResponse response = PULSAR__GET_SCHEMA_RESPONSE__INIT;
+    response.request_id = call->request_id;
+    response.schema = original != NULL ? original : &avro;
+    response.schema->name = call->topic.name;
+    response.has_version = true;
+    response.version = (ProtobufCBinaryData){sizeof call->version, call->version};
+    pulsar_send(call->connection, PULSAR__COMMAND__TYPE__GET_SCHEMA_RESPONSE, &response);
+}
+
+static void on_result(void *data, const struct registry_result *result)
+{
+    struct pulsar_call *call = data;
+    if (!pulsar_call_resume(call))
+        return;
+    Pulsar__Command__Type type = call->command->type;
+    bool is_missing = result->status == ERR_UNKNOWN_SCHEMA_SUBJECT || result->status == ERR_UNKNOWN_SCHEMA ||
+                      result->status == ERR_UNKNOWN_SCHEMA_VERSION;
+    if (is_missing && type == PULSAR__COMMAND__TYPE__SUBSCRIBE) {
+        pulsar_call_execute(call);
+    } else if (result->status != 0) {
+        pulsar_call_fail(call, is_missing ? PULSAR__CODE__TOPIC_NOT_FOUND : pulsar_code_of(result->status),
+                         result->message);
+    } else if (result->problem_count > 0) {
+        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA, result->problems[0]);
+    } else if (type == PULSAR__COMMAND__TYPE__GET_SCHEMA && !is_avro(&result->entries[0].schema)) {
+        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA,
+                         "of the schemas that other clients register, Pulsar's can use only Avro without "
+                         "references; consume bytes instead");
+    } else {
+        if (type == PULSAR__COMMAND__TYPE__GET_SCHEMA)
+            send_schema(call, &result->entries[0]);
+        else if (type != PULSAR__COMMAND__TYPE__SUBSCRIBE)
+            set_version(call, result->entries[0].id, call->schema->type != PULSAR__SCHEMA__TYPE__AVRO);
+        else if (call->schema->type == PULSAR__SCHEMA__TYPE__AUTO_CONSUME)
+            call->topic.reads_avro =
+                is_avro(&result->entries[0].schema) && unwrap(call, &result->entries[0].schema) == NULL;
+        pulsar_call_execute(call);
+    }
+}
+
+void pulsar_call_consult_registry(struct pulsar_call *call)
+{
+    const Pulsar__Schema *schema = call->schema;
+    bool subscribes = call->command->type == PULSAR__COMMAND__TYPE__SUBSCRIBE;
+    snprintf(call->subject, sizeof call->subject, "%s-value", call->topic.name);
+    struct registry_request request = {
+        .operation = REGISTRY_READ_VERSION, .subject = call->subject, .version = REGISTRY_LATEST};
+    if (schema == NULL && call->command->get_schema->version.len == PULSAR_VERSION_SIZE) {
+        request.operation = REGISTRY_READ_ID;
+        request.version = 0;
+        request.id = (int32_t)(load_be64(call->command->get_schema->version.data) & INT32_MAX);
+    } else if (schema != NULL && !(subscribes && schema->type == PULSAR__SCHEMA__TYPE__AUTO_CONSUME)) {
+        call->topic.reads_avro = schema->type == PULSAR__SCHEMA__TYPE__AVRO;
+        if (call->topic.reads_avro)
+            bytes_append(&call->schema_text, schema->definition.data, schema->definition.len);
+        else
+            wrap(schema, &call->schema_text);
+        bytes_put_u8(&call->schema_text, 0);
+        request.operation = subscribes ? REGISTRY_CHECK : REGISTRY_REGISTER;
+        request.version = 0;
+        request.schema = (struct registry_schema){.text = (const char *)call->schema_text.data,
+                                                  .size = call->schema_text.size - 1};
+    }
+    call->is_busy = true;
+    registry_submit(&call->connection->base.session, &request, on_result, call);
+}
