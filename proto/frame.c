@@ -72,10 +72,28 @@ static bool is_kafka(const unsigned char *p)
            load_be16(p + 6) <= MAX_VERSION;
 }
 
+static bool is_stomp(const unsigned char *p)
+{
+    size_t size = memcmp(p, "STOMP", 5) == 0 ? 5 : memcmp(p, "CONNECT", 7) == 0 ? 7 : 0;
+
+    return size > 0 && (p[size] == '\n' || p[size] == '\r');
+}
+
+/* Returns true for a Pulsar command without a payload. For Kafka, these bytes would be a Produce request that
+ * is too short for its version. */
+static bool is_pulsar(const unsigned char *p)
+{
+    uint32_t length = load_be32(p);
+
+    return length >= 8 && length <= UINT16_MAX && load_be32(p + 4) == length - 4;
+}
+
 const char *frame_sniff_foreign(const void *data)
 {
     const unsigned char *p = data;
 
+    if (is_stomp(p))
+        return "STOMP";
     if (is_http(p))
         return "HTTP";
     if (is_tls(p))
@@ -84,17 +102,21 @@ const char *frame_sniff_foreign(const void *data)
         return "NATS";
     if (frame_check_lengths(load_le32(p), load_le32(p + HEADER_LENGTH_AT), FRAME_MAX_SIZE) == 0)
         return NULL;
-    return is_kafka(p) ? "Kafka" : NULL;
+    return is_pulsar(p) ? "Pulsar" : is_kafka(p) ? "Kafka" : NULL;
 }
 
 const char *frame_sniff_foreign_to_kafka(const void *data)
 {
     const unsigned char *p = data;
 
+    if (is_stomp(p))
+        return "STOMP";
     if (is_http(p))
         return "HTTP";
     if (is_tls(p))
         return "TLS";
+    if (is_pulsar(p))
+        return "Pulsar";
     if (is_kafka(p))
         return NULL;
     bool frame = frame_check_lengths(load_le32(p), load_le32(p + HEADER_LENGTH_AT), FRAME_MAX_SIZE) == 0;

@@ -99,6 +99,11 @@ static void test_http_tls_and_kafka_bytes_are_detected(void **state)
     assert_sniffed("POST /x HTTP/1.1\r\n", "HTTP");
     assert_sniffed("PRI * HTTP/2.0\r\n", "HTTP");
     assert_sniffed("INFO {\"server_id\"", "NATS");
+    assert_sniffed("CONNECT\naccept-version", "STOMP");
+    assert_sniffed("STOMP\r\nhost", "STOMP");
+    assert_sniffed("CONNECT host:1 HTTP/1.1", "HTTP");
+    assert_sniffed("\0\0\0\x35\0\0\0\x31", "Pulsar");
+    assert_string_equal(frame_sniff_foreign_to_kafka("\0\0\0\x1a\0\0\0\x16"), "Pulsar");
     assert_sniffed(kafka, "Kafka");
     assert_sniffed(kafka_large, "Kafka");
     assert_sniffed(tls, "TLS");
