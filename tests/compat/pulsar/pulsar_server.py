@@ -1,0 +1,82 @@
+"""Installs Apache Pulsar with Maven, and runs it standalone on the loopback interface."""
+import contextlib
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+import urllib.request
+
+from harness import free_port
+from install import CACHE, maven
+from secure import check
+
+install = maven("pulsar/server/pom.xml", "jars-pulsar-server", "pulsar-broker")
+START_TIMEOUT_S = 400
+OPENED = ["java.base/" + package for package in "java.io java.lang java.net java.nio java.util.zip jdk.internal.misc jdk.internal.platform "
+          "sun.net sun.nio.ch".split()] + ["java.management/sun.management", "jdk.management/com.sun.management.internal"]
+SETTINGS = """clusterName=standalone
+bindAddress=127.0.0.1
+advertisedAddress=127.0.0.1
+brokerServicePort=%d
+webServicePort=%d
+allowLoopback=true
+managedLedgerDefaultEnsembleSize=1
+managedLedgerDefaultWriteQuorum=1
+managedLedgerDefaultAckQuorum=1
+diskUsageThreshold=0.99
+diskUsageWarnThreshold=0.99
+loadBalancerEnabled=false
+brokerDeduplicationEnabled=true
+acknowledgmentAtBatchIndexLevelEnabled=true
+defaultRetentionTimeInMinutes=60
+defaultRetentionSizeInMB=-1
+brokerDeleteInactiveTopicsEnabled=false
+"""
+
+
+class PulsarServer:
+    """One node, which deduplicates and retains messages as Flotilla does. `environment` has PULSAR_URL."""
+
+    def __init__(self):
+        self.directory = tempfile.mkdtemp(prefix="flotilla-pulsar-")
+        port, self.http_port = free_port(), free_port()
+        self.environment = dict(os.environ, PULSAR_URL="pulsar://127.0.0.1:%d" % port)
+        with open(os.path.join(self.directory, "standalone.conf"), "w") as file:
+            file.write(SETTINGS % (port, self.http_port))
+        with open(os.path.join(self.directory, "log"), "w") as log:
+            self.process = subprocess.Popen(
+                ["java", "-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *("--add-opens=%s=ALL-UNNAMED" % name for name in OPENED),
+                 "-cp", os.path.join(CACHE, "java", "jars-pulsar-server", "*"), "org.apache.pulsar.PulsarStandaloneStarter",
+                 "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, stdout=log, stderr=log)
+        try:
+            self.wait_until_ready()
+        except BaseException:
+            self.destroy()
+            raise
+
+    def admin(self, method, path, body=None):
+        request = urllib.request.Request("http://127.0.0.1:%d/admin/v2/%s" % (self.http_port, path), body and body.encode(),
+                                         {"Content-Type": "application/json"}, method=method)
+        with urllib.request.urlopen(request, timeout=60) as response:
+            return response.read()
+
+    def wait_until_ready(self):
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while True:
+            with contextlib.suppress(OSError):
+                if b"public/default" in self.admin("GET", "namespaces/public"):
+                    break
+            check(self.process.poll() is None and time.monotonic() < deadline,
+                  "Pulsar did not start: " + open(os.path.join(self.directory, "log")).read()[-1500:])
+            time.sleep(1)
+        self.admin("PUT", "tenants/shop", '{"allowedClusters": ["standalone"]}')
+        self.admin("PUT", "namespaces/shop/eu")
+
+    def create_topic(self, name, partitions):
+        self.admin("PUT", "persistent/public/default/%s/partitions" % name, str(partitions))
+
+    def destroy(self):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.directory)
