@@ -20,9 +20,9 @@ WORKDIR /var/lib/flotilla
 # with the argument `dev`.
 ENV FLOTILLA_DATA_DIR=/var/lib/flotilla/data FLOTILLA_LISTEN_HOST=0.0.0.0 PATH=/usr/local/sbin:/usr/local/bin:/usr/bin
 VOLUME /var/lib/flotilla
-# NATS, AMQP, Kafka protocol, native protocol, peers, SQS, HTTP, RabbitMQ's management API. With several cores, the node also
-# uses the ports that follow 9092, 9192 and 9292; see README.md.
-EXPOSE 4222 5672 9092 9192 9292 9324 9392 15672
+# NATS, AMQP, Pulsar, Kafka protocol, native protocol, peers, SQS, HTTP, RabbitMQ's management API, STOMP. With several cores,
+# the node also uses the ports that follow 9092, 9192 and 9292; see README.md.
+EXPOSE 4222 5672 6650 9092 9192 9292 9324 9392 15672 61613
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["flotilla-healthcheck"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["flotilla-entrypoint"]

@@ -24,8 +24,8 @@ settings: {}
 serviceAccountName: ""
 archiveClaimName: ""
 
-# The ports of the optional protocols, for clients inside Kubernetes: `sqs: 9324`, `nats: 4222`, and `management: 15672`
-# for the management API of RabbitMQ.
+# The ports of the optional protocols, for clients inside Kubernetes: `sqs: 9324`, `nats: 4222`, `stomp: 61613`,
+# `pulsar: 6650`, and `management: 15672` for the management API of RabbitMQ.
 protocols: {}
 
 # Kubernetes rejects a plain change of these after the first install. The guide shows how to enlarge the volumes.

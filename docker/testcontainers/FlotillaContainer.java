@@ -8,7 +8,8 @@ import org.testcontainers.images.builder.Transferable;
 /** Flotilla for Testcontainers. Copy this file into your tests; docs/how-to/develop.md explains it. */
 public class FlotillaContainer extends GenericContainer<FlotillaContainer> {
     private static final Map<String, Integer> PORTS =
-        Map.of("native", 9192, "kafka", 9092, "amqp", 5672, "nats", 4222, "sqs", 9324, "http", 9392, "management", 15672);
+        Map.of("native", 9192, "kafka", 9092, "amqp", 5672, "nats", 4222, "sqs", 9324, "http", 9392, "management", 15672,
+               "stomp", 61613, "pulsar", 6650);
     private static final String COMMAND = "dev --advertise-file /tmp/addresses";
 
     public FlotillaContainer(String image) {

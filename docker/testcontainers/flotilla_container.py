@@ -6,7 +6,8 @@ import tarfile
 from testcontainers.core.container import DockerContainer
 from testcontainers.core.wait_strategies import LogMessageWaitStrategy
 
-PORTS = {"native": 9192, "kafka": 9092, "amqp": 5672, "nats": 4222, "sqs": 9324, "http": 9392, "management": 15672}
+PORTS = {"native": 9192, "kafka": 9092, "amqp": 5672, "nats": 4222, "sqs": 9324, "http": 9392, "management": 15672,
+         "stomp": 61613, "pulsar": 6650}
 
 
 class FlotillaContainer(DockerContainer):

@@ -102,8 +102,8 @@ def check_cores():
 
 
 def check_protocols():
-    specs = render("protocols.sqs=9324,protocols.nats=4222,protocols.management=15672")
-    for name, port in (("sqs", 9324), ("nats", 4222), ("management", 15672)):
+    specs = render("protocols.sqs=9324,protocols.nats=4222,protocols.stomp=61613,protocols.pulsar=6650,protocols.management=15672")
+    for name, port in (("sqs", 9324), ("nats", 4222), ("stomp", 61613), ("pulsar", 6650), ("management", 15672)):
         check(f"{name}://:{port}" in variables(specs)["FLOTILLA_LISTENERS"].split(), f"the pods have no {name} listener")
         check({"name": name, "port": port} in specs["Service/flotilla"]["ports"], f"the service has no {name} port")
 

@@ -64,7 +64,7 @@ native://:9192 kafka://:9092 amqp://:5672 http://:9392
 
 {{/* The variables for .Values.settings. toJson keeps large numbers out of the exponent notation. */}}
 {{- define "flotilla.settings" -}}
-{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "sqs-port" "nats-port" "management-port" "http-port" }}
+{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "sqs-port" "nats-port" "stomp-port" "pulsar-port" "management-port" "http-port" }}
 {{- if hasKey .Values.settings "leader-return-delay" }}
 {{- fail "settings.leader-return-delay: set addressDelaySeconds instead" }}
 {{- end }}
