@@ -117,6 +117,8 @@ static const struct key keys[] = {
      CHOICE, FIELD(counts_backlog), BOOLEAN},
     {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
      CHOICE, FIELD(single_active_consumer), BOOLEAN},
+    {{"key-affinity", "none", "Keeps the messages of a key with one consumer: until it leaves (sticky), or until consumers join or leave (balanced).", false},
+     CHOICE, FIELD(key_affinity), .choices = {"none", "sticky", "balanced"}},
     {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},
      NUMBER, FIELD(rate), LIMIT(1, 1000000000)},
     {{"dedup-window", "none", "Drops a message whose id was already published within this time.", false},

@@ -1,5 +1,6 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
@@ -197,7 +198,7 @@ static bool pass(struct served_queue *q, struct passage *p, enum record_kind kin
     return true;
 }
 
-static int64_t skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
+int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
 {
     /* The index lacks the priorities of aborted records. */
     struct side_index *index =
@@ -219,7 +220,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
     bool is_found = false;
     for (unsigned visited = 0; p.offset < served_queue_end(q); visited++) {
         if (visited % INDEX_SKIP_INTERVAL == 0 &&
-            (p.offset = survey_skip(survey, skip_other_levels(q, level, p.offset), level)) >=
+            (p.offset = survey_skip(survey, backlog_skip_other_levels(q, level, p.offset), level)) >=
                 served_queue_end(q))
             break;
         enum read_result result = served_queue_examine(q, p.offset, NULL, record);
@@ -250,6 +251,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
     if (p.offset > q->state->next[level]) {
         unskip(q, &p);
         timer_defer(q, &p.deferred);
+        searches_note_deferred(q, level, p.deferred.first, p.deferred.end);
         advance(q, level, p.offset, p.count);
     }
     return is_found;
@@ -308,7 +310,7 @@ static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose 
     int64_t offset = q->state->next[level];
     run->range = served_queue_new_range(q, offset, &run->record.facts);
     run->range.end = offset;
-    run->is_open = false;
+    run->is_open = run->is_ahead = false;
     run->limit =
         run->range.key_hash != 0 ? offset + 1 : min_i64(served_queue_end(q), offset + (int64_t)capacity);
     return true;
@@ -328,6 +330,7 @@ static bool find_in_range(struct served_queue *q, const struct range *r, struct 
     }
     run->range = range_in_state(r, r->first, r->first, MESSAGE_READY);
     run->is_open = true;
+    run->is_ahead = false;
     run->limit = r->end;
     return result == READ_DONE;
 }
@@ -374,7 +377,9 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
 
 void run_add(struct served_queue *q, struct run *run)
 {
-    if (!run->is_open)
+    if (run->is_ahead)
+        backlog_skip(q, run->range.end, &run->record.facts);
+    else if (!run->is_open)
         limits_note_taken(q, run->range.end, &run->record.facts);
     run->range.end++;
 }
@@ -395,7 +400,7 @@ bool run_find_more(struct served_queue *q, struct run *run)
 
 void run_take(struct served_queue *q, const struct run *run)
 {
-    if (!run->is_open)
+    if (!run->is_open && !run->is_ahead)
         advance(q, run->range.level, run->range.end, (int64_t)range_count(&run->range));
 }
 
@@ -503,6 +508,68 @@ void backlog_expire(struct served_queue *q)
         expire_ready(q, level);
         expire_at_cursor(q, level, &survey);
     }
+}
+
+/* ---- behind the head ---- */
+
+void backlog_start_run(struct served_queue *q, const struct range *open, struct run *run)
+{
+    const struct message_facts *facts = &run->record.facts;
+    int64_t offset = run->record.run.first_offset;
+    run->range = open != NULL ? range_in_state(open, offset, offset, MESSAGE_READY)
+                              : served_queue_new_range(q, offset, facts);
+    run->range.end = offset;
+    run->is_open = open != NULL;
+    run->is_ahead =
+        open == NULL && (offset != q->state->next[run->range.level] || timer_defers(q, offset, facts));
+    run->limit = offset + 1;
+}
+
+/* The other skipped ranges are for scans and carries. */
+bool backlog_may_skip(const struct served_queue *q)
+{
+    return q->state->skipped.count < SKIPPED_RANGES_MAX / 4 * 3;
+}
+
+bool backlog_may_open(const struct served_queue *q, unsigned level, int64_t offset)
+{
+    return served_queue_capacity(q) > 0 && (offset == q->state->next[level] || backlog_may_skip(q));
+}
+
+void backlog_move_cursors(struct served_queue *q)
+{
+    struct survey survey = {0};
+    struct cached_record record;
+    for (unsigned level = q->state->levels; level-- > 0;)
+        if (q->heads[level].cursor.offset != q->state->next[level])
+            move_cursor(q, level, &survey, &record);
+}
+
+void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uint64_t open_max)
+{
+    const uint64_t *ready = &q->state->open.messages_in[MESSAGE_READY];
+    struct survey survey = {0};
+    struct run run;
+    while (q->state->next[level] < end && *ready < open_max &&
+           find_at_cursor(q, level, TO_LEASE, &survey, &run) && run.range.first < end) {
+        run.limit = min_i64(min_i64(run.limit, end), run.range.first + (int64_t)(open_max - *ready));
+        do
+            run_add(q, &run);
+        while (run_find_more(q, &run));
+        run_take(q, &run);
+        PLAN(q, OPERATION_PUT, .range = run.range);
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+bool backlog_is_blocked(const struct served_queue *q, const struct range *r)
+{
+    return awaits_cursor(q, r) || range_set_blocks_key(&q->state->open, r->key_hash, r->first);
+}
+
+void backlog_expire_run(struct served_queue *q, struct run *run)
+{
+    expire_run(q, run, backlog_is_stale);
 }
 
 /* ---- the head ---- */

@@ -19,7 +19,8 @@ struct run {
     struct range range;          /* The messages that were added. */
     struct cached_record record; /* The message at range.end, which can be added next. */
     bool is_open;                /* True for a part of a ready range, and false for records at a cursor. */
-    int64_t limit;               /* Private: the run must end here. */
+    bool is_ahead; /* Private: the run is one record that its cursor or the timer has not reached. */
+    int64_t limit; /* Private: the run must end here. */
 };
 
 /* Finds the message that is to be leased next. Returns false if there is none, or the step must wait.
@@ -35,6 +36,26 @@ void run_add(struct served_queue *q, struct run *run);
 bool run_find_more(struct served_queue *q, struct run *run);
 /* Moves the cursor past the run. The caller must then open or settle its range. */
 void run_take(struct served_queue *q, const struct run *run);
+
+/* ---- messages behind the head, for delivery/search.c ---- */
+
+/* Makes a run of `run->record`, which is in the ready range `open`, or else is due and in the backlog. The
+ * latter needs backlog_may_open. */
+void backlog_start_run(struct served_queue *q, const struct range *open, struct run *run);
+/* Returns true if the queue has the capacity to open this record of the backlog. */
+bool backlog_may_open(const struct served_queue *q, unsigned level, int64_t offset);
+/* Returns false at the limit on the records that consumers take out of order. */
+bool backlog_may_skip(const struct served_queue *q);
+/* Moves each cursor to a ready message. */
+void backlog_move_cursors(struct served_queue *q);
+/* Moves the cursor to `end` by opening the ready messages before it, until `open_max` of them are open. */
+void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uint64_t open_max);
+/* Returns an offset from `offset` on, such that no record between the two has this level. */
+int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset);
+/* Returns true if the ready range must wait for an earlier message of its key, under order by key. */
+bool backlog_is_blocked(const struct served_queue *q, const struct range *r);
+/* Dead-letters the run, whose record is stale. */
+void backlog_expire_run(struct served_queue *q, struct run *run);
 
 /* Returns true if the message is too old to be leased. */
 bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record);

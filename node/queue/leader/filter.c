@@ -49,6 +49,14 @@ int filter_create(const char *text, struct filter **filter, char *message, size_
     return status;
 }
 
+int filter_create_jms(const char *text, struct filter **filter, char *message, size_t message_size)
+{
+    struct filter f = {0};
+    int status = selector_compile_jms(text, &f.selector, message, message_size);
+    *filter = status == 0 ? memory_dup(&f, sizeof(f)) : NULL;
+    return status;
+}
+
 void filter_destroy(struct filter *f)
 {
     if (f == NULL)

@@ -6,6 +6,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
@@ -316,6 +317,14 @@ static void on_start_searched(void *data)
     leader_read_definitions(data);
 }
 
+static void on_operation(void *data, const struct operation *op)
+{
+    retention_note_operation(data, op);
+    struct served_queue *q = leader_find_queue(data, op->queue_id);
+    if (q != NULL)
+        searches_note_operation(q, op);
+}
+
 struct leader *leader_create(struct queue_replica *replica, uint64_t term, const struct queue_table *table)
 {
     struct leader *l = memory_zalloc(sizeof(*l));
@@ -330,7 +339,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     l->fresh_end = l->end;
     retention_inherit(l);
     plan_init(&l->plan, l->log, table);
-    l->plan.observer = retention_note_operation;
+    l->plan.observer = on_operation;
     l->plan.observer_data = l;
     outputs_init(&l->outputs, &l->plan, l->log, replica->host);
     l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
@@ -345,6 +354,7 @@ static void destroy_queue(void *q)
 
 void leader_destroy(struct leader *l)
 {
+    l->plan.observer = NULL; /* It searches the queues. */
     sorted_set_clear(&l->queues, destroy_queue);
     outputs_close(&l->outputs);
     record_cache_destroy(l->records);

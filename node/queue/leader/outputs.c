@@ -183,6 +183,7 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
     Flotilla__QueueAvailable available = FLOTILLA__QUEUE_AVAILABLE__INIT;
     Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
     Flotilla__QueueAdvisory advisory = FLOTILLA__QUEUE_ADVISORY__INIT;
+    Flotilla__QueueActive active = FLOTILLA__QUEUE_ACTIVE__INIT;
     frame.body_case = o->kind;
     switch (o->kind) {
     case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
@@ -198,6 +199,10 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
         frame.available = &available;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_ACTIVE:
+        active.is_active = o->is_active;
+        frame.active = &active;
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_DETACHED:
         detached.error = result->error;

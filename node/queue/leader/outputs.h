@@ -31,7 +31,7 @@ struct output {
     struct queue_stats *stats;    /* Owned; may be NULL. */
     struct bytes verdicts;        /* Or the body of an advisory. */
     struct bytes held_ms;         /* Of int64_t. */
-    bool is_repeated;
+    bool is_repeated, is_active;
     size_t payload_bytes; /* Read-only. */
 
     struct bytes ranges, runs, slices, holders; /* This field and the following ones are private. */

@@ -9,6 +9,7 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/replay.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
@@ -76,6 +77,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->min_end = queue_state_highest_cursor(q->state);
     served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
     limits_configure(q);
+    searches_restart(q);
     holders_configure(q);
 }
 
@@ -122,6 +124,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     list_init(&q->takes);
     list_init(&q->watches);
     q->limits = limits_create();
+    q->searches = searches_create();
     q->holders = holders_create(q);
     served_queue_reset_position(q);
     leases_limit_waits(q);
@@ -158,6 +161,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     requests_fail(q, error);
     takes_fail(q, error);
     holders_destroy(q, error);
+    searches_destroy(q);
     limits_destroy(q->limits);
     latest_reset(q);
     filter_destroy(q->filter);

@@ -25,6 +25,7 @@ struct holders;
 struct latest;
 struct limits;
 struct recent_ids;
+struct searches;
 
 /* The facts about a message at the head that the leader needs without its record. */
 struct head {
@@ -100,6 +101,7 @@ struct served_queue {
     } stall;
     struct carry carry;
     struct holders *holders;
+    struct searches *searches;
     struct limits *limits;
     struct latest *latest; /* Private to delivery/latest.c. */
     struct list requests;
@@ -140,7 +142,8 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
                           .sequence_base = r->sequence_base,
                           .carried_by = r->carried_by,
                           .body_size = r->body_size,
-                          .key_hash = r->key_hash};
+                          .key_hash = r->key_hash,
+                          .affinity_hash = r->affinity_hash};
 }
 
 /* Adds an operation to the plan. This invalidates pointers to the queue's ranges. */

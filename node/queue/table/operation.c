@@ -4,10 +4,11 @@
 #include "proto/queue/edit.h"
 
 static const uint8_t argument_counts[OPERATION_TYPES] = {
-    [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
-    [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
-    [OPERATION_PURGE] = 1,  [OPERATION_KEEP] = 1,   [OPERATION_CARRY] = 2,   [OPERATION_OWNER] = 4,
-    [OPERATION_SEEK] = 1,   [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 3,    [OPERATION_REWIND] = 1,
+    [OPERATION_CREATE] = 2,   [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
+    [OPERATION_TIMER] = 3,    [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
+    [OPERATION_PURGE] = 1,    [OPERATION_KEEP] = 1,   [OPERATION_CARRY] = 2,   [OPERATION_OWNER] = 4,
+    [OPERATION_SEEK] = 1,     [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 3,    [OPERATION_REWIND] = 1,
+    [OPERATION_UNASSIGN] = 1,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */
@@ -28,12 +29,13 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(13, carried_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                           \
     X(14, sequence_base, uint64_t, UINT64_MAX)                                                               \
     X(15, is_visibility, bool, 1)                                                                            \
-    X(16, is_acknowledged, bool, 1)
-enum { RANGE_FIELD_COUNT = 17 };
+    X(16, is_acknowledged, bool, 1)                                                                          \
+    X(19, affinity_hash, uint64_t, UINT64_MAX)
+enum { RANGE_FIELD_COUNT = 20 };
 
 static bool has_range(enum operation_type type)
 {
-    return type == OPERATION_PUT || type == OPERATION_SKIP;
+    return type == OPERATION_PUT || type == OPERATION_SKIP || type == OPERATION_ASSIGN;
 }
 
 static void put_number(struct bytes *out, int64_t value)

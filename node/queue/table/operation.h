@@ -14,18 +14,20 @@ enum operation_type {
     OPERATION_DEFER, /* Leaves `count` passed records, from `first` on and due by a position, to the timer. */
     OPERATION_TIMER, /* Moves the timer, which passes `count` deferred records. */
     OPERATION_PUT,   /* Opens a range or replaces its state. */
-    OPERATION_SETTLE, /* Removes the open ranges between two offsets, and adds the distance to a total. */
-    OPERATION_SKIP,   /* Marks a range as taken up before a cursor has reached it. */
-    OPERATION_UNSKIP, /* Removes that mark, because a cursor has passed the range. */
-    OPERATION_COUNT,  /* Adds to a total. */
-    OPERATION_PURGE,  /* Settles everything below an offset that is neither leased nor moving. */
-    OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
-    OPERATION_CARRY,  /* Voids the records below an offset, including `count` deferred ones. */
-    OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
-    OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. */
-    OPERATION_RETAIN, /* Adds a range to the retained offsets, or takes it out. */
-    OPERATION_MARK,   /* Replaces the queue's marks. */
-    OPERATION_REWIND, /* Moves the only cursor back over records that the filter has excluded. */
+    OPERATION_SETTLE,   /* Removes the open ranges between two offsets, and adds the distance to a total. */
+    OPERATION_SKIP,     /* Marks a range as taken up before a cursor has reached it. */
+    OPERATION_UNSKIP,   /* Removes that mark, because a cursor has passed the range. */
+    OPERATION_COUNT,    /* Adds to a total. */
+    OPERATION_PURGE,    /* Settles everything below an offset that is neither leased nor moving. */
+    OPERATION_KEEP,     /* Sets the start of the window for duplicate detection. */
+    OPERATION_CARRY,    /* Voids the records below an offset, including `count` deferred ones. */
+    OPERATION_OWNER,    /* Names the exclusive or the single active consumer. */
+    OPERATION_SEEK,     /* Restarts the queue at an offset, without open messages. */
+    OPERATION_RETAIN,   /* Adds a range to the retained offsets, or takes it out. */
+    OPERATION_MARK,     /* Replaces the queue's marks. */
+    OPERATION_REWIND,   /* Moves the only cursor back over records that the filter has excluded. */
+    OPERATION_ASSIGN,   /* Adds or replaces an entry of the queue's `assignments`. */
+    OPERATION_UNASSIGN, /* Removes one. */
     OPERATION_TYPES,
 };
 
@@ -74,9 +76,9 @@ struct operation {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
         struct queue_marks marks;
-        int64_t offset;       /* PURGE, KEEP, SEEK and REWIND. */
+        int64_t offset;       /* PURGE, KEEP, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
-        struct range range;   /* PUT and SKIP. */
+        struct range range;   /* PUT, SKIP and ASSIGN. */
     };
 };
 

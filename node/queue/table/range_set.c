@@ -30,6 +30,10 @@ static int compare(enum range_order order, const struct range *a, const struct r
         result = COMPARE(a->key_hash, b->key_hash);
     else if (order == RANGES_CARRIED)
         result = COMPARE(range_first_record(a), range_first_record(b));
+    else if (order == RANGES_BY_AFFINITY && a->affinity_hash != b->affinity_hash)
+        result = COMPARE(a->affinity_hash, b->affinity_hash);
+    else if (order == RANGES_BY_AFFINITY)
+        result = COMPARE(a->state, b->state);
     else if (order == RANGES_BY_HOLDER)
         result = holder_id_compare(&a->holder, &b->holder);
     else if (order == RANGES_READY && a->level != b->level)
@@ -234,6 +238,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
                (r->state == MESSAGE_READY && r->is_visibility && r->duration_ms != 0);
     case RANGES_CARRIED:
         return r->carried_by != 0;
+    case RANGES_BY_AFFINITY:
+        return r->affinity_hash != 0 && (r->state == MESSAGE_LEASED || r->state == MESSAGE_DELAYED);
     case RANGES_BY_HOLDER:
         return r->state == MESSAGE_LEASED;
     case RANGES_READY:
@@ -338,9 +344,10 @@ void range_set_clear(struct range_set *set)
 /* Messages with the same key stay apart, because only the first of them can be ready for a lease. */
 static bool can_merge(const struct range *a, const struct range *b)
 {
-    return a->state == b->state && a->level == b->level && a->reason == b->reason &&
-           a->is_visibility == b->is_visibility && a->is_acknowledged == b->is_acknowledged &&
-           a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
+    return a->state == b->state && a->affinity_hash == b->affinity_hash && a->level == b->level &&
+           a->reason == b->reason && a->is_visibility == b->is_visibility &&
+           a->is_acknowledged == b->is_acknowledged && a->deliveries == b->deliveries &&
+           a->failures == b->failures && a->body_size == b->body_size &&
            a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&

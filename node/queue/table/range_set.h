@@ -33,8 +33,9 @@ struct range {
     uint64_t sequence_base;
     /* After a carry, the records are this many offsets later in the log. The messages keep their offsets. */
     int64_t carried_by;
-    uint32_t body_size; /* Of each message. Only queues with `max-bytes` record it. */
-    uint64_t key_hash;  /* Only queues with order by key record it. */
+    uint32_t body_size;     /* Of each message. Only queues with `max-bytes` record it. */
+    uint64_t key_hash;      /* Only queues with order by key record it. */
+    uint64_t affinity_hash; /* The key hash of messages that were last leased under key affinity. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
      * time of a delayed message that has not been delivered yet, or with `is_visibility`, the time at which a
      * message without further attempts departs. In a JetStream consumer, the rank of a returned message. */
@@ -68,6 +69,7 @@ enum range_order {
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
     RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
     RANGES_CARRIED,       /* Carried ones, by the offset of their records. */
+    RANGES_BY_AFFINITY,   /* Leased and delayed ones with an affinity hash, by that hash and their state. */
     RANGES_BY_HOLDER,     /* Leased ones. */
     RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
     RANGES_RETURNED, /* Ready ones that only the visibility timeouts of later ranges of their key block. */

@@ -18,6 +18,7 @@ static void destroy_queue(void *item)
     struct queue_state *q = item;
     range_set_clear(&q->open);
     range_set_clear(&q->skipped);
+    range_set_clear(&q->assignments);
     offset_set_clear(&q->retained);
     free(q->spans);
     free(q);
@@ -59,7 +60,7 @@ static uint64_t state_size_bytes(const struct queue_state *q)
 {
     uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
     ranges = q->open.count > ranges ? q->open.count : ranges;
-    return (ranges + q->skipped.count) * RANGE_BYTES + q->open.detail_bytes +
+    return (ranges + q->skipped.count + q->assignments.count) * RANGE_BYTES + q->open.detail_bytes +
            q->retained.runs * RETAINED_RUN_BYTES;
 }
 
@@ -339,6 +340,13 @@ static int change(struct queue_state *q, const struct operation *op)
     case OPERATION_UNSKIP:
         range_set_remove(&q->skipped, op->unskip.first, op->unskip.end);
         return 0;
+    case OPERATION_ASSIGN:
+        return put(q, &q->assignments, &op->range);
+    case OPERATION_UNASSIGN:
+        if (op->offset == INT64_MAX)
+            return ERR_CORRUPT;
+        range_set_remove(&q->assignments, op->offset, op->offset + 1);
+        return 0;
     case OPERATION_RETAIN:
         (op->retain.adds ? offset_set_add : offset_set_remove)(&q->retained, op->retain.first,
                                                                op->retain.end);
@@ -440,6 +448,7 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
         operation_encode(&owner, out);
     snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
+    snapshot_ranges(&q->assignments, OPERATION_ASSIGN, q->id, out);
 }
 
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out)

@@ -70,6 +70,7 @@ struct queue_state {
 
     struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
+    struct range_set assignments; /* The consumers of keys. leader/delivery/affinity.c defines the entries. */
 
     unsigned levels;
     int64_t next[]; /* The cursor of each priority level. */

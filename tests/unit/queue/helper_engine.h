@@ -130,7 +130,7 @@ struct rig_message {
     int64_t due_in_ms;
     const char *priority, *ttl;
     size_t body_size;
-    const char *subject;
+    const char *subject, *correlation_id;
 };
 
 void rig_record_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,

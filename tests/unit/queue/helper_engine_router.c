@@ -124,7 +124,7 @@ static size_t add_header(struct record_header *header, const char *name, const c
 void rig_stage(struct rig *r, struct rig_message m)
 {
     static const unsigned char body[4096];
-    struct record_header headers[6];
+    struct record_header headers[7];
     char due[24];
     snprintf(due, sizeof(due), "%" PRId64, rig_now_ms(r) + m.due_in_ms);
     size_t count = add_header(headers, HEADER_DUE, m.due_in_ms != 0 ? due : NULL);
@@ -133,6 +133,7 @@ void rig_stage(struct rig *r, struct rig_message m)
     count += add_header(headers + count, HEADER_TTL, m.ttl);
     count += add_header(headers + count, "color", m.color);
     count += add_header(headers + count, HEADER_ROUTING_KEY, m.subject);
+    count += add_header(headers + count, HEADER_CORRELATION_ID, m.correlation_id);
     batch_builder_add(&r->builder, 1, m.key, m.key != NULL ? strlen(m.key) : 0, body, m.body_size, headers,
                       count);
 }

@@ -1,10 +1,12 @@
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/replay.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
@@ -160,10 +162,14 @@ static bool find_run(struct served_queue *q, const struct range *after, bool is_
            (is_visibility && after != NULL && backlog_find_returned(q, run));
 }
 
-bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
+static bool may_lease(struct served_queue *q)
 {
-    if (is_paused(q) || holders_await_predecessor(q) || in_flight_allowance(q) == 0 ||
-        !find_run(q, after, is_visibility, run) || pending_allowance(q, run) == 0 || !replay_allows(q, run))
+    return !is_paused(q) && !holders_await_predecessor(q) && in_flight_allowance(q) > 0;
+}
+
+static bool may_lease_run(struct served_queue *q, const struct run *run)
+{
+    if (pending_allowance(q, run) == 0 || !replay_allows(q, run))
         return false;
     if (rate_allowance(q) > 0)
         return true;
@@ -171,13 +177,35 @@ bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_vi
     return false;
 }
 
+/* Returns true if the run has become a dead letter, or has changed otherwise. */
+static bool ends_instead(struct served_queue *q, const struct run *run)
+{
+    return run->is_open &&
+           (leases_end_grace(q, run->range.first) || leases_end_exhausted(q, run->range.first));
+}
+
+bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
+{
+    return may_lease(q) && find_run(q, after, is_visibility, run) && affinity_allows_take(q, run) &&
+           may_lease_run(q, run);
+}
+
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
     while (dispatch_peek(q, after, is_visibility, run))
-        if (!run->is_open ||
-            !(leases_end_grace(q, run->range.first) || leases_end_exhausted(q, run->range.first)))
+        if (!ends_instead(q, run))
             return true;
     return false;
+}
+
+/* Works like search_find, but only if the queue may lease the message now. */
+static struct holder *find_for(struct served_queue *q, struct holder *h, bool may_redirect, struct run *run)
+{
+    struct holder *target;
+    while (may_lease(q) && (target = search_find(q, h, may_redirect, run)) != NULL && may_lease_run(q, run))
+        if (!ends_instead(q, run))
+            return target;
+    return NULL;
 }
 
 static struct credit *usable_credit(struct holder *h)
@@ -193,6 +221,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     struct range lease = range_in_state(&run->range, run->range.first, run->range.end, MESSAGE_LEASED);
     lease.deliveries += lease.deliveries < UINT32_MAX;
     lease.holder = terms->holder;
+    lease.affinity_hash = affinity_key(q, &run->record);
     lease.is_visibility = terms->is_visibility;
     lease.duration_ms = terms->duration_ms;
     lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
@@ -207,7 +236,8 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
         replay_note_lease(q, run);
         run_add(q, run);
     } while (range_count(&run->range) < limit && credit_is_left(credit) && !output_is_full(delivery) &&
-             run_find_more(q, run) && !backlog_is_stale(q, &run->record) && replay_allows(q, run));
+             run_find_more(q, run) && !backlog_is_stale(q, &run->record) && replay_allows(q, run) &&
+             affinity_key(q, &run->record) == lease.affinity_hash);
     run_take(q, run);
     lease.end = run->range.end;
     PLAN(q, OPERATION_PUT, .range = lease);
@@ -237,6 +267,8 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
         suspects_add_to_pull(q, credit, &lease);
     else
         suspects_add_to_holder(q, h, &lease);
+    affinity_note_lease(q, h, &lease);
+    search_note_lease(q, h->search, &lease);
     if (output_is_full(h->delivery))
         end_delivery(q, h);
     return range_count(&lease);
@@ -258,13 +290,14 @@ static uint64_t share_per_turn(const struct served_queue *q)
 }
 
 /* A last attempt waits for its consumer's other messages, so it prefers a holder without any. */
-static struct holder *next_holder(const struct served_queue *q, const struct run *run)
+static struct holder *prefer_idle(const struct served_queue *q, struct holder *first, const struct run *run)
 {
     const struct sorted_set *eligible = &q->holders->eligible;
-    struct holder *first = eligible->items[0];
-    for (size_t i = 0; i < eligible->count && i < IDLE_SEARCH_MAX && suspects_is_alone(q, &run->range); i++) {
+    if (!suspects_is_alone(q, &run->range) || affinity_key(q, &run->record) != 0)
+        return first;
+    for (size_t i = 0; i < eligible->count && i < IDLE_SEARCH_MAX; i++) {
         struct holder *h = eligible->items[i];
-        if (h->priority == first->priority && leases_of(q, &h->id, 0) == NULL)
+        if (h->priority == first->priority && h->search == first->search && leases_of(q, &h->id, 0) == NULL)
             return h;
     }
     return first;
@@ -274,18 +307,39 @@ static void lease_messages(struct served_queue *q)
 {
     struct holders *hs = q->holders;
     uint64_t share = share_per_turn(q), taken = 0;
-    struct run run;
-    while (hs->eligible.count > 0 && dispatch_has_capacity(q) && dispatch_find(q, NULL, false, &run)) {
-        struct holder *h = next_holder(q, &run);
+    struct holder *next, *served = NULL;
+    int32_t priority = INT32_MAX; /* The holders up to this priority and turn have found no message. */
+    uint64_t turn = 0;
+    while ((next = holders_next_eligible(q, priority, turn)) != NULL && dispatch_has_capacity(q)) {
+        struct run run;
+        bool was_waiting = search_is_waiting(q, next->search);
+        struct holder *h = find_for(q, next, true, &run);
+        if (h == NULL && searches_are_alike(q))
+            break;
+        if (h == NULL) {
+            priority = next->priority;
+            turn = next->turn;
+            /* A long search must not be the first to use the event loop's time in every pass. */
+            if (!was_waiting && search_is_waiting(q, next->search))
+                holder_end_turn(q, next);
+            continue;
+        }
+        h = prefer_idle(q, h, &run);
+        if (h != served && taken > 0) {
+            holder_end_turn(q, served);
+            taken = 0;
+        }
+        served = h;
+        bool has_key = affinity_key(q, &run.record) != 0; /* New keys go to the holders in turn. */
         taken += lease_run(q, h, &run, share - taken);
         plan_checkpoint(&q->leader->plan);
-        if (taken == share || usable_credit(h) == NULL || !holder_may_lease(q, h)) {
+        if (taken == share || has_key || usable_credit(h) == NULL || !holder_may_lease(q, h)) {
             holder_end_turn(q, h);
             taken = 0;
         }
     }
     if (taken > 0)
-        holder_end_turn(q, hs->eligible.items[0]);
+        holder_end_turn(q, served);
     while (!list_empty(&hs->delivering))
         end_delivery(q, LIST_ITEM(list_first(&hs->delivering), struct holder, delivering));
 }
@@ -293,14 +347,21 @@ static void lease_messages(struct served_queue *q)
 static void announce_messages(struct served_queue *q)
 {
     struct list *awaiting = &q->holders->awaiting;
-    struct run run;
-    if (list_empty(awaiting) || !dispatch_find(q, NULL, false, &run))
-        return;
+    const struct search *found = NULL; /* It has a message that any of its holders may take. */
     for (struct list *node = list_first(awaiting), *next; node != awaiting; node = next) {
         next = node->next;
         struct holder *h = LIST_ITEM(node, struct holder, awaiting);
+        struct run run;
         if (!holder_may_lease(q, h))
             continue;
+        if (h->search != found) {
+            if (find_for(q, h, false, &run) == NULL) {
+                if (searches_are_alike(q))
+                    return;
+                continue;
+            }
+            found = affinity_key(q, &run.record) == 0 ? h->search : NULL;
+        }
         struct recipient to = holder_recipient(q, h);
         outputs_push(&q->leader->outputs, output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE));
         list_remove(node);
@@ -310,6 +371,7 @@ static void announce_messages(struct served_queue *q)
 void dispatch_messages(struct served_queue *q)
 {
     struct list *resending = &q->holders->resending;
+    searches_begin_pass(q);
     while (!list_empty(resending) && !q->is_waiting)
         resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
     refill(q);
@@ -322,27 +384,34 @@ void dispatch_messages(struct served_queue *q)
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)
 {
+    const struct queue_log *log = q->leader->log;
     struct list *polling = &q->holders->polling;
     for (struct list *node = list_first(polling), *next; node != polling; node = next) {
         next = node->next;
         struct holder *h = LIST_ITEM(node, struct holder, polling);
-        bool may_get_more = (is_waiting && !(is_stalled && h->poll.notify)) ||
+        bool is_searching = search_is_waiting(q, h->search) &&
+                            !(h->poll.notify && env_now_ns(log->env) < log->stalled_until_ns);
+        bool may_get_more = (is_waiting && !(is_stalled && h->poll.notify)) || is_searching ||
                             h->poll.after_append > q->leader->replica->appends_completed;
         if (h->unsent.count > 0 || (may_get_more && credit_is_left(&h->poll.credit)))
             continue;
         if (h->poll.notify)
             leader_wake(q->leader); /* A message may be available already. */
-        holder_end_poll(q, h, 0, stats_ready(q));
+        /* A client that saw ready messages would poll again, although they are all for other holders. */
+        bool is_exhausted = !search_is_at_head(h->search) && credit_is_left(&h->poll.credit);
+        holder_end_poll(q, h, 0, is_exhausted ? 0 : stats_ready(q));
     }
 }
 
 uint64_t dispatch_demand(const struct served_queue *q)
 {
     const struct holders *hs = q->holders;
-    if (is_paused(q) || hs->active_must_wait || q->settings.ordered_by_key)
+    if (is_paused(q) || hs->active_must_wait || q->settings.ordered_by_key || q->state->assignments.count > 0)
         return 0;
     uint64_t demand = 0;
-    for (size_t i = 0; i < hs->eligible.count && demand < allowance(q); i++)
-        demand += (uint64_t)usable_credit(hs->eligible.items[i])->messages;
+    for (size_t i = 0; i < hs->eligible.count && demand < allowance(q); i++) {
+        struct holder *h = hs->eligible.items[i];
+        demand += search_is_at_head(h->search) ? (uint64_t)usable_credit(h)->messages : 0;
+    }
     return demand < allowance(q) ? demand : allowance(q);
 }

@@ -23,7 +23,7 @@ struct lease_terms {
 
 /* Returns false, and schedules another pass, if too many deliveries wait for a commit. */
 bool dispatch_has_capacity(struct served_queue *q);
-/* Works like backlog_find, but returns false unless the queue may lease a message now. */
+/* Works like backlog_find, but returns false unless the queue may lease that message to a take now. */
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
 /* Works like dispatch_find, but may also find a message that the next consumer would make a dead letter. */
 bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);

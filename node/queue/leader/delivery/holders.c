@@ -1,5 +1,7 @@
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -27,7 +29,7 @@ static int compare_turn(const void *key, const void *item)
     return (a->turn > b->turn) - (a->turn < b->turn);
 }
 
-static struct holder *find_holder(const struct served_queue *q, const struct holder_id *id)
+struct holder *holders_find(const struct served_queue *q, const struct holder_id *id)
 {
     return sorted_set_find(&q->holders->all, id, compare_id);
 }
@@ -60,7 +62,7 @@ bool holder_may_lease(const struct served_queue *q, const struct holder *h)
     const struct holders *hs = q->holders;
     if (!list_empty(&h->paused))
         return false;
-    return !q->settings.single_active_consumer || (hs->active != NULL ? h == hs->active : !h->is_consumer);
+    return !hs->is_single_active || (hs->active != NULL ? h == hs->active : !h->is_consumer);
 }
 
 /* Returns the first lease of the holder that follows `id`, or NULL. */
@@ -71,7 +73,7 @@ static const struct range *lease_after_holder(const struct range_set *open, stru
 
 static bool delays_successor(const struct served_queue *q, const struct holder_id *id)
 {
-    const struct holder *h = find_holder(q, id);
+    const struct holder *h = holders_find(q, id);
     return h == NULL || (h != q->holders->active && (!h->has_handed_over || q->settings.ordered_by_key));
 }
 
@@ -85,6 +87,21 @@ bool holders_await_predecessor(struct served_queue *q)
         r = lease_after_holder(&q->state->open, r->holder);
     hs->active_must_wait = r != NULL;
     return hs->active_must_wait;
+}
+
+struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn)
+{
+    const struct sorted_set *eligible = &q->holders->eligible;
+    struct holder probe; /* The comparison reads only these fields, and the struct is large. */
+    probe.priority = priority;
+    probe.turn = turn + 1;
+    size_t index = sorted_set_position(eligible, &probe, compare_turn);
+    return index < eligible->count ? eligible->items[index] : NULL;
+}
+
+bool holder_is_eligible(const struct served_queue *q, const struct holder *h)
+{
+    return sorted_set_find(&q->holders->eligible, h, compare_turn) != NULL;
 }
 
 void holder_update(struct served_queue *q, struct holder *h)
@@ -126,24 +143,49 @@ static void record_owner(struct served_queue *q)
         plan_add(&q->leader->plan, &op);
 }
 
+static void report_role(struct served_queue *q, struct holder *h)
+{
+    bool is_active = h == q->holders->active;
+    if (!h->is_failover || !h->is_attached ||
+        h->reported_role == (is_active ? FAILOVER_ACTIVE : FAILOVER_STANDBY))
+        return;
+    h->reported_role = is_active ? FAILOVER_ACTIVE : FAILOVER_STANDBY;
+    struct recipient to = holder_recipient(q, h);
+    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_ACTIVE);
+    o->is_active = is_active;
+    outputs_push(&q->leader->outputs, o);
+}
+
 static void choose_active(struct served_queue *q)
 {
     struct holders *hs = q->holders;
     struct holder *best = NULL;
-    for (size_t i = 0; q->settings.single_active_consumer && hs->absent_owner == NULL && i < hs->all.count;
-         i++) {
+    bool is_single = q->settings.single_active_consumer || hs->failovers > 0 ||
+                     (hs->absent_owner != NULL && !q->state->owner_is_exclusive);
+    for (size_t i = 0; is_single && hs->absent_owner == NULL && i < hs->all.count; i++) {
         struct holder *h = hs->all.items[i];
         if (h->is_attached && h->is_consumer && (best == NULL || takes_precedence(q, h, best)))
             best = h;
     }
-    bool is_same = best == hs->active;
+    bool is_same = best == hs->active && is_single == hs->is_single_active;
     hs->active = best;
+    hs->is_single_active = is_single;
     record_owner(q);
     if (is_same)
         return;
     hs->active_must_wait = best != NULL;
-    for (size_t i = 0; i < hs->all.count; i++)
+    searches_restart(q);
+    for (size_t i = 0; i < hs->all.count; i++) {
         holder_update(q, hs->all.items[i]);
+        report_role(q, hs->all.items[i]);
+    }
+}
+
+static void set_failover(struct holders *hs, struct holder *h, bool is_failover)
+{
+    hs->failovers = hs->failovers - h->is_failover + is_failover;
+    h->is_failover = is_failover;
+    h->reported_role = FAILOVER_UNREPORTED;
 }
 
 /* ---- life cycle ---- */
@@ -220,7 +262,11 @@ static void remove_holder(struct served_queue *q, struct holder *h)
 {
     disconnect(q, h, 0);
     leases_revoke(q, &h->id);
-    if (q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
+    bool was_failover = h->is_failover;
+    set_failover(q->holders, h, false);
+    affinity_leave(q, h);
+    search_release(q, h);
+    if (was_failover || q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
         choose_active(q);
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
 }
@@ -245,6 +291,14 @@ struct holders *holders_create(struct served_queue *q)
         begin_grace(q, hs, add_holder(hs, &r->holder));
     if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)
         begin_grace(q, hs, add_holder(hs, &q->state->owner));
+    const struct range_set *assignments = &q->state->assignments;
+    for (const struct range *r = range_set_first(assignments, RANGES_BY_HOLDER); r != NULL;
+         r = lease_after_holder(assignments, r->holder)) {
+        struct holder *h = sorted_set_find(&hs->all, &r->holder, compare_id);
+        if (h == NULL)
+            begin_grace(q, hs, h = add_holder(hs, &r->holder));
+        affinity_inherit(hs, h, r);
+    }
     return hs;
 }
 
@@ -277,6 +331,7 @@ void holders_configure(struct served_queue *q)
     struct holders *hs = q->holders;
     if (q->settings.paused != QUEUE_RUNNING)
         breaker_reset(&hs->breaker);
+    affinity_update(q);
     choose_active(q);
 }
 
@@ -371,7 +426,7 @@ void holders_inherit_trip(struct served_queue *q)
 
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range)
 {
-    struct holder *h = find_holder(q, id);
+    struct holder *h = holders_find(q, id);
     if (h == NULL || !h->is_attached)
         return;
     struct recipient to = holder_recipient(q, h);
@@ -420,12 +475,35 @@ static void become_consumer(struct served_queue *q, struct holder *h, bool is_ex
         served_queue_set_flag(q, QUEUE_HAD_CONSUMER, true);
 }
 
-/* Returns 0, or the error with which the attach fails. `h` is NULL for a new holder. */
-static int check_attach(const struct served_queue *q, const struct holder *h,
-                        const Flotilla__QueueAttach *attach)
+static uint32_t count_members(const struct holders *hs)
+{
+    return hs->members[KEY_AFFINITY_NONE] + hs->members[KEY_AFFINITY_STICKY] +
+           hs->members[KEY_AFFINITY_BALANCED];
+}
+
+/* Returns the reason why the consumer cannot join the other members, or NULL. A setting decides for all. */
+static const char *find_conflict(const struct served_queue *q, const Flotilla__QueueAttach *attach)
 {
     const struct holders *hs = q->holders;
-    if (!lease_ranges_are_valid(attach->held, attach->n_held))
+    uint32_t others = count_members(hs), failovers = hs->failovers,
+             balanced = hs->members[KEY_AFFINITY_BALANCED];
+    if (!q->settings.single_active_consumer && failovers != (attach->is_failover ? others : 0))
+        return attach->is_failover
+                   ? "a failover consumer cannot join the queue's other consumers; close them first"
+                   : "the queue has failover consumers; use that type too, or close them first";
+    bool is_balanced = attach->affinity == KEY_AFFINITY_BALANCED;
+    if (q->settings.key_affinity == KEY_AFFINITY_NONE && balanced != (is_balanced ? others : 0))
+        return is_balanced ? "a key-shared consumer cannot join the queue's other consumers; close them first"
+                           : "the queue has key-shared consumers; use that type too, or close them first";
+    return NULL;
+}
+
+/* Returns 0, or the error with which the attach fails. It may set `reason`. `h` is NULL for a new holder. */
+static int check_attach(const struct served_queue *q, const struct holder *h,
+                        const Flotilla__QueueAttach *attach, const char **reason)
+{
+    const struct holders *hs = q->holders;
+    if (!lease_ranges_are_valid(attach->held, attach->n_held) || attach->affinity > KEY_AFFINITY_BALANCED)
         return ERR_INVALID_ARGUMENT;
     if (attach->is_consumer && (q->state->flags & QUEUE_DOOMED) != 0 && unused_is_doomed(q))
         return ERR_UNKNOWN_QUEUE;
@@ -433,11 +511,15 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         return ERR_OVERLOADED;
     /* The router repeats the request, so the result depends on whether the owner returns. */
     if (attach->is_consumer && hs->absent_owner != NULL && hs->absent_owner != h &&
-        (attach->is_exclusive || q->state->owner_is_exclusive))
+        (attach->is_exclusive || q->state->owner_is_exclusive ||
+         !(attach->is_failover || q->settings.single_active_consumer)))
         return ERR_QUEUE_LOADING;
     uint32_t others = hs->consumers - (h != NULL && h->is_consumer);
     if (attach->is_consumer && others > 0 && (attach->is_exclusive || hs->exclusive != NULL))
         return ERR_EXCLUSIVE_CONSUMER;
+    /* A member that returns keeps its place, because the type of absent ones is only inferred. */
+    if (attach->is_consumer && (h == NULL || !h->is_member) && (*reason = find_conflict(q, attach)) != NULL)
+        return hs->consumers == count_members(hs) ? ERR_EXCLUSIVE_CONSUMER : ERR_QUEUE_LOADING;
     return 0;
 }
 
@@ -445,9 +527,15 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
                       const struct recipient *from, const Flotilla__QueueAttach *attach)
 {
     struct holders *hs = q->holders;
-    int status = check_attach(q, h, attach);
+    const char *reason = NULL;
+    char message[200];
+    struct search *search = NULL;
+    int status = check_attach(q, h, attach, &reason);
+    if (status == 0 && (status = search_acquire(q, attach->selector, attach->selector_is_jms, &search,
+                                                message, sizeof(message))) != 0)
+        reason = message;
     if (status != 0) {
-        respond(q, from, status, NULL);
+        respond(q, from, status, reason);
         return;
     }
     if (attach->is_consumer && from->attachment == 1)
@@ -463,12 +551,20 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     h->arrival = ++hs->sequence;
     if (attach->is_consumer)
         become_consumer(q, h, attach->is_exclusive);
+    search_release(q, h);
+    h->search = search;
+    set_failover(hs, h, attach->is_consumer && attach->is_failover);
+    if (attach->is_consumer)
+        affinity_join(q, h, (enum key_affinity)attach->affinity, search_scope(search));
+    else
+        affinity_leave(q, h);
     unused_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     reconcile(q, h, attach, result);
     choose_active(q);
     outputs_push(&q->leader->outputs, result);
+    report_role(q, h);
 }
 
 static int64_t add_credit(int64_t amount, uint64_t more)
@@ -529,6 +625,8 @@ static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__
 {
     h->has_handed_over = cancel->hands_over;
     stop_serving(q, h, 0, cancel->is_lost);
+    set_failover(q->holders, h, false);
+    affinity_leave(q, h);
     if (q->holders->absent_owner == h)
         q->holders->absent_owner = NULL;
     leases_return_unsent(q, &h->id, &h->unsent);
@@ -540,7 +638,7 @@ static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__
 void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     struct holder_id id = {from->peer.node_id, from->peer.boot, from->holder};
-    struct holder *h = find_holder(q, &id);
+    struct holder *h = holders_find(q, &id);
     if (h != NULL && from->attachment < h->attachment)
         return;
     bool is_attached = h != NULL && h->is_attached && from->attachment == h->attachment;

@@ -23,6 +23,13 @@ struct holder {
     uint32_t attachment;
     bool is_attached, is_consumer;
     bool has_handed_over; /* It has canceled, and its leases do not delay the next single active consumer. */
+    /* A member is a consumer that is attached or in its grace period. affinity.c sets these three fields. */
+    bool is_member;
+    enum key_affinity affinity; /* The one that a member has asked for. */
+    uint64_t scope;             /* Identifies its selector. */
+    bool is_failover;           /* Only of a member. */
+    enum { FAILOVER_UNREPORTED, FAILOVER_ACTIVE, FAILOVER_STANDBY } reported_role;
+    struct search *search; /* NULL before its first attach to this leader. */
     int32_t priority;
     int64_t lease_ms;
     uint64_t arrival;        /* Orders the consumers by the time of their attachment. */
@@ -54,7 +61,11 @@ struct holders {
     struct list in_grace, polling, awaiting, resending, delivering;
     struct list paused; /* Those that wait for the end of their suspects' leases. */
     uint64_t sequence;
-    uint32_t consumers; /* Number of attached consumers. */
+    uint32_t consumers;                          /* Number of attached consumers. */
+    uint32_t members[KEY_AFFINITY_BALANCED + 1]; /* Their number, by their affinity. */
+    uint32_t failovers;
+    enum key_affinity affinity; /* The one in effect, which applies to all holders. */
+    bool is_single_active;      /* Because of the setting, or of consumers with `is_failover`. */
     struct holder *exclusive;
     struct holder *active;       /* The single active consumer, or NULL. */
     struct holder *absent_owner; /* The exclusive or active consumer, while it is in its grace period. */
@@ -86,6 +97,10 @@ void holders_inherit_trip(struct served_queue *q);
 /* Sends `leases_lost` to the holder if it is attached. */
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range);
 
+struct holder *holders_find(const struct served_queue *q, const struct holder_id *id); /* May return NULL. */
+/* Returns the first eligible holder that is served after one with this priority and turn, or NULL. */
+struct holder *holders_next_eligible(const struct served_queue *q, int32_t priority, uint64_t turn);
+bool holder_is_eligible(const struct served_queue *q, const struct holder *h);
 struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
 /* Returns true while a new single active consumer must wait for the leases of other holders to end. */
 bool holders_await_predecessor(struct served_queue *q);

@@ -181,6 +181,14 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
 void takes_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     int status;
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE &&
+        q->settings.key_affinity != KEY_AFFINITY_NONE) {
+        outputs_push_result(
+            &q->leader->outputs, from, ERR_UNSUPPORTED,
+            "the queue has key-affinity, which needs consumers that stay connected; use such a "
+            "protocol, or order=key in place of key-affinity");
+        return;
+    }
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
         status = on_take(q, from, frame->take);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
@@ -195,8 +203,7 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
 
 static bool has_active_consumer(const struct served_queue *q)
 {
-    return q->holders->active != NULL ||
-           (q->settings.single_active_consumer && q->holders->absent_owner != NULL);
+    return q->holders->active != NULL || (q->holders->is_single_active && q->holders->absent_owner != NULL);
 }
 
 /* A take that could lease the last message must be able to report whether it has. */

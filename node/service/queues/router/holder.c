@@ -630,6 +630,11 @@ static void on_connected(struct log_client *c)
     attach.is_consumer = h->owner->is_consumer;
     attach.is_exclusive = h->owner->is_consumer && h->owner->is_exclusive;
     attach.priority = h->owner->priority;
+    if (h->owner->selector != NULL)
+        attach.selector = h->owner->selector;
+    attach.selector_is_jms = h->owner->selector_is_jms;
+    attach.affinity = h->owner->affinity;
+    attach.is_failover = h->owner->is_failover;
     h->attachment++;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_ATTACH);
     frame.attach = &attach;
@@ -666,6 +671,9 @@ void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
         h->has_work = true;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_ACTIVE:
+        h->role = frame->active->is_active ? HOLDER_ACTIVE : HOLDER_STANDBY;
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST:
         lose_leases(h, frame->leases_lost->ranges, frame->leases_lost->n_ranges, ERR_TIMED_OUT);

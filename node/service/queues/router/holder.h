@@ -25,6 +25,9 @@ struct holder_owner {
     bool is_lost;    /* As in struct session. */
     bool prefetches; /* The client has not asked for each poll. */
     bool is_consumer, is_exclusive, hands_over_on_cancel;
+    bool is_failover, selector_is_jms;
+    enum key_affinity affinity;
+    char *selector; /* Owned by the receiver; may be NULL. */
     int32_t priority;
     uint64_t settle_position; /* Counts the holders' requests to settle. */
 
@@ -34,7 +37,7 @@ struct holder_owner {
     void (*failed)(struct holder_owner *owner, int status, const char *text);
 };
 
-/* The fields are read-only for the receiver, except `was_polled`. */
+/* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */
 struct holder {
     struct holder_owner *owner;
     struct log_client client;
@@ -51,6 +54,12 @@ struct holder {
     bool has_handed_over;
     bool is_detached;
     bool has_ended;
+    enum holder_role {
+        HOLDER_ROLE_UNKNOWN,
+        HOLDER_ACTIVE,
+        HOLDER_STANDBY
+    } role,
+        reported_role; /* For failover. */
 
     int64_t credit_messages, credit_bytes; /* Standing credit that is not known to be used. */
     uint32_t polled_messages;              /* The part of the pending poll that has not arrived. */

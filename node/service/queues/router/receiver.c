@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
+#include "node/selector/selector.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/receiver_internal.h"
 #include "proto/util/memory.h"
@@ -17,6 +18,7 @@ enum {
     LEAVE_TIMEOUT_MS = 30000,
     OUTPUT_RETRY_MS = 20,
     HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
+    SELECTOR_BYTES_PER_BYTE = 32, /* An estimate of a leader's memory for each byte of a selector. */
 };
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -93,6 +95,7 @@ static void free_receiver(struct receiver *r)
     fair_hold_close(&r->slot);
     fair_hold_close(&r->memory);
     free(r->holders);
+    free(r->owner.selector);
     free(r->end_text);
     free(r->name);
     free(r);
@@ -375,6 +378,18 @@ static void report_state(struct receiver *r)
         r->options.opened(r->options.data);
 }
 
+static void report_roles(struct receiver *r)
+{
+    for (uint32_t i = 0; r->options.active_changed != NULL && i < r->logs.count; i++) {
+        struct holder *h = r->holders[i];
+        bool is_inbox = h->first_offset != 0; /* It shares the number of partition 0. */
+        if (!r->is_opened || r->goal != HOLDER_STAY || is_inbox || h->role == h->reported_role)
+            continue;
+        h->reported_role = h->role;
+        r->options.active_changed(r->options.data, h->partition, h->role == HOLDER_ACTIVE);
+    }
+}
+
 /* Returns true if all holders have ended. */
 static bool advance_holders(struct receiver *r)
 {
@@ -397,6 +412,7 @@ static void on_run(struct env_task *task)
 {
     struct receiver *r = container_of(task, struct receiver, run);
     report_state(r);
+    report_roles(r);
     last_attempt_advance(r);
     deliver(r);
     last_attempt_advance(r);
@@ -442,7 +458,9 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
         r->holders[r->logs.count - 1] = holder_create(&r->owner, log);
         receiver_wake(r);
     }
-    fair_hold_set(&r->memory, memory_for(r->logs.count));
+    size_t selector_bytes =
+        r->owner.selector != NULL ? strlen(r->owner.selector) * SELECTOR_BYTES_PER_BYTE : 0;
+    fair_hold_set(&r->memory, memory_for(r->logs.count) + r->logs.count * selector_bytes);
 }
 
 /* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
@@ -531,6 +549,22 @@ void receivers_destroy(struct queue_router *router)
 
 /* ---- the interface ---- */
 
+/* The leaders compile the selector too, but one may be unreachable. */
+static void set_selector(struct receiver *r, const char *text)
+{
+    struct selector *selector;
+    char message[200];
+    if (text == NULL || *text == '\0')
+        return;
+    int status = (r->options.selector_is_jms ? selector_compile_jms
+                                             : selector_compile)(text, &selector, message, sizeof message);
+    selector_destroy(selector);
+    if (status == 0)
+        r->owner.selector = memory_strdup(text);
+    else
+        end(r, status, "the selector is invalid: %s", message);
+}
+
 static void start(struct receiver *r)
 {
     const struct queue_router *router = r->owner.router;
@@ -565,6 +599,9 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .prefetches = options->is_consumer,
                                      .is_exclusive = options->is_exclusive,
                                      .hands_over_on_cancel = options->hands_over_on_cancel,
+                                     .is_failover = options->is_failover,
+                                     .selector_is_jms = options->selector_is_jms,
+                                     .affinity = options->affinity,
                                      .priority = options->priority,
                                      .changed = on_holder_changed,
                                      .lease_lost = on_lease_lost,
@@ -578,6 +615,8 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     list_push(&router->receivers, &r->node);
     router->receiver_count++;
     credit_open(r);
+    set_selector(r, options->selector);
+    r->options.selector = r->owner.selector;
     start(r);
     return r;
 }

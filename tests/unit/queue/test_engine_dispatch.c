@@ -1,0 +1,519 @@
+/* Consumers with selectors, key affinity and failover. */
+#include "node/base/prng.h"
+#include "node/queue/leader/served_queue.h"
+#include "tests/unit/queue/helper_engine.h"
+#include <stdio.h>
+
+#define RED  "color = 'red'"
+#define BLUE "color = 'blue'"
+
+static void consume(struct rig *r, uint64_t holder, const char *selector, enum key_affinity affinity,
+                    uint32_t credit)
+{
+    rig_attach(r, holder,
+               ATTACH(.is_consumer = true, .selector = (char *)selector, .selector_is_jms = true,
+                      .affinity = affinity));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_credit(r, holder, credit);
+}
+
+/* Publishes a message for each letter: r is red, b is blue, and the others are keys. */
+static void publish(struct rig *r, const char *letters)
+{
+    for (; *letters != '\0'; letters++) {
+        const char *color = *letters == 'r' ? "red" : *letters == 'b' ? "blue" : NULL;
+        rig_stage(r, MESSAGE(.color = color, .key = color == NULL ? (char[]){*letters, 0} : NULL));
+    }
+    rig_publish_staged(r);
+}
+
+static void publish_blue(struct rig *r, unsigned thousands, int64_t due_in_ms)
+{
+    for (unsigned i = 0; i < thousands; i++) {
+        rig_publish(r, 1000, MESSAGE(.color = "blue", .correlation_id = "other", .due_in_ms = due_in_ms));
+        rig_await(r);
+    }
+}
+
+/* ---- selectors ---- */
+
+static void test_selector_leaves_other_messages_unchanged_and_in_order(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish(r, "brbbrb");
+    consume(r, 1, RED, 0, 10);
+    assert_received(r, 1, "1 4");
+    rig_elect(r, 1);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "0 2-3 5");
+    rig_attach(r, 3, ATTACH(.selector = (char *)"color ="));
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_SELECTOR);
+    rig_stop(r);
+}
+
+static void test_selector_gets_a_message_that_returns_behind_its_search(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish(r, "rbr");
+    rig_consume(r, 2, 2);
+    assert_received(r, 2, "0-1");
+    consume(r, 1, RED, 0, 10);
+    assert_received(r, 1, "2");
+    rig_detach(r, 2);
+    assert_received(r, 1, "0#2");
+    rig_stop(r);
+}
+
+static void test_poll_waits_for_a_match_behind_a_large_backlog(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=10;default-priority=4");
+    publish_blue(r, 300, 0);
+    publish(r, "r");
+    rig_attach(r, 1, ATTACH(.selector = (char *)RED));
+    rig_poll(r, 1, 5, false);
+    assert_int_equal(rig_await(r)->count, 0);
+    assert_string_equal(rig_received(r, 1), "300000");
+    assert_true(rig_committed_state(r)->open.count <= 2 && rig_committed_state(r)->skipped.count == 1);
+    assert_int_equal(rig_describe(r)->ready, 300000);
+    rig_poll(r, 1, 5, true);
+    publish(r, "b");
+    rig_run(r, 5);
+    assert_int_equal(r->available, 0);
+    publish(r, "r");
+    rig_run(r, 5);
+    assert_int_equal(r->available, 1);
+    rig_stop(r);
+}
+
+static void test_later_requesters_do_not_read_the_backlog_again(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish_blue(r, 50, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        char id[8], selector[64], expected[8];
+        snprintf(id, sizeof id, "id%u", i);
+        snprintf(selector, sizeof selector, "JMSCorrelationID = '%s'", id);
+        snprintf(expected, sizeof expected, "%u", 50000 + i);
+        rig_publish(r, 1, MESSAGE(.correlation_id = id));
+        rig_await(r);
+        rig_attach(r, 1 + i, ATTACH(.selector = selector, .selector_is_jms = true));
+        rig_poll(r, 1 + i, 1, false);
+        /* One pass reads at most 4096 records. */
+        const struct served_queue *q = queue_engine_probe(r->leader->engine).served->items[0];
+        leader_plan(q->leader);
+        assert_int_equal(q->state->open.messages_in[MESSAGE_LEASED], i > 0 ? i + 1 : 0);
+        rig_await(r);
+        assert_string_equal(rig_received(r, 1 + i), expected);
+    }
+    rig_stop(r);
+}
+
+static void test_unwanted_message_does_not_stop_the_cursor(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish(r, "brrr");
+    consume(r, 1, RED, 0, 10);
+    assert_received(r, 1, "1-3");
+    assert_int_equal(rig_committed_state(r)->next[0], 4);
+    assert_int_equal(rig_committed_state(r)->skipped.count, 0);
+    rig_stop(r);
+}
+
+static void test_selector_respects_priorities_delays_and_expiry(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=3;dead-letter=drop");
+    publish(r, "br");
+    rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 100));
+    rig_publish(r, 1, MESSAGE(.color = "red", .ttl = "5"));
+    rig_publish(r, 1, MESSAGE(.color = "blue", .priority = "2"));
+    rig_publish(r, 1, MESSAGE(.color = "red", .priority = "2"));
+    rig_run(r, 20);
+    consume(r, 1, RED, 0, 10);
+    assert_received(r, 1, "5 1");
+    assert_int_equal(rig_describe(r)->expired, 1);
+    assert_received_after(r, 100, 1, "2");
+    rig_stop(r);
+}
+
+static void test_selector_finds_a_due_message_beyond_the_window_of_the_timer(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    publish_blue(r, 3, 100);
+    rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 200));
+    consume(r, 1, RED, 0, 10);
+    assert_received_after(r, 150, 1, "");
+    assert_received_after(r, 60, 1, "3000");
+    rig_stop(r);
+}
+
+static void test_selector_keeps_order_by_key(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    rig_stage(r, MESSAGE(.key = "k", .color = "blue"));
+    rig_stage(r, MESSAGE(.key = "k", .color = "red"));
+    rig_publish(r, 1, MESSAGE(.key = "l", .color = "red"));
+    consume(r, 1, RED, 0, 10);
+    assert_received(r, 1, "2");
+    consume(r, 2, BLUE, 0, 10);
+    assert_received(r, 2, "0");
+    assert_received(r, 1, "");
+    rig_settle(r, 2, OUTCOME_DONE, 0, 1, 1);
+    assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_credit_of_a_selector_does_not_raise_the_length_limit(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-length=1;overflow=reject-publish");
+    consume(r, 1, RED, 0, 10);
+    rig_run(r, 5);
+    publish(r, "bb");
+    assert_int_equal(rig_await(r)->error, ERR_QUEUE_FULL);
+    rig_stop(r);
+}
+
+/* ---- affinity ---- */
+
+static void test_sticky_keys_survive_new_consumers_and_elections(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=10");
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 10);
+    publish(r, "xx");
+    assert_received(r, 1, "0-1");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+    rig_await(r);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_consume(r, 2, 10);
+    publish(r, "xyx");
+    assert_received(r, 2, "3");
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 10);
+    assert_received(r, 1, "2 4");
+    consume(r, 3, NULL, KEY_AFFINITY_STICKY, 0);
+    rig_cancel(r, 1);
+    publish(r, "x");
+    assert_received(r, 2, "");
+    rig_detach(r, 1);
+    assert_received(r, 2, "2#2 4#2 5");
+    rig_stop(r);
+}
+
+static void test_back_off_holds_back_only_its_key(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("key-affinity=sticky;backoff-min=100ms;jitter=0");
+    rig_consume(r, 1, 10);
+    publish(r, "x");
+    assert_received(r, 1, "0");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    publish(r, "xyr");
+    assert_received(r, 1, "2-3");
+    assert_received_after(r, 100, 1, "0#2 1");
+    rig_stop(r);
+}
+
+static void test_messages_without_a_key_cost_no_state(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1000);
+    publish_blue(r, 1, 0);
+    assert_received(r, 1, "0-999");
+    assert_int_equal(rig_committed_state(r)->open.count + rig_committed_state(r)->assignments.count, 1);
+    rig_stop(r);
+}
+
+static void test_balanced_key_moves_only_after_its_leases(void **state)
+{
+    (void)state;
+    static const char keys[] = "ABCDEFGHIJKLMNOP";
+    struct rig *r = rig_start("");
+    consume(r, 1, NULL, KEY_AFFINITY_BALANCED, 100);
+    publish(r, keys);
+    assert_received(r, 1, "0-15");
+    consume(r, 2, NULL, KEY_AFFINITY_BALANCED, 100);
+    publish(r, keys);
+    assert_received(r, 2, "");
+    size_t stayed = r->deliveries.size / sizeof(struct rig_delivery);
+    assert_in_range(stayed, 1, 15);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 16, 1);
+    rig_run(r, 5);
+    rig_received(r, 1);
+    assert_int_equal(r->deliveries.size / sizeof(struct rig_delivery), 16 - stayed);
+    rig_attach(r, 3, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, ERR_EXCLUSIVE_CONSUMER);
+    rig_stop(r);
+}
+
+static const Flotilla__QueueResult *take(struct rig *r)
+{
+    Flotilla__QueueTake request = PROTOBUF(Flotilla__QueueTake, flotilla__queue_take__descriptor,
+                                           .messages = 5, .bytes = 1000, .lease_ms = 100);
+    rig_send(r, 0, &FRAME(TAKE, take, &request), NULL);
+    return rig_await(r);
+}
+
+static void test_takes_cannot_break_affinity(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
+    publish(r, "xyx");
+    assert_received(r, 1, "0");
+    const Flotilla__QueueResult *result = take(r);
+    assert_true(result->n_runs == 1 && result->runs[0]->first == 1 && result->runs[0]->count == 1);
+    publish(r, "y");
+    rig_credit(r, 1, 5);
+    assert_received(r, 1, "2");
+    rig_define(r, 1, "key-affinity=sticky");
+    assert_int_equal(take(r)->error, ERR_UNSUPPORTED);
+    rig_stop(r);
+}
+
+/* ---- failover ---- */
+
+static void note_role(struct rig *r, const Flotilla__QueueFrame *frame)
+{
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ACTIVE)
+        ((char *)r->data)[frame->holder - 1] = frame->active->is_active ? 'A' : 's';
+}
+
+static void fail_over(struct rig *r, uint64_t holder)
+{
+    rig_attach(r, holder, ATTACH(.is_consumer = true, .is_failover = true));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_credit(r, holder, 10);
+}
+
+static void test_failover_has_one_active_consumer_also_after_an_election(void **state)
+{
+    (void)state;
+    char roles[] = "--";
+    struct rig *r = rig_start("");
+    r->on_frame = note_role;
+    r->data = roles;
+    fail_over(r, 1);
+    fail_over(r, 2);
+    rig_attach(r, 3, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, ERR_EXCLUSIVE_CONSUMER);
+    assert_string_equal(roles, "As");
+    rig_elect(r, 1);
+    fail_over(r, 2);
+    publish(r, "rr");
+    assert_received(r, 2, "");
+    fail_over(r, 1);
+    assert_received(r, 1, "0-1");
+    rig_detach(r, 1);
+    assert_received(r, 2, "0-1#2");
+    assert_int_equal(roles[1], 'A');
+    rig_detach(r, 2);
+    consume(r, 3, NULL, 0, 1);
+    assert_received(r, 3, "0#3");
+    rig_stop(r);
+}
+
+/* ---- random histories ---- */
+
+enum { MESSAGES = 300, CONSUMERS = 5, KEYS = 6, STEPS = 900 };
+
+struct model {
+    struct prng prng;
+    enum key_affinity affinity;
+    bool has_selectors;
+    unsigned count;
+    struct modeled {
+        unsigned key, level; /* The key is 0 for none. */
+        bool is_red, is_done, is_delayed;
+        uint64_t holder;
+        uint32_t delivery;
+    } messages[MESSAGES];
+    uint64_t owners[KEYS + 1]; /* Without selectors. */
+    const char *violation;
+};
+
+static unsigned draw(struct model *m, unsigned limit)
+{
+    return (unsigned)(prng_next(&m->prng) % limit);
+}
+
+static const char *selector_of(const struct model *m, uint64_t holder)
+{
+    return !m->has_selectors || holder == CONSUMERS ? NULL : holder % 2 == 1 ? RED : BLUE;
+}
+
+static void check_delivery(struct rig *r, const struct rig_delivery *d)
+{
+    struct model *m = r->data;
+    struct modeled *message = &m->messages[d->offset];
+    const char *selector = selector_of(m, d->holder);
+    if (message->is_done || message->holder != 0)
+        m->violation = "repeated";
+    if (selector != NULL && message->is_red != (strcmp(selector, RED) == 0))
+        m->violation = "not selected";
+    for (unsigned i = 0; m->affinity != KEY_AFFINITY_NONE && message->key != 0 && i < m->count; i++) {
+        const struct modeled *other = &m->messages[i];
+        if (other->key != message->key || other->is_done)
+            continue;
+        if (other->holder != 0 && other->holder != d->holder)
+            m->violation = "shared key";
+        if (i < d->offset && other->holder == 0 && !other->is_delayed && !message->is_delayed &&
+            other->level == message->level && (selector == NULL || other->is_red == message->is_red))
+            m->violation = "out of order";
+    }
+    if (m->affinity == KEY_AFFINITY_STICKY && !m->has_selectors && message->key != 0) {
+        if (m->owners[message->key] != 0 && m->owners[message->key] != d->holder)
+            m->violation = "moved";
+        m->owners[message->key] = d->holder;
+    }
+    message->holder = d->holder;
+    message->delivery = d->delivery;
+}
+
+static void publish_random(struct rig *r, struct model *m, unsigned levels)
+{
+    struct modeled *message = &m->messages[m->count++];
+    message->key = draw(m, KEYS + 1);
+    message->level = draw(m, levels);
+    message->is_red = draw(m, 2);
+    message->is_delayed = draw(m, 8) == 0;
+    rig_publish(r, 1,
+                MESSAGE(.key = message->key != 0 ? (char[]){(char)('0' + message->key), 0} : NULL,
+                        .priority = (char[]){(char)('0' + message->level), 0},
+                        .color = message->is_red ? "red" : "blue",
+                        .due_in_ms = message->is_delayed ? 1 + draw(m, 200) : 0));
+}
+
+static void settle(struct rig *r, struct modeled *message, enum message_outcome outcome)
+{
+    struct model *m = r->data;
+    uint64_t holder = message->holder;
+    if (holder == 0)
+        return;
+    message->holder = 0;
+    message->is_done = outcome == OUTCOME_DONE;
+    rig_settle(r, holder, outcome, message - m->messages, 1, message->delivery);
+}
+
+static void reattach(struct rig *r, struct model *m, uint64_t holder)
+{
+    Flotilla__LeaseRange ranges[MESSAGES], *held[MESSAGES];
+    size_t count = 0;
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->messages[i].holder == holder) {
+            ranges[count] = LEASES(i, 1, m->messages[i].delivery);
+            held[count] = &ranges[count];
+            count++;
+        }
+    rig_attach(r, holder,
+               ATTACH(.is_consumer = true, .held = held, .n_held = count, .affinity = m->affinity,
+                      .selector = (char *)selector_of(m, holder)));
+    assert_int_equal(rig_await(r)->error, 0);
+}
+
+static void replace_consumer(struct rig *r, struct model *m, uint64_t holder)
+{
+    for (unsigned i = 0; i < m->count; i++)
+        m->messages[i].holder = m->messages[i].holder == holder ? 0 : m->messages[i].holder;
+    for (unsigned key = 0; key <= KEYS; key++)
+        m->owners[key] = m->owners[key] == holder ? 0 : m->owners[key];
+    rig_detach(r, holder);
+    reattach(r, m, holder);
+}
+
+static void random_step(struct rig *r, struct model *m, unsigned levels)
+{
+    unsigned choice = draw(m, 100);
+    uint64_t holder = 1 + draw(m, CONSUMERS);
+    if (choice < 35 && m->count < MESSAGES) {
+        publish_random(r, m, levels);
+    } else if (choice < 55) {
+        rig_credit(r, holder, 1 + draw(m, 3));
+    } else if (choice < 97) {
+        for (unsigned i = 0; i < 10 && m->count > 0; i++)
+            settle(r, &m->messages[draw(m, m->count)], draw(m, 3) == 0 ? OUTCOME_RETRY : OUTCOME_DONE);
+    } else if (choice < 99) {
+        replace_consumer(r, m, holder);
+    } else {
+        rig_elect(r, draw(m, RIG_REPLICAS));
+        for (unsigned i = 0; i < CONSUMERS; i++)
+            reattach(r, m, 1 + (holder + i) % CONSUMERS);
+    }
+    rig_run(r, 3);
+}
+
+/* Returns the violation, or NULL. */
+static const char *run_history(uint64_t seed, enum sabotage sabotage)
+{
+    static const char *const queues[] = {"", ";priorities=3", ";order=key"};
+    struct model m = {.affinity = (enum key_affinity)(seed % 3), .has_selectors = seed / 3 % 2 == 0};
+    char settings[128];
+    snprintf(settings, sizeof settings, "max-attempts=none;backoff-min=10ms;backoff-max=30ms%s",
+             queues[seed / 6 % 3]);
+    prng_init(&m.prng, seed);
+    struct rig *r = rig_start_seeded(settings, seed);
+    rig_sabotage(r, sabotage);
+    r->data = &m;
+    r->on_delivery = check_delivery;
+    for (uint64_t holder = 1; holder <= CONSUMERS; holder++)
+        reattach(r, &m, holder);
+    for (unsigned step = 0; step < STEPS; step++)
+        random_step(r, &m, seed / 6 % 3 == 1 ? 3 : 1);
+    /* The consumer without a selector would hide a message that a search has missed. */
+    for (uint64_t holder = 1; holder <= CONSUMERS; holder++)
+        if (!m.has_selectors || holder != CONSUMERS)
+            rig_credit(r, holder, MESSAGES);
+    for (unsigned round = 0; round < MESSAGES; round++) {
+        rig_run(r, 3);
+        for (unsigned i = 0; i < m.count; i++)
+            settle(r, &m.messages[i], OUTCOME_DONE);
+    }
+    for (unsigned i = 0; i < m.count && m.violation == NULL; i++)
+        m.violation = m.messages[i].is_done ? NULL : "never delivered";
+    rig_stop(r);
+    return m.violation;
+}
+
+static void test_random_histories_agree_with_the_model(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 18; seed++) {
+        const char *violation = run_history(seed, SABOTAGE_NONE);
+        if (violation != NULL)
+            fail_msg("seed %u: %s", (unsigned)seed, violation);
+    }
+    assert_non_null(run_history(0, SABOTAGE_CONSUMER_SELECTOR_IGNORED));
+    assert_non_null(run_history(4, SABOTAGE_KEY_AFFINITY_IGNORED));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_selector_leaves_other_messages_unchanged_and_in_order),
+        cmocka_unit_test(test_selector_gets_a_message_that_returns_behind_its_search),
+        cmocka_unit_test(test_poll_waits_for_a_match_behind_a_large_backlog),
+        cmocka_unit_test(test_later_requesters_do_not_read_the_backlog_again),
+        cmocka_unit_test(test_unwanted_message_does_not_stop_the_cursor),
+        cmocka_unit_test(test_selector_respects_priorities_delays_and_expiry),
+        cmocka_unit_test(test_selector_finds_a_due_message_beyond_the_window_of_the_timer),
+        cmocka_unit_test(test_selector_keeps_order_by_key),
+        cmocka_unit_test(test_credit_of_a_selector_does_not_raise_the_length_limit),
+        cmocka_unit_test(test_sticky_keys_survive_new_consumers_and_elections),
+        cmocka_unit_test(test_back_off_holds_back_only_its_key),
+        cmocka_unit_test(test_messages_without_a_key_cost_no_state),
+        cmocka_unit_test(test_balanced_key_moves_only_after_its_leases),
+        cmocka_unit_test(test_takes_cannot_break_affinity),
+        cmocka_unit_test(test_failover_has_one_active_consumer_also_after_an_election),
+        cmocka_unit_test(test_random_histories_agree_with_the_model),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
