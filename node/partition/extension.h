@@ -9,7 +9,9 @@
 
 #include "node/partition/partition.h"
 
-/* `state` is the result of `create`. Only `role_changed` and `before_append` may propose. */
+struct marker;
+
+/* `state` is the result of `create`. Only `role_changed`, `before_marker` and `before_append` may propose. */
 struct partition_extension {
     /* Called before the replica opens. `topic` is valid during the call. */
     void *(*create)(void *data, struct partition *p, const struct topic_meta *topic);
@@ -32,6 +34,9 @@ struct partition_extension {
     /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
     int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
+    /* Precedes the proposal of a marker, whose decision is final. Returns 0, or an error after which the
+     * coordinator sends the marker again. */
+    int (*before_marker)(void *state, const struct marker *marker);
     /* Reports a proposed batch. `header` has its final offset and timestamp. */
     void (*proposed)(void *state, const struct batch_header *header, const struct slice *batch);
     void (*before_append)(void *state); /* See raft_group_callbacks. */

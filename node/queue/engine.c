@@ -1,5 +1,7 @@
 #include "node/queue/engine.h"
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/log/time_search.h"
@@ -20,6 +22,16 @@ struct append {
     int64_t producer_id;       /* That of the screened batch. */
     struct topic_append topic; /* Zeroed in a private log. */
     struct stream_call confirmation;
+    char transactional_id[];
+};
+
+/* A router's request to prepare acknowledgements, while the coordinator adds the log to the transaction. */
+struct preparation {
+    struct transaction_join_req join;
+    struct list node;
+    struct queue_engine *engine; /* NULL after the engine was destroyed. */
+    struct recipient from;
+    Flotilla__QueuePrepare *request;
 };
 
 struct queue_engine {
@@ -33,7 +45,7 @@ struct queue_engine {
     bool leads;
     uint64_t term;
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
-    struct list appends;
+    struct list appends, preparations;
     struct append *screened; /* An append that has passed screening, whose batch is proposed next. */
     struct topic_screen topic_screen;
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
@@ -412,7 +424,12 @@ static void on_appended(struct produce_req *req, int status)
 static void append(struct queue_engine *e, const struct recipient *from, const Flotilla__QueueAppend *request,
                    const struct slice *batch)
 {
-    struct append *a = memory_zalloc(sizeof(*a));
+    size_t id_size = strlen(request->transactional_id) + 1;
+    struct append *a = memory_zalloc(sizeof(*a) + id_size);
+    if (id_size > 1) {
+        a->req.transactional_id = memcpy(a->transactional_id, request->transactional_id, id_size);
+        a->req.adds_partition = true;
+    }
     if (!e->replica.log->is_private) {
         a->topic =
             (struct topic_append){.dedup_window_ms = request->dedup_window_ms, .batch = slice_ref(*batch)};
@@ -475,6 +492,11 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     e->screened = NULL;
 }
 
+static int on_before_marker(void *data, const struct marker *marker)
+{
+    return leader_of(data) != NULL ? leader_before_marker(leader_of(data), marker) : 0;
+}
+
 static void on_plan(void *data)
 {
     if (leader_of(data) != NULL)
@@ -506,6 +528,7 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,
     .removing = on_removing,
@@ -518,6 +541,7 @@ struct queue_engine *queue_engine_create(struct queue_log *log, const struct que
     e->replica.log = log;
     e->replica.host = host;
     list_init(&e->appends);
+    list_init(&e->preparations);
     log->listener = &listener;
     log->listener_data = e;
     return e;
@@ -531,6 +555,11 @@ void queue_engine_destroy(struct queue_engine *e)
         struct append *a = LIST_ITEM(list_first(&e->appends), struct append, node);
         complete_append(e, a, ERR_OUTCOME_UNKNOWN);
         a->engine = NULL;
+    }
+    while (!list_empty(&e->preparations)) {
+        struct preparation *p = LIST_ITEM(list_first(&e->preparations), struct preparation, node);
+        list_remove(&p->node);
+        p->engine = NULL;
     }
     env_task_cancel(r->log->env, &e->index_task);
     destroy_index(r);
@@ -619,6 +648,59 @@ static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *fra
     return awaits_bucket ? ERR_REMOTE_UNAVAILABLE : ERR_QUEUE_LOADING;
 }
 
+/* The confirmation lasts only for this call. A later marker finds the leases in the leader's plan. */
+static void on_joined(struct transaction_join_req *req, int status)
+{
+    struct preparation *p = container_of(req, struct preparation, join);
+    struct queue_engine *e = p->engine;
+    if (e != NULL) {
+        if (status == 0 && (e->leader == NULL || !leader_serves(e->leader, p->from.queue_id)))
+            status = ERR_QUEUE_LOADING;
+        Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
+        result.error = status;
+        if (status == 0)
+            leader_prepare(e->leader, &p->from, p->request);
+        else
+            send_result(e, &p->from, &result);
+    }
+    list_remove(&p->node);
+    flotilla__queue_prepare__free_unpacked(p->request, NULL);
+    free(p);
+}
+
+static Flotilla__QueuePrepare *copy_request(const Flotilla__QueuePrepare *request)
+{
+    size_t size = flotilla__queue_prepare__get_packed_size(request);
+    uint8_t *packed = memory_alloc(size);
+    flotilla__queue_prepare__pack(request, packed);
+    Flotilla__QueuePrepare *copy = flotilla__queue_prepare__unpack(NULL, size, packed);
+    ASSERT(copy != NULL);
+    free(packed);
+    return copy;
+}
+
+static void prepare(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame)
+{
+    const Flotilla__QueuePrepare *request = frame->settle->prepare;
+    struct queue_log *log = e->replica.log;
+    struct recipient sender = recipient_of(from, frame);
+    if (request->transactional_id[0] == '\0') {
+        leader_prepare(e->leader, &sender, request);
+        return;
+    }
+    if (log->ops->join == NULL || request->producer_epoch != (int16_t)request->producer_epoch ||
+        request->producer_id == INT64_MAX) {
+        reject(e, from, frame, ERR_INVALID_ARGUMENT);
+        return;
+    }
+    struct preparation *p = memory_alloc(sizeof *p);
+    *p = (struct preparation){.engine = e, .from = sender, .request = copy_request(request)};
+    p->join.claim = (struct transaction_claim){p->request->transactional_id, request->producer_id,
+                                               (int16_t)request->producer_epoch, .adds_partition = true};
+    list_push(&e->preparations, &p->node);
+    log->ops->join(log, &p->join, on_joined);
+}
+
 void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
                           const struct slice *payload)
 {
@@ -640,6 +722,8 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
         reject(e, from, frame, status);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
         append(e, &sender, frame->append, payload);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE && frame->settle->prepare != NULL)
+        prepare(e, from, frame);
     else
         leader_receive(e->leader, from, frame);
 }

@@ -8,6 +8,11 @@ bool transactional_id_is_valid(const char *id)
     return id != NULL && id[0] != '\0' && strlen(id) <= TRANSACTIONAL_ID_MAX;
 }
 
+bool transactional_id_is_own(const char *id)
+{
+    return id != NULL && strncmp(id, OWN_TRANSACTIONAL_ID_PREFIX, strlen(OWN_TRANSACTIONAL_ID_PREFIX)) == 0;
+}
+
 const char *transaction_state_name(enum transaction_state state)
 {
     static const char *const names[TRANSACTION_STATES] = {

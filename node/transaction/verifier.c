@@ -1,9 +1,10 @@
 /* Carries a partition's question (node/partition/transactions/transactions.h) to the coordinator, on this
  * node or another one, and repeats it across elections. A repetition is safe: adding a partition twice has
- * no effect, and after the transaction's end the question's epoch is fenced. */
+ * no effect, and after the transaction's end the question's epoch is fenced. The node's own calls
+ * (own_call.h) travel in the same way. */
 #include "node/transaction/internal.h"
 
-#include "node/partition/transactions/transactions.h"
+#include "node/transaction/own_call.h"
 #include "proto/schema/transaction.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -15,10 +16,29 @@ enum {
     RETRY_DELAY_MS = 10,
 };
 
-/* Submits the question to this node's coordinator of the id. Returns false if there is none. */
+static struct transaction_event event_of(const struct transaction_claim *claim, const uint64_t *raft_group_id,
+                                         uint32_t own_call, int32_t timeout_ms)
+{
+    struct transaction_event event = {.kind = TRANSACTION_EVENT_VERIFY,
+                                      .producer = {claim->producer_id, claim->producer_epoch}};
+    if (own_call == 0) {
+        event.kind = claim->adds_partition ? TRANSACTION_EVENT_ADD : TRANSACTION_EVENT_VERIFY;
+        event.partitions = raft_group_id;
+        event.partition_count = 1;
+    } else if (own_call == OWN_CALL_INIT) {
+        event.kind = TRANSACTION_EVENT_INIT;
+        event.timeout_ms = timeout_ms;
+    } else if (own_call != OWN_CALL_AWAIT_MARKERS) {
+        event.kind = TRANSACTION_EVENT_END;
+        event.commits = own_call == OWN_CALL_COMMIT;
+        event.raises_epoch = true;
+    }
+    return event;
+}
+
+/* Submits the request to this node's coordinator of the id. Returns false if there is none. */
 static bool submit(struct transaction_host *host, const struct transaction_claim *claim,
-                   const uint64_t *raft_group_id, struct coordinator_req *req,
-                   void (*cb)(struct coordinator_req *req, int status))
+                   struct coordinator_req *req, void (*cb)(struct coordinator_req *req, int status))
 {
     const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
     struct transaction_coordinator *c =
@@ -26,11 +46,6 @@ static bool submit(struct transaction_host *host, const struct transaction_claim
                      : NULL;
     if (c == NULL)
         return false;
-    req->event = (struct transaction_event){.kind = claim->adds_partition ? TRANSACTION_EVENT_ADD
-                                                                          : TRANSACTION_EVENT_VERIFY,
-                                            .producer = {claim->producer_id, claim->producer_epoch},
-                                            .partitions = raft_group_id,
-                                            .partition_count = 1};
     transaction_coordinator_submit(c, claim->transactional_id, req, COORDINATOR_WAIT_MS, cb);
     return true;
 }
@@ -41,7 +56,10 @@ static bool submit(struct transaction_host *host, const struct transaction_claim
 struct verification {
     struct transaction_host *host;
     struct transaction_question *question; /* NULL once it has its result. */
+    struct own_call *call;                 /* Contains the question, or is NULL. */
     struct list node;
+    uint32_t own_call; /* An enum own_call_kind, or 0. */
+    int32_t timeout_ms;
     uint64_t raft_group_id;
     uint64_t coordinator_group_id; /* The partition of __transaction_state, or 0 if it is unknown. */
     struct env_timer retry, limit;
@@ -50,15 +68,21 @@ struct verification {
     bool in_flight;
 };
 
-static void finish(struct verification *v, int status)
+static void detach(struct verification *v)
 {
-    struct transaction_question *question = v->question;
     v->question = NULL;
+    v->call = NULL;
     list_remove(&v->node);
     env_timer_stop(v->host->options.env, &v->retry);
     env_timer_stop(v->host->options.env, &v->limit);
     if (!v->in_flight || transaction_coordinator_withdraw(&v->local))
         free(v);
+}
+
+static void finish(struct verification *v, int status)
+{
+    struct transaction_question *question = v->question;
+    detach(v);
     question->done(question, status);
 }
 
@@ -78,15 +102,34 @@ static void on_result(struct verification *v, int status)
         env_timer_start(v->host->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
 }
 
+static void note_identity(struct verification *v, int status, int64_t producer_id, int16_t epoch)
+{
+    if (status == 0 && v->call != NULL) {
+        v->question->claim.producer_id = producer_id;
+        v->question->claim.producer_epoch = epoch;
+    }
+}
+
 static void on_local_result(struct coordinator_req *req, int status)
 {
-    on_result(container_of(req, struct verification, local), status);
+    struct verification *v = container_of(req, struct verification, local);
+    note_identity(v, status, req->result.producer.id, req->result.producer.epoch);
+    on_result(v, status);
 }
 
 static void on_remote_result(struct rpc_request *req, int status, const struct rpc_received *response)
 {
-    (void)response;
-    on_result(container_of(req, struct verification, remote), status);
+    struct verification *v = container_of(req, struct verification, remote);
+    if (status == 0 && v->call != NULL) {
+        Flotilla__ProducerIdentity *m =
+            flotilla__producer_identity__unpack(NULL, response->header_size, response->header);
+        status = m != NULL ? 0 : ERR_PROTOCOL;
+        if (m != NULL) {
+            note_identity(v, status, m->id, (int16_t)m->epoch);
+            flotilla__producer_identity__free_unpacked(m, NULL);
+        }
+    }
+    on_result(v, status);
 }
 
 static bool send_question(struct verification *v, uint32_t node_id)
@@ -98,6 +141,8 @@ static bool send_question(struct verification *v, uint32_t node_id)
     request.producer_epoch = claim->producer_epoch;
     request.raft_group_id = v->raft_group_id;
     request.adds_partition = claim->adds_partition;
+    request.own_call = v->own_call;
+    request.timeout_ms = v->timeout_ms;
     return rpc_request_send(v->host->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
                             &(struct rpc_body){.header = &request.base}, VERIFICATION_LIMIT_MS,
                             on_remote_result) == 0;
@@ -107,13 +152,18 @@ static void attempt(struct verification *v)
 {
     struct transaction_host *host = v->host;
     const struct transaction_claim *claim = &v->question->claim;
+    if (v->call != NULL)
+        (void)transaction_host_require_topic(host);
     const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
+    v->local.event = event_of(claim, &v->raft_group_id, v->own_call, v->timeout_ms);
     v->coordinator_group_id = meta != NULL ? meta->raft_group_id : 0;
     uint32_t leader = meta != NULL ? cluster_leader(host->cluster, meta->raft_group_id, NULL) : 0;
     if (leader == cluster_self(host->cluster))
-        v->in_flight = submit(host, claim, &v->raft_group_id, &v->local, on_local_result);
+        v->in_flight = submit(host, claim, &v->local, on_local_result);
     else
         v->in_flight = leader != 0 && send_question(v, leader);
+    if (v->call != NULL)
+        v->call->attempts += v->in_flight;
     if (!v->in_flight)
         on_result(v, ERR_LEADER_NOT_AVAILABLE);
 }
@@ -130,11 +180,15 @@ static void on_limit(struct env_timer *timer)
                                                                              : ERR_UNKNOWN_PRODUCER);
 }
 
-static void verify(void *data, struct transaction_question *question)
+static void start(struct transaction_host *host, struct transaction_question *question, struct own_call *call)
 {
     struct verification *v = memory_zalloc(sizeof(*v));
     bool is_valid = transactional_id_is_valid(question->claim.transactional_id);
-    v->host = data;
+    if (call != NULL) {
+        *v = (struct verification){.call = call, .own_call = call->kind, .timeout_ms = call->timeout_ms};
+        call->private_ = v;
+    }
+    v->host = host;
     v->question = question;
     v->raft_group_id = question->raft_group_id;
     list_push(&v->host->verifications, &v->node);
@@ -142,6 +196,26 @@ static void verify(void *data, struct transaction_question *question)
                     on_limit);
     if (is_valid)
         attempt(v);
+}
+
+static void verify(void *host, struct transaction_question *question)
+{
+    start(host, question, NULL);
+}
+
+void own_call_start(struct transaction_host *host, struct own_call *call)
+{
+    start(host, &call->question, call);
+}
+
+void own_call_cancel(struct own_call *call)
+{
+    detach(call->private_);
+}
+
+bool transaction_host_is_stopped(const struct transaction_host *host)
+{
+    return host->cluster == NULL;
 }
 
 void verifier_leader_changed(struct transaction_host *host, uint64_t raft_group_id)
@@ -164,7 +238,10 @@ struct received_question {
 static void respond(struct coordinator_req *req, int status)
 {
     struct received_question *q = container_of(req, struct received_question, req);
-    rpc_respond(q->call, status, NULL);
+    Flotilla__ProducerIdentity next = FLOTILLA__PRODUCER_IDENTITY__INIT;
+    next.id = req->result.producer.id;
+    next.epoch = req->result.producer.epoch;
+    rpc_respond(q->call, status, status == 0 ? &(struct rpc_body){.header = &next.base} : NULL);
     free(q);
 }
 
@@ -177,16 +254,26 @@ static void serve(struct transaction_host *host, struct rpc_call *call, const Fl
     struct received_question *q = memory_zalloc(sizeof(*q));
     q->call = call;
     q->raft_group_id = m->raft_group_id;
-    if (!submit(host, &claim, &q->raft_group_id, &q->req, respond))
+    q->req.event = event_of(&claim, &q->raft_group_id, m->own_call, m->timeout_ms);
+    if (!submit(host, &claim, &q->req, respond))
         respond(&q->req, ERR_NOT_LEADER);
+}
+
+static bool request_is_valid(const Flotilla__VerifyRequest *m)
+{
+    if (!transactional_id_is_valid(m->transactional_id) || m->producer_epoch != (int16_t)m->producer_epoch)
+        return false;
+    if (m->own_call == 0)
+        return m->raft_group_id != METADATA_GROUP_ID;
+    return m->own_call <= OWN_CALL_AWAIT_MARKERS && m->timeout_ms > 0 &&
+           transactional_id_is_own(m->transactional_id);
 }
 
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
     Flotilla__VerifyRequest *m =
         flotilla__verify_request__unpack(NULL, request->header_size, request->header);
-    if (m != NULL && transactional_id_is_valid(m->transactional_id) &&
-        m->producer_epoch == (int16_t)m->producer_epoch && m->raft_group_id != METADATA_GROUP_ID)
+    if (m != NULL && request_is_valid(m))
         serve(data, call, m);
     else
         rpc_respond(call, ERR_PROTOCOL, NULL);

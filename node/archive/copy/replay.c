@@ -87,6 +87,7 @@ static void release(struct range *r)
     }
     r->holder = (struct holder_id){0};
     r->target_queue_id = r->detail_size = r->reason = 0;
+    r->prepared_by = r->prepared_epoch = 0;
     r->detail = NULL;
 }
 
@@ -102,7 +103,7 @@ static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes
             continue;
         op.queue_id = queue_id;
         if (op.type == OPERATION_FLAGS)
-            op.flags = (op.flags & QUEUE_HOLDS_LOG) | QUEUE_RESTORED;
+            op.flags = (op.flags & (QUEUE_HOLDS_LOG | QUEUE_HAS_MARKERS)) | QUEUE_RESTORED;
         if (op.type == OPERATION_PUT)
             release(&op.range);
         operation_encode(&op, &table);

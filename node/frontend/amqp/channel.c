@@ -32,11 +32,6 @@ void amqp_channel_on_wait(struct receiver_req *req, int status)
     struct amqp_wait *wait = container_of(req, struct amqp_wait, req);
     list_remove(&wait->node);
     if (wait->channel != NULL) {
-        const struct amqp_call *call = wait->channel->call;
-        if (status != 0 && call != NULL && call->method.kind == AMQP_TX_COMMIT)
-            amqp_channel_fail(wait->channel, amqp_reply_of(status), AMQP_TX_COMMIT,
-                              "partial tx completion: the acknowledgements may be lost: %s",
-                              error_text(status));
         if (wait->done != NULL)
             wait->done(wait->channel, req, status);
         amqp_channel_wake(wait->channel);
@@ -78,7 +73,7 @@ static void open_channel(struct amqp_channel *ch)
 
 static void release_resources(struct amqp_channel *ch)
 {
-    amqp_transaction_discard(ch);
+    amqp_transaction_close(ch);
     amqp_publishing_close(ch);
     amqp_reply_consumer_close(ch);
     amqp_sources_close(ch);

@@ -59,8 +59,8 @@ struct amqp_channel {
     struct amqp_unacked unacked;
 
     struct amqp_transaction {
-        struct bytes messages; /* See transaction.c. */
-        size_t sent_bytes;     /* The part of `messages` that a commit has sent. */
+        struct queue_transaction *service; /* NULL before tx.select. */
+        size_t bytes;                      /* What its messages count for the connection. */
         uint64_t first_tag,
             last_tag; /* The range of the deliveries with a planned outcome; 0 if there are none. */
     } transaction;

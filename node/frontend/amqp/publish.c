@@ -43,11 +43,6 @@ uint64_t amqp_publish_unconfirmed(const struct amqp_channel *ch)
     return has_any ? publisher_pending(ch->publishing->publisher) : 0;
 }
 
-bool amqp_publish_is_full(const struct amqp_channel *ch)
-{
-    return ch->publishing != NULL && ch->publishing->is_full;
-}
-
 /* ---- backpressure ---- */
 
 static void set_full(struct amqp_channel *ch, bool is_full)
@@ -104,7 +99,7 @@ void amqp_publish_send_confirms(struct amqp_channel *ch)
     p->confirmed = p->completed;
 }
 
-static void send_return(struct amqp_channel *ch, const struct publication *returned)
+void amqp_publish_send_return(struct amqp_channel *ch, const struct publication *returned)
 {
     const struct amqp_method m = {.kind = AMQP_BASIC_RETURN,
                                   .code = AMQP_NO_ROUTE,
@@ -115,16 +110,13 @@ static void send_return(struct amqp_channel *ch, const struct publication *retur
 }
 
 /* Reports a message that was valid, but that may not have reached all its queues. */
-static void report_not_stored(struct amqp_channel *ch, const struct publish_result *result)
+static void report_not_stored(struct amqp_channel *ch)
 {
     struct amqp_publishing *p = ch->publishing;
     if (ch->mode == AMQP_MODE_CONFIRM) {
         amqp_publish_send_confirms(ch);
         p->confirmed = ++p->completed;
         amqp_channel_send(ch, &(struct amqp_method){.kind = AMQP_BASIC_NACK, .delivery_tag = p->completed});
-    } else if (ch->mode == AMQP_MODE_TRANSACTION) {
-        amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_TX_COMMIT, "partial tx completion: %s",
-                          result->message);
     }
 }
 
@@ -132,11 +124,11 @@ static void on_completed(void *data, const struct publish_result *result)
 {
     struct amqp_channel *ch = data;
     if (result->status == ERR_NO_ROUTE)
-        send_return(ch, result->returned);
+        amqp_publish_send_return(ch, result->returned);
     if (result->status == 0 || result->status == ERR_NO_ROUTE) {
         ch->publishing->completed += ch->mode == AMQP_MODE_CONFIRM;
     } else if (error_class_of(result->status) != ERROR_BAD_ARGUMENT) {
-        report_not_stored(ch, result);
+        report_not_stored(ch);
     } else {
         if (result->status == ERR_NOT_PRIMARY) /* The connection closes without another flush. */
             amqp_publish_send_confirms(ch);
@@ -157,6 +149,14 @@ void amqp_handle_confirm_select(struct amqp_call *call)
 }
 
 /* ---- complete messages ---- */
+
+struct amqp_message {
+    const char *exchange, *routing_key;
+    bool is_mandatory;
+    struct amqp_text header; /* The payload of the header frame, of which `content` is the decoded form. */
+    const struct amqp_content *content;
+    struct amqp_text body;
+};
 
 /* Converts the message into the frontend's `import`. Returns false if it has failed the channel. */
 static bool import_message(struct amqp_channel *ch, const struct amqp_message *message)
@@ -206,7 +206,7 @@ static struct publisher *publisher_of(struct amqp_channel *ch)
     return ch->publishing->publisher;
 }
 
-void amqp_publish_message(struct amqp_channel *ch, const struct amqp_message *message)
+static void publish_message(struct amqp_channel *ch, const struct amqp_message *message)
 {
     const struct amqp_import *import = &ch->connection->frontend->import;
     if (!import_message(ch, message))
@@ -219,6 +219,10 @@ void amqp_publish_message(struct amqp_channel *ch, const struct amqp_message *me
                                             .record = import->record,
                                             .delay_ms = is_delayed ? import->delay_ms : 0,
                                             .is_mandatory = message->is_mandatory};
+    if (ch->mode == AMQP_MODE_TRANSACTION) {
+        amqp_transaction_add(ch, &publication, sizeof *message + message->header.size + message->body.size);
+        return;
+    }
     struct publisher *publisher = publisher_of(ch);
     publisher_send(publisher, &publication);
     if (publisher_is_full(publisher))
@@ -249,10 +253,7 @@ static void complete_message(struct amqp_channel *ch, struct amqp_text body)
     const struct amqp_message message = {p->exchange,     p->routing_key,
                                          p->is_mandatory, {(const char *)p->header.data, p->header.size},
                                          &p->content,     body};
-    if (ch->mode != AMQP_MODE_TRANSACTION)
-        amqp_publish_message(ch, &message);
-    else if (import_message(ch, &message)) /* An invalid message fails before the commit has sent anything. */
-        amqp_transaction_add(ch, &message);
+    publish_message(ch, &message);
     p->expects = EXPECTS_METHOD;
     clear(ch, &p->header);
     clear(ch, &p->body);

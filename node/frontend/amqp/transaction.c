@@ -1,60 +1,69 @@
-/* Handles the class `tx`. A transaction only defers: its messages wait in a buffer, and its acknowledgements
- * are planned outcomes in the table of unsettled deliveries. A commit stores the messages, and then settles.
- * A failure in between can therefore repeat work, but cannot lose it. */
+/* Handles the class `tx` with a queue transaction. Until the commit, an acknowledgement is only a planned
+ * outcome in the table of unsettled deliveries. */
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/source.h"
+#include "node/service/queues/queue_transaction.h"
 
-enum { COMMIT_STEP_MESSAGES = 1024 };
-
-/* In the buffer, this struct is followed by the four parts whose sizes it holds. The two names include their
- * terminating zeros. */
-struct buffered {
-    size_t exchange_size, routing_key_size, header_size, body_size;
-    bool is_mandatory;
-};
-
-void amqp_transaction_add(struct amqp_channel *ch, const struct amqp_message *m)
+void amqp_transaction_add(struct amqp_channel *ch, const struct publication *publication, size_t size)
 {
-    struct bytes *out = &ch->transaction.messages;
-    const struct buffered b = {strlen(m->exchange) + 1, strlen(m->routing_key) + 1, m->header.size,
-                               m->body.size, m->is_mandatory};
-    if (!amqp_connection_buffer(ch->connection, sizeof(b) + b.exchange_size + b.routing_key_size +
-                                                    b.header_size + b.body_size))
+    if (!amqp_connection_buffer(ch->connection, size))
         return;
-    bytes_append(out, &b, sizeof(b));
-    bytes_append(out, m->exchange, b.exchange_size);
-    bytes_append(out, m->routing_key, b.routing_key_size);
-    bytes_append(out, m->header.data, b.header_size);
-    bytes_append(out, m->body.data, b.body_size);
+    ch->transaction.bytes += size;
+    int status = queue_transaction_send(ch->transaction.service, publication);
+    if (status != 0)
+        amqp_channel_fail(ch, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH,
+                          "the open transactions use too much memory (%s); commit more often",
+                          error_text(status));
 }
 
-static void publish_next(struct amqp_channel *ch)
+static void end(struct amqp_channel *ch, bool is_committed)
 {
-    struct amqp_transaction *t = &ch->transaction;
-    struct reader r;
-    struct buffered b;
-    struct amqp_content content;
-    reader_init(&r, t->messages.data + t->sent_bytes, t->messages.size - t->sent_bytes);
-    memcpy(&b, r.at, sizeof(b));
-    (void)reader_bytes(&r, sizeof(b));
-    struct amqp_message m = {.is_mandatory = b.is_mandatory, .content = &content};
-    m.exchange = amqp_read_text(&r, b.exchange_size).data;
-    m.routing_key = amqp_read_text(&r, b.routing_key_size).data;
-    m.header = amqp_read_text(&r, b.header_size);
-    m.body = amqp_read_text(&r, b.body_size);
-    t->sent_bytes = t->messages.size - reader_left(&r);
-    (void)amqp_content_decode(m.header, &content); /* It was validated when it arrived. */
-    amqp_publish_message(ch, &m);
+    amqp_connection_unbuffer(ch->connection, ch->transaction.bytes);
+    ch->transaction.bytes = 0;
+    amqp_settle_planned(ch, is_committed);
 }
 
-void amqp_transaction_discard(struct amqp_channel *ch)
+void amqp_transaction_close(struct amqp_channel *ch)
 {
-    struct amqp_transaction *t = &ch->transaction;
-    amqp_connection_unbuffer(ch->connection, t->messages.size);
-    bytes_close(&t->messages);
-    t->sent_bytes = 0;
-    amqp_settle_planned(ch, false);
+    if (ch->transaction.service != NULL)
+        queue_transaction_destroy(ch->transaction.service);
+    ch->transaction.service = NULL;
+    end(ch, false);
+}
+
+static void respond_committed(struct amqp_call *call)
+{
+    amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_TX_COMMIT_OK});
+}
+
+/* Only the end of the connection tells a client that the outcome is unknown. */
+static void on_committed(void *data, int status, const char *message)
+{
+    struct amqp_channel *ch = data;
+    struct amqp_call *call = ch->call;
+    bool is_invalid = error_class_of(status) == ERROR_BAD_ARGUMENT && status != ERR_LEASE_LOST &&
+                      status != ERR_TRANSACTION_FAILED;
+    end(ch, status == 0);
+    if (status == 0)
+        amqp_sources_flush(ch, &call->method); /* For the outcomes that follow the commit. */
+    else if (status == ERR_OUTCOME_UNKNOWN)
+        amqp_channel_fail(ch, AMQP_INTERNAL_ERROR, AMQP_TX_COMMIT, "the outcome of the commit is unknown: %s",
+                          message);
+    else if (is_invalid)
+        amqp_channel_fail(ch, amqp_reply_of(status), AMQP_BASIC_PUBLISH, "%s", message);
+    else
+        amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_TX_COMMIT, "the transaction was rolled back: %s",
+                          message);
+    if (status == 0)
+        amqp_call_continue(call, respond_committed);
+    else
+        amqp_call_end(call);
+}
+
+static void on_returned(void *channel, const struct publication *publication)
+{
+    amqp_publish_send_return(channel, publication);
 }
 
 /* ---- methods ---- */
@@ -65,7 +74,11 @@ void amqp_handle_tx_select(struct amqp_call *call)
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "cannot switch from confirm to tx mode");
         return;
     }
-    call->channel->mode = AMQP_MODE_TRANSACTION;
+    struct amqp_channel *ch = call->channel;
+    const struct queue_transaction_options options = {ch->connection->vhost, ch, on_committed, on_returned};
+    if (ch->transaction.service == NULL)
+        ch->transaction.service = queue_transaction_create(amqp_channel_session(ch), &options);
+    ch->mode = AMQP_MODE_TRANSACTION;
     amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_TX_SELECT_OK});
 }
 
@@ -78,42 +91,25 @@ static bool check_mode(struct amqp_call *call)
     return false;
 }
 
-static void respond_committed(struct amqp_call *call)
-{
-    amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_TX_COMMIT_OK});
-}
-
-static void commit_settlements(struct amqp_call *call)
-{
-    amqp_settle_planned(call->channel, true);
-    amqp_transaction_discard(call->channel);
-    amqp_sources_flush(call->channel, &call->method);
-    amqp_call_continue(call, respond_committed);
-}
-
-static void commit_messages(struct amqp_call *call)
-{
-    struct amqp_channel *ch = call->channel;
-    const struct amqp_transaction *t = &ch->transaction;
-    for (unsigned n = 0; n < COMMIT_STEP_MESSAGES && t->sent_bytes < t->messages.size && ch->error_code == 0;
-         n++) {
-        publish_next(ch);
-        if (amqp_publish_is_full(ch))
-            break;
-    }
-    amqp_call_continue(call, t->sent_bytes < t->messages.size ? commit_messages : commit_settlements);
-}
-
 void amqp_handle_tx_commit(struct amqp_call *call)
 {
-    if (check_mode(call))
-        commit_messages(call);
+    if (!check_mode(call))
+        return;
+    struct amqp_channel *ch = call->channel;
+    struct amqp_transaction *t = &ch->transaction;
+    for (struct amqp_delivery *d = amqp_unacked_from(&ch->unacked, t->first_tag);
+         d != NULL && d->tag <= t->last_tag; d = amqp_unacked_next(&ch->unacked, d)) {
+        if (d->planned != 0 && d->source->receiver != NULL)
+            (void)queue_transaction_settle(t->service, d->source->receiver, d->ref, d->planned);
+    }
+    queue_transaction_commit(t->service);
 }
 
 void amqp_handle_tx_rollback(struct amqp_call *call)
 {
     if (!check_mode(call))
         return;
-    amqp_transaction_discard(call->channel);
+    queue_transaction_rollback(call->channel->transaction.service);
+    end(call->channel, false);
     amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_TX_ROLLBACK_OK});
 }

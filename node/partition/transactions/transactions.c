@@ -84,6 +84,9 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
     /* After a forced abort, a producer that is still running must not continue its transaction here. */
     if (marker.decision < 0 && marker.producer_epoch < INT16_MAX)
         marker.producer_epoch++;
+    int status = p->extension != NULL ? p->extension->before_marker(p->extension_state, &marker) : 0;
+    if (status != 0)
+        return status;
     marker.first_offset = before.first_offset;
     marker.timestamp_ms = partition_time_ms(p);
     struct bytes encoded;
@@ -93,7 +96,7 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
     bytes_close(&encoded);
 
     struct marker_in_flight *f = memory_zalloc(sizeof *f);
-    int status = raft_group_propose(p->group, &f->proposal, &batch, on_committed);
+    status = raft_group_propose(p->group, &f->proposal, &batch, on_committed);
     if (status == 0) {
         f->partition = p;
         partition_ref(p);

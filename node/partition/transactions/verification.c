@@ -336,6 +336,8 @@ static int check_join(struct transaction_join_req *req)
         return ERR_NOT_LEADER;
     if (req->claim.producer_id < 0 || req->claim.producer_epoch < 0)
         return ERR_UNKNOWN_PRODUCER;
+    if (p->config.is_migrating) /* The partition would drop the marker. */
+        return ERR_UNSUPPORTED;
     if (verification_is_pending(p, req->claim.producer_id))
         return VERIFICATION_NEEDED;
     char reason[1];

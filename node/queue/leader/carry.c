@@ -82,6 +82,10 @@ enum verdict { SETTLED, WAITING, IMMOVABLE, NOT_LOADED };
 static enum verdict examine(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
     enum read_result result = served_queue_read(q, offset, record);
+    if (result == READ_HOLE) { /* A marker, or an aborted record whose size is unknown. */
+        *record = (struct cached_record){.encoded.size = BATCH_HEADER_SIZE};
+        return SETTLED;
+    }
     if (result != READ_DONE)
         return result == READ_LATER ? NOT_LOADED : IMMOVABLE;
     if (range_set_at_record(&q->state->open, offset) != NULL)
@@ -260,7 +264,8 @@ static int propose_step(struct served_queue *q, struct step *step)
 static void copy(struct served_queue *q)
 {
     struct carry *c = &q->carry;
-    if (q->leader->plan.committed < c->last_entry)
+    /* A copy behind an open transaction could not be read. */
+    if (q->leader->plan.committed < c->last_entry || q->leader->end < leader_log_end(q->leader))
         return;
     int64_t first = c->offset = oldest_live_offset(q->state);
     c->goal = min_i64(c->goal, prefix_end(q));

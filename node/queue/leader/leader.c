@@ -6,6 +6,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
@@ -74,6 +75,12 @@ static void advance_end(struct leader *l)
     l->end = max_i64(l->end, stable);
     if (stable >= l->replica->undecided_end)
         l->end = max_i64(l->end, l->replica->proposed_end);
+}
+
+int64_t leader_log_end(const struct leader *l)
+{
+    int64_t end = max_i64(l->end, l->replica->proposed_end);
+    return l->log->ops->high_watermark != NULL ? max_i64(end, l->log->ops->high_watermark(l->log)) : end;
 }
 
 static bool reads_uncommitted(const struct leader *l, const struct queue_settings *s)
@@ -336,6 +343,8 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
      * a shared log, that concerns only its own queue (`min_end`). */
     for (size_t i = 0; l->log->is_private && i < table->queues.count; i++)
         l->end = max_i64(l->end, queue_state_highest_cursor(table->queues.items[i]));
+    for (size_t i = 0; i < table->queues.count; i++)
+        l->has_prepared |= prepared_exist(table->queues.items[i]);
     l->fresh_end = l->end;
     retention_inherit(l);
     plan_init(&l->plan, l->log, table);
@@ -452,6 +461,37 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
     leader_wake(l);
 }
 
+void leader_prepare(struct leader *l, const struct recipient *from, const Flotilla__QueuePrepare *request)
+{
+    read_clock(l);
+    l->has_prepared |= request->transactional_id[0] != '\0';
+    outputs_push_result(&l->outputs, from, prepared_add(leader_find_queue(l, from->queue_id), from, request),
+                        NULL);
+    leader_wake(l);
+}
+
+/* The operations precede the marker in the log. If an election loses them, it loses the marker too, which the
+ * coordinator then sends to the successor. */
+int leader_before_marker(struct leader *l, const struct marker *marker)
+{
+    if (!l->has_prepared)
+        return 0;
+    read_clock(l);
+    for (size_t i = 0; i < l->plan.ahead.queues.count; i++) {
+        const struct queue_state *state = l->plan.ahead.queues.items[i];
+        struct served_queue *q = leader_find_queue(l, state->id);
+        const struct queue_engine_host *host = l->replica->host;
+        if (q != NULL)
+            prepared_decide(q, marker);
+        else if (prepared_exist(state) && !host->queue_was_deleted(host->data, state->id))
+            return ERR_QUEUE_LOADING;
+    }
+    leader_wake(l);
+    if (!plan_is_pending(&l->plan))
+        return 0;
+    return l->is_primary ? plan_propose(&l->plan) : ERR_NOT_PRIMARY;
+}
+
 void leader_link_reset(struct leader *l, uint32_t node_id)
 {
     for (size_t i = 0; i < l->queues.count; i++) {
@@ -497,9 +537,10 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
                            const struct bytes *verdicts)
 {
     advance_end(l);
-    if (l->queues.count == 0 || batch_is_transactional(header) || batch_is_thinned(header))
+    if (l->queues.count == 0 || batch_is_marker(header) || batch_is_thinned(header))
         return;
-    record_cache_add(l->records, header, batch);
+    if (!batch_is_transactional(header))
+        record_cache_add(l->records, header, batch);
     if (verdicts != NULL)
         read_clock(l);
     if (private_queue(l) != NULL)

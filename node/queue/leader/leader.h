@@ -48,6 +48,11 @@ struct leader {
     uint64_t wake_in_ns; /* During a pass: the shortest delay after which a queue needs another. */
     uint64_t timer_due_ns;
     uint64_t lazy_until_ns; /* When operations that are not urgent must be proposed; 0 if there are none. */
+    bool has_prepared;      /* A transaction has had prepared acknowledgements in this term. */
+    struct orphan_wait {
+        int64_t first_id;
+        uint64_t until_ns;
+    } orphans; /* Private to delivery/prepared.c. */
     bool is_planning;
     bool is_tying; /* The batch that is being proposed is the leader's own. */
 };
@@ -63,7 +68,13 @@ void leader_read_definitions(struct leader *l);
 void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32_t partitions);
 /* Executes a router's frame, except an append, for one of the queues. */
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
+/* Executes a QueuePrepare for one of the queues. The coordinator has just confirmed its transaction. */
+void leader_prepare(struct leader *l, const struct recipient *from, const Flotilla__QueuePrepare *request);
+/* Implements `before_marker` of struct queue_log_listener. */
+int leader_before_marker(struct leader *l, const struct marker *marker);
 bool leader_has_queues(const struct leader *l);
+/* Returns the offset of the next proposed record. It is beyond `end` while a transaction is undecided. */
+int64_t leader_log_end(const struct leader *l);
 /* Return the end of a queue that has these settings, and the cache from which it reads. */
 int64_t leader_end_for(const struct leader *l, const struct queue_settings *s);
 struct record_cache *leader_records_for(struct leader *l, const struct queue_settings *s);

@@ -18,7 +18,15 @@ struct length {
     int64_t messages, bytes;
 };
 
+/* A batch that the queue cannot count yet, because it is in an open transaction or behind one. */
+struct unstable_batch {
+    int64_t end;
+    struct length length;
+};
+
 struct limits {
+    struct bytes unstable;  /* Of struct unstable_batch, oldest first. They hold their place in the queue. */
+    struct length reserved; /* Their sum. */
     int64_t counted_end;    /* The backlog below this offset is counted. */
     struct length backlog;  /* Its records without a due time. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
@@ -39,6 +47,7 @@ void limits_destroy(struct limits *limits)
     if (limits->ids != NULL)
         recent_ids_destroy(limits->ids);
     offset_set_clear(&limits->counted);
+    bytes_close(&limits->unstable);
     free(limits);
 }
 
@@ -52,12 +61,49 @@ static void on_ids_loaded(void *leader)
     leader_wake(leader);
 }
 
+static void reserve(struct limits *limits, struct unstable_batch batch)
+{
+    bytes_append(&limits->unstable, &batch, sizeof batch);
+    limits->reserved.messages += batch.length.messages;
+    limits->reserved.bytes += batch.length.bytes;
+}
+
+static void release_stable(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    struct unstable_batch *batches = (struct unstable_batch *)limits->unstable.data;
+    size_t count = 0;
+    for (; count < limits->unstable.size / sizeof *batches && batches[count].end <= served_queue_end(q);
+         count++) {
+        limits->reserved.messages -= batches[count].length.messages;
+        limits->reserved.bytes -= batches[count].length.bytes;
+    }
+    limits->unstable.size -= count * sizeof *batches;
+    if (count > 0)
+        memmove(batches, batches + count, limits->unstable.size);
+}
+
+void limits_note_markers(struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    release_stable(q);
+    if (!log->is_private || !log->has_holes || (q->state->flags & QUEUE_HAS_MARKERS) != 0)
+        return;
+    served_queue_set_flag(q, QUEUE_HAS_MARKERS, true);
+    q->settings.counts_backlog = true;
+    limits_recount(q);
+}
+
 void limits_configure(struct served_queue *q)
 {
     struct limits *limits = q->limits;
     struct queue_log *log = q->leader->log;
     int64_t window_ms = q->settings.dedup_window_ms;
     limits_recount(q);
+    /* The sizes of the records that this leader has not screened are unknown, so only their offsets count. */
+    int64_t end = leader_log_end(q->leader);
+    if (log->is_private && limits->unstable.size == 0 && end > served_queue_end(q))
+        reserve(limits, (struct unstable_batch){end, {end - served_queue_end(q), 0}});
     if (window_ms == QUEUE_NO_LIMIT) {
         if (limits->ids != NULL)
             recent_ids_destroy(limits->ids);
@@ -141,7 +187,8 @@ static void count_from_index(struct served_queue *q)
     struct side_index *index = served_queue_index(q);
     uint64_t delayed;
     if (index == NULL || !q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT ||
-        s->skipped.count > 0 || side_index_end(index) < queue_state_highest_cursor(s) ||
+        (s->flags & QUEUE_HAS_MARKERS) != 0 || s->skipped.count > 0 ||
+        side_index_end(index) < queue_state_highest_cursor(s) ||
         side_index_count_due(index, (struct due_position){0}, queue_state_lowest_cursor(s), &delayed) != 0 ||
         delayed > 0)
         return;
@@ -155,7 +202,7 @@ static bool count_backlog(struct served_queue *q)
     struct limits *limits = q->limits;
     /* Compaction may remove counted records. One more count per turnover of the backlog corrects that. */
     const struct queue_log *log = q->leader->log;
-    if (log->has_holes && !log->has_removals &&
+    if (log->has_holes && !log->has_removals && !log->is_private &&
         queue_state_lowest_cursor(q->state) >= limits->recount_offset) {
         limits_recount(q);
         limits->recount_offset = served_queue_end(q);
@@ -293,7 +340,10 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
     struct message_facts *facts = facts_of_batch(header, batch);
     if (facts == NULL)
         return ERR_INVALID_ARGUMENT;
+    release_stable(q);
     struct length length = ready_length(q);
+    length.messages += q->limits->reserved.messages;
+    length.bytes += q->limits->reserved.bytes;
     /* A message that a waiting consumer takes immediately is never ready. */
     int64_t demand =
         min_i64((int64_t)dispatch_demand(q), (int64_t)served_queue_capacity(q)) - length.messages;
@@ -367,6 +417,9 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
     }
     bool is_dead_lettering =
         q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
+    /* A record cannot depart before it is stable. */
+    if (batch_is_transactional(header) || served_queue_end(q) < leader_log_end(q->leader))
+        return ERR_QUEUE_FULL;
     return is_dead_lettering && can_dead_letter(q, overflow) ? 0 : ERR_QUEUE_FULL;
 }
 
@@ -374,12 +427,21 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
                            const struct slice *batch, const struct bytes *verdicts)
 {
     struct limits *limits = q->limits;
+    bool is_stable = served_queue_end(q) >= batch_next_offset(header);
     if (limits->ids != NULL)
-        recent_ids_add(limits->ids, header, batch);
+        (is_stable ? recent_ids_add : recent_ids_add_unstable)(limits->ids, header, batch);
     /* The next batch can be admitted before the next pass, so this one is counted here. */
-    if (!screens_length(q) || limits->counted_end != header->base_offset)
+    if (!screens_length(q) || (is_stable && limits->counted_end != header->base_offset))
         return;
     struct message_facts *facts = facts_of_batch(header, batch);
+    if (!is_stable) {
+        struct unstable_batch unstable = {.end = batch_next_offset(header)};
+        for (int32_t i = 0; facts != NULL && i < header->record_count; i++)
+            add(&unstable.length, &facts[i], facts[i].due_ms == 0);
+        reserve(limits, unstable);
+        free(facts);
+        return;
+    }
     for (int32_t i = 0; facts != NULL && i < header->record_count; i++) {
         int64_t offset = limits->counted_end;
         if (verdicts != NULL && verdicts->data[i] == FLOTILLA__APPEND_VERDICT__VERDICT_FULL) {

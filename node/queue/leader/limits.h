@@ -37,5 +37,7 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
 /* Returns how many of the first records of a mover's batch the queue accepts. */
 int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
                              const struct slice *batch);
+/* Makes a queue count its backlog from the first transaction in its private log on. */
+void limits_note_markers(struct served_queue *q);
 
 #endif

@@ -7,6 +7,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/timer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -114,7 +115,7 @@ static void purge_detached_leases(struct served_queue *q)
     const struct range *range;
     for (int64_t offset = 0; (range = range_set_from(&q->state->open, offset)) != NULL;) {
         offset = range->end;
-        if (range->state == MESSAGE_LEASED && range->holder.node_id == 0)
+        if (range->state == MESSAGE_LEASED && range->holder.node_id == 0 && range->prepared_by == 0)
             PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_PURGED});
         plan_checkpoint(&q->leader->plan);
     }
@@ -123,12 +124,20 @@ static void purge_detached_leases(struct served_queue *q)
 static struct output *purge(struct served_queue *q, const struct request *r)
 {
     uint64_t before = q->state->totals[TOTAL_PURGED];
+    uint64_t holes = 0;
+    if ((q->state->flags & QUEUE_HAS_MARKERS) != 0) {
+        uint64_t messages = stats_ready(q) + timer_count_delayed(q);
+        uint64_t offsets =
+            queue_state_backlog(q->state, served_queue_end(q)) + q->state->open.messages_in[MESSAGE_READY];
+        holes = offsets > messages ? offsets - messages : 0;
+    }
     PLAN(q, OPERATION_PURGE, .offset = served_queue_end(q));
     if (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES))
         purge_detached_leases(q);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.count = q->state->totals[TOTAL_PURGED] - before;
+    o->result.count -= min_u64(holes, o->result.count);
     return o;
 }
 

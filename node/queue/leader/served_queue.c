@@ -8,6 +8,7 @@
 #include "node/queue/leader/delivery/latest.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
+#include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
@@ -74,6 +75,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
         latest_reset(q);
         marks_apply_subjects(q, meta->settings.subjects);
     }
+    q->settings.counts_backlog |= (q->state->flags & QUEUE_HAS_MARKERS) != 0;
     q->min_end = queue_state_highest_cursor(q->state);
     served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
     limits_configure(q);
@@ -219,6 +221,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
 {
     if (q->leader->clock_stepped_back)
         leases_limit_waits(q);
+    limits_note_markers(q);
+    prepared_release_orphans(q);
     holders_end_grace(q);
     latest_finish(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);

@@ -92,7 +92,7 @@ static int fill_holes(struct pending_read *r)
 {
     struct abort_set aborts = {0};
     const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, &aborts};
-    if (r->log->is_private || !holes_are_possible(&read))
+    if (!holes_are_possible(&read))
         return 0;
     const struct log *log = partition_storage(r->partition);
     if (log == NULL)
@@ -103,7 +103,8 @@ static int fill_holes(struct pending_read *r)
         return ERR_REPLICA_FAILED;
     r->log->has_holes = true;
     int status = 0;
-    if (!r->is_uncommitted && !env_sabotaged(partition_env(r->partition), SABOTAGE_ABORTED_QUEUED))
+    enum sabotage sabotage = r->log->is_private ? SABOTAGE_QUEUE_TXN_SENDS_EARLY : SABOTAGE_ABORTED_QUEUED;
+    if (!r->is_uncommitted && !env_sabotaged(partition_env(r->partition), sabotage))
         status = abort_set_load(&aborts, &r->source);
     if (status == 0)
         r->filled = holes_fill(&read, &r->filled_count);
@@ -279,6 +280,12 @@ static void op_append(struct queue_log *log, struct produce_req *req, const stru
     partition_produce(partition_of(log), req, batch, ACKS_ALL, cb);
 }
 
+static void op_join(struct queue_log *log, struct transaction_join_req *req,
+                    void (*cb)(struct transaction_join_req *req, int status))
+{
+    partition_join_transaction(partition_of(log), req, cb);
+}
+
 static int64_t op_start_offset(const struct queue_log *log)
 {
     return partition_start_offset(partition_of(log));
@@ -365,6 +372,7 @@ static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
     .append = op_append,
+    .join = op_join,
     .read = op_read,
     .cancel_read = op_cancel_read,
     .search = op_search,
@@ -477,6 +485,14 @@ static int on_admit(void *state, struct produce_req *req, const struct batch_hea
     return l->log.listener->admit(l->log.listener_data, req, header, batch);
 }
 
+static int on_before_marker(void *state, const struct marker *marker)
+{
+    struct partition_log *l = state;
+    if (l->leader_term != partition_leader_term(l->partition))
+        return ERR_LEADER_NOT_AVAILABLE;
+    return l->log.listener->before_marker(l->log.listener_data, marker);
+}
+
 static void on_proposed(void *state, const struct batch_header *header, const struct slice *batch)
 {
     struct partition_log *l = state;
@@ -565,6 +581,7 @@ static const struct partition_extension extension = {
     .held_offset = on_held_offset,
     .compacted = on_compacted,
     .admit = on_admit,
+    .before_marker = on_before_marker,
     .proposed = on_proposed,
     .before_append = on_before_append,
 };

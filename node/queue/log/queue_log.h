@@ -19,8 +19,10 @@
 
 enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
 
+struct marker;
 struct offset_set;
 struct queue_log;
+struct transaction_join_req;
 
 struct queue_log_listener {
     /* ---- on every replica, in index order ---- */
@@ -51,6 +53,8 @@ struct queue_log_listener {
      * here. Returns 0, or an error with which the request fails without consuming its sequence numbers. */
     int (*admit)(void *data, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
+    /* Works like `before_marker` of struct partition_extension, and may propose. */
+    int (*before_marker)(void *data, const struct marker *marker);
     /* Reports a proposed batch of any origin. Its offsets are assigned. */
     void (*batch_proposed)(void *data, const struct batch_header *header, const struct slice *batch);
     /* Called after one or more batch_proposed, before those batches are written and sent. A state entry that
@@ -124,6 +128,9 @@ struct queue_log_ops {
     int64_t (*paused_ms)(const struct queue_log *log); /* Returns cluster_paused_ms. May be NULL. */
 
     /* A private log need not have the remaining operations. */
+    /* Works like partition_join_transaction. */
+    void (*join)(struct queue_log *log, struct transaction_join_req *req,
+                 void (*cb)(struct transaction_join_req *req, int status));
     int64_t (*high_watermark)(const struct queue_log *log);
     /* Returns an offset below which all records are older than `time_ms`. It reads no file, and returns -1
      * if newer records may be in the bucket, where only `search` can find them. */

@@ -33,6 +33,10 @@ struct id_table {
 struct recent_ids {
     struct queue_log *log;
     struct id_table table;
+    /* The ids in open transactions and behind them, until `table` has loaded those that count. An entry has
+     * the result of writer_of in place of its timestamp. */
+    struct id_table unstable;
+    int64_t inherited_end; /* Neither table has the unstable ids below it. */
     unsigned char key[crypto_shorthash_siphashx24_KEYBYTES];
     int64_t window_ms;
     int64_t end_offset;      /* The records below it have been added. It is -1 during the search. */
@@ -291,6 +295,8 @@ struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, v
                                .scan = {.log = log, .batch = on_scanned_batch, .done = on_scanned},
                                .loaded = loaded,
                                .data = data};
+    if (log->is_private && log->ops->high_watermark != NULL)
+        ids->inherited_end = log->ops->high_watermark(log);
     env_random_bytes(log->env, ids->key, sizeof ids->key);
     start_loading(ids);
     return ids;
@@ -314,12 +320,35 @@ void recent_ids_destroy(struct recent_ids *ids)
     env_timer_stop(ids->log->env, &ids->timer);
     run_reader_close(&ids->reader);
     table_close(&ids->table);
+    table_close(&ids->unstable);
     free(ids);
 }
 
 void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms)
 {
     ids->window_ms = window_ms;
+}
+
+/* Identifies the batch's transaction. Returns -1 if it has none. */
+static int64_t writer_of(const struct batch_header *header)
+{
+    if (!batch_is_transactional(header))
+        return -1;
+    return (int64_t)(((uint64_t)header->producer_id << 15 | (uint64_t)header->producer_epoch) & INT64_MAX);
+}
+
+/* A private log does not report a transaction's records when they become stable. */
+static void load_stable(struct recent_ids *ids)
+{
+    struct id_table *t = &ids->unstable;
+    if (!ids->is_for_topic && ids->end_offset < ids->log->ops->stable_offset(ids->log))
+        start_loading(ids);
+    while (table_count(t) > 0 && table_at(t, t->first)->offset < ids->end_offset)
+        t->first++;
+    if (table_count(t) == 0 && t->capacity > 0) {
+        table_close(t);
+        *t = (struct id_table){0};
+    }
 }
 
 int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
@@ -329,8 +358,7 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
     reload_after_clock_step(ids);
     int64_t expired_ms = expire(ids);
     int64_t committed_end = ids->is_for_topic ? log->ops->high_watermark(log) : log->ops->stable_offset(log);
-    if (!ids->is_for_topic && ids->end_offset < committed_end)
-        start_loading(ids);
+    load_stable(ids);
 
     struct id_table new_ids = {0};
     bool must_wait = false;
@@ -343,6 +371,12 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
         const struct recent_id *original = table_find(&ids->table, &id);
         if (original == NULL || !is_in_window(ids, original, expired_ms))
             original = table_find(&new_ids, &id);
+        /* Only a message of the same transaction shares the outcome of an unstable original. */
+        const struct recent_id *unstable = original == NULL ? table_find(&ids->unstable, &id) : NULL;
+        bool is_own =
+            unstable != NULL && writer_of(header) >= 0 && unstable->timestamp_ms == writer_of(header);
+        if (is_own)
+            original = unstable;
         if (original != NULL) {
             originals[index] = original->offset;
             duplicates++;
@@ -350,7 +384,8 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
             id.offset = original_in_batch(index);
             table_add(&new_ids, &id);
         }
-        must_wait = is_loading(ids) || originals[index] >= committed_end ||
+        must_wait = is_loading(ids) || committed_end < ids->inherited_end ||
+                    (!is_own && (unstable != NULL || originals[index] >= committed_end)) ||
                     table_count(&ids->table) + table_count(&new_ids) > RECENT_IDS_MAX;
     }
     table_close(&new_ids);
@@ -367,8 +402,19 @@ void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, c
         start_loading(ids);
 }
 
+void recent_ids_add_unstable(struct recent_ids *ids, const struct batch_header *header,
+                             const struct slice *batch)
+{
+    start_batch(ids, header, batch);
+    for (struct recent_id id; next_id(ids, &id);) {
+        id.timestamp_ms = writer_of(header);
+        table_add(&ids->unstable, &id);
+    }
+}
+
 int64_t recent_ids_first_offset(struct recent_ids *ids)
 {
+    load_stable(ids);
     reload_after_clock_step(ids);
     expire(ids);
     return table_count(&ids->table) > 0 ? table_at(&ids->table, ids->table.first)->offset : ids->end_offset;

@@ -31,5 +31,9 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
 void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch);
 /* Returns an offset below which no record is within the window. */
 int64_t recent_ids_first_offset(struct recent_ids *ids);
+/* Replaces recent_ids_add for a batch of a private log that is in an open transaction or behind one. A check
+ * of one of its ids waits until it is stable. */
+void recent_ids_add_unstable(struct recent_ids *ids, const struct batch_header *header,
+                             const struct slice *batch);
 
 #endif

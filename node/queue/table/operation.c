@@ -30,6 +30,8 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(14, sequence_base, uint64_t, UINT64_MAX)                                                               \
     X(15, is_visibility, bool, 1)                                                                            \
     X(16, is_acknowledged, bool, 1)                                                                          \
+    X(17, prepared_by, uint64_t, INT64_MAX)                                                                  \
+    X(18, prepared_epoch, uint16_t, INT16_MAX)                                                               \
     X(19, affinity_hash, uint64_t, UINT64_MAX)
 enum { RANGE_FIELD_COUNT = 20 };
 

@@ -351,6 +351,7 @@ static bool can_merge(const struct range *a, const struct range *b)
            a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
+           a->prepared_by == b->prepared_by && a->prepared_epoch == b->prepared_epoch &&
            a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);
 }

@@ -45,6 +45,10 @@ struct range {
     /* Leased: the holder. Otherwise the holder whose settlement ended the last lease, which distinguishes the
      * repetition of that settlement from a late one. */
     struct holder_id holder;
+    /* Leased: the transaction that has prepared the acknowledgement (leader/delivery/prepared.h), as its
+     * producer id plus 1, and its epoch. `time_ms` is then INT64_MAX. */
+    uint64_t prepared_by;
+    uint16_t prepared_epoch;
     uint64_t target_queue_id; /* Moving: the target of a redrive. */
     /* Moving: the consumer's error text of a dead letter, or for a redrive the result of edited_encode, or
      * NULL. Not zero-terminated in operations. */

@@ -8,6 +8,7 @@
 #include "node/service/router.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/service.h"
+#include "node/transaction/transaction_view.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -35,6 +36,8 @@ static int authorize_transaction(const struct produce_call *call)
 {
     const struct session *session = call->partition.session;
     struct batch_header header;
+    if (transactional_id_is_own(call->transactional_id))
+        return ERR_TRANSACTIONAL_ID_DENIED;
     if (session->service->config->security.access_control == ACCESS_OFF ||
         batch_header_decode(call->batch.data, call->batch.size, SIZE_MAX, &header) != 0 ||
         !batch_is_transactional(&header))

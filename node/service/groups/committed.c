@@ -6,6 +6,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/share/share_groups.h"
 #include "node/service/share/share_offsets.h"
+#include "node/transaction/transaction_view.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/kafka/migration.h"
@@ -200,6 +201,8 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
     int denial = is_transactional(req)
                      ? authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID, req->transaction.transactional_id)
                      : 0;
+    if (is_transactional(req) && transactional_id_is_own(req->transaction.transactional_id))
+        denial = ERR_TRANSACTIONAL_ID_DENIED;
     if (denial != 0)
         group_req_reject(session, &req->base, denial, NULL, cb);
     else

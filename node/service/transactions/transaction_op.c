@@ -88,6 +88,11 @@ bool transaction_op_admit(struct transaction_op *op, enum acl_operation operatio
         transaction_op_fail(op, ERR_INVALID_ARGUMENT, "a transactional id has 1 to 1024 bytes");
         return false;
     }
+    if (operation == ACL_WRITE && transactional_id_is_own(op->req->transactional_id)) {
+        transaction_op_fail(op, ERR_TRANSACTIONAL_ID_DENIED,
+                            "ids that begin with " OWN_TRANSACTIONAL_ID_PREFIX " are reserved for the nodes");
+        return false;
+    }
     int denial = authorize_id(op);
     if (denial != 0)
         transaction_op_fail(op, denial, NULL);

@@ -209,6 +209,12 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     t->listener->batch_proposed(t->engine, header, batch);
 }
 
+static int on_before_marker(void *data, const struct marker *marker)
+{
+    const struct log_tap *t = data;
+    return t->listener->before_marker(t->engine, marker);
+}
+
 static void on_plan(void *data)
 {
     const struct log_tap *t = data;
@@ -239,6 +245,7 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,
 };

@@ -12,7 +12,7 @@ enum { CROWDED_RANGES = 8192, JITTER_GROUP = 64 };
 
 static bool is_detached(const struct range *r)
 {
-    return r->state == MESSAGE_LEASED && r->holder.node_id == 0;
+    return r->state == MESSAGE_LEASED && r->holder.node_id == 0 && r->prepared_by == 0;
 }
 
 /* Returns the size to which the text is truncated, without splitting a UTF-8 sequence. */
@@ -186,11 +186,26 @@ const struct range *leases_of(const struct served_queue *q, const struct holder_
     return r != NULL && holder_id_compare(&r->holder, holder) == 0 ? r : NULL;
 }
 
+void leases_fail(struct served_queue *q, const struct range *lease, const char *error)
+{
+    fail(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY), 0, error);
+}
+
+/* A prepared lease stays until its marker, which then returns it to the queue instead of its holder. */
+static void disown(struct served_queue *q, struct range prepared)
+{
+    prepared.holder = (struct holder_id){0};
+    PLAN(q, OPERATION_PUT, .range = prepared);
+}
+
 void leases_revoke(struct served_queue *q, const struct holder_id *holder)
 {
     const struct range *r;
     while ((r = leases_of(q, holder, 0)) != NULL) {
-        fail(q, range_in_state(r, r->first, r->end, MESSAGE_READY), 0, "the consumer disconnected");
+        if (r->prepared_by != 0)
+            disown(q, *r);
+        else
+            leases_fail(q, r, "the consumer disconnected");
         plan_checkpoint(&q->leader->plan);
     }
 }
@@ -206,7 +221,7 @@ void leases_limit_waits(struct served_queue *q)
         if (is_detached(r) && env_sabotaged(q->leader->log->env, SABOTAGE_DETACHED_LEASE_REVOKED))
             latest_ms = q->leader->now_ms;
         bool is_timed = r->state == MESSAGE_LEASED || (r->state != MESSAGE_MOVING && r->duration_ms > 0);
-        if (is_timed && r->time_ms > latest_ms) {
+        if (is_timed && r->prepared_by == 0 && r->time_ms > latest_ms) {
             struct range range = *r;
             range.time_ms = latest_ms;
             PLAN(q, OPERATION_PUT, .range = range);
@@ -358,10 +373,12 @@ static bool settle_part(struct served_queue *q, const struct settling *s, const 
                part->deliveries + (outcome == OUTCOME_UNSENT) == s->delivery;
     if (!is_own || part->deliveries != s->delivery)
         return false;
-    if (outcome == OUTCOME_EXTEND)
-        extend(q, s, *part);
-    else
+    if (part->prepared_by != 0 && outcome != OUTCOME_EXTEND)
+        disown(q, *part);
+    else if (outcome != OUTCOME_EXTEND)
         end_lease(q, s, part);
+    else if (part->prepared_by == 0)
+        extend(q, s, *part);
     return true;
 }
 
@@ -495,6 +512,8 @@ static bool settle_message(struct served_queue *q, const struct holder_id *take,
             retention_note_late_settlement(q, offset, offset + 1);
         return counts;
     }
+    if (r->prepared_by != 0)
+        return false;
     if (r->state == MESSAGE_MOVING) {
         bool counts = (is_done || is_dead) && may_be_late && r->reason != 0;
         if (counts)
@@ -566,7 +585,7 @@ int64_t leases_held_ms(const struct served_queue *q, int64_t offset)
     const struct range *r = range_set_at(&q->state->open, offset);
     if (r == NULL || r->state == MESSAGE_MOVING || r->deliveries == 0)
         return -1;
-    if (r->state == MESSAGE_READY || r->time_ms == 0)
+    if (r->state == MESSAGE_READY || r->time_ms == 0 || r->prepared_by != 0)
         return q->settings.lease_ms;
     return max_i64(0, q->leader->now_ms - (r->time_ms - r->duration_ms));
 }

@@ -9,6 +9,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/partition/producer_state.h"
+#include "node/partition/transactions/claim.h"
 #include "node/queue/records/original.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -60,7 +61,8 @@ struct appender {
     uint64_t attached_queue_id; /* The newest queue of the log's topic that this node has known. */
     uint64_t pipeline_until_ns;
 
-    int64_t producer_id; /* -1 until one is allocated. */
+    const char *transactional_id; /* NULL unless the appender belongs to a transaction. */
+    int64_t producer_id;          /* -1 until one is allocated. */
     int16_t epoch;
     int32_t next_sequence;
     struct cluster_op allocation;
@@ -208,6 +210,10 @@ static void assign_sequence(struct appender *a, struct outgoing_batch *b)
     a->next_sequence = (int32_t)(((size_t)b->sequence + b->reqs.count) & INT32_MAX);
     struct batch_options options = {
         .producer_id = a->producer_id, .producer_epoch = a->epoch, .base_sequence = b->sequence};
+    if (a->transactional_id != NULL) {
+        options.attributes = BATCH_TRANSACTIONAL;
+        b->append.transactional_id = (char *)(uintptr_t)a->transactional_id;
+    }
     if (b->sealed.owner == NULL)
         seal(b, &options);
     else
@@ -418,7 +424,10 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
 {
     int status = result->error;
     bool is_disk_full = status == ERR_READ_ONLY || status == ERR_NO_SPACE;
-    if (status == ERR_OUT_OF_ORDER_SEQUENCE || status == ERR_FENCED_PRODUCER) {
+    bool needs_epoch = status == ERR_OUT_OF_ORDER_SEQUENCE || status == ERR_FENCED_PRODUCER;
+    if (needs_epoch && a->transactional_id != NULL) {
+        finish_batch(b, ERR_TRANSACTION_FAILED, log_result_text(result));
+    } else if (needs_epoch) {
         start_epoch(a);
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
@@ -519,7 +528,7 @@ static void on_connected(struct log_client *c)
 {
     struct appender *a = container_of(c, struct appender, client);
     a->pipeline_until_ns = 0;
-    if (env_sabotaged(c->router->env, SABOTAGE_PUBLISH_REPEATED))
+    if (a->transactional_id == NULL && env_sabotaged(c->router->env, SABOTAGE_PUBLISH_REPEATED))
         start_epoch(a);
     send_soon(a);
 }
@@ -543,17 +552,25 @@ static void on_sweep(struct env_timer *timer)
 
 /* ---- appenders ---- */
 
-static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
+struct appender *appender_open(struct queue_router *r, uint64_t log_id, const struct transaction_claim *claim)
 {
     static const struct log_client_callbacks callbacks = {.connected = on_connected};
+    struct appender *a = memory_zalloc(sizeof *a);
+    a->transactional_id = claim->transactional_id;
+    a->producer_id = claim->producer_id;
+    a->epoch = claim->producer_epoch;
+    list_init(&a->batches);
+    log_client_open(&a->client, r, log_id, &callbacks);
+    return a;
+}
+
+static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
+{
     struct appender *a;
     HASH_FIND(hh, r->appenders, &log_id, sizeof log_id, a);
     if (a != NULL)
         return a;
-    a = memory_zalloc(sizeof *a);
-    a->producer_id = -1;
-    list_init(&a->batches);
-    log_client_open(&a->client, r, log_id, &callbacks);
+    a = appender_open(r, log_id, &(struct transaction_claim){.producer_id = -1});
     HASH_ADD(hh, r->appenders, client.log_id, sizeof log_id, a);
     return a;
 }
@@ -568,7 +585,13 @@ static bool has_room(const struct outgoing_batch *b, const struct append_target 
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
                   size_t size, struct append_req *req)
 {
-    struct appender *a = find_or_create(r, target->log_id);
+    appender_add_to(find_or_create(r, target->log_id), target, record, size, req);
+}
+
+void appender_add_to(struct appender *a, const struct append_target *target, const struct record *record,
+                     size_t size, struct append_req *req)
+{
+    struct queue_router *r = a->client.router;
     a->is_screened = target->is_screened;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
     /* A batch waits for disk space or fails as a whole, so its messages must agree. */
@@ -585,13 +608,15 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
     req_array_push(&b->reqs, req, original_in_batch(b->reqs.count));
 }
 
-static void close_appender(struct queue_router *r, struct appender *a, int status)
+void appender_close(struct appender *a, int status)
 {
+    struct queue_router *r = a->client.router;
     const struct append_outcome outcome = {
         .status = status, .text = error_text(status), .is_log_deleted = status == 0, .offset = -1};
     while (!list_empty(&a->batches))
         complete_batch(batch_of(list_first(&a->batches)), outcome);
-    HASH_DEL(r->appenders, a);
+    if (a->transactional_id == NULL)
+        HASH_DEL(r->appenders, a);
     log_client_close(&a->client);
     env_task_cancel(r->env, &a->send);
     env_timer_stop(r->env, &a->sweep);
@@ -605,12 +630,12 @@ void appenders_check_logs(struct queue_router *r)
     struct appender *a, *next;
     HASH_ITER (hh, r->appenders, a, next) {
         if (metadata_queue_log_was_deleted(router_metadata(r), a->client.log_id))
-            close_appender(r, a, 0);
+            appender_close(a, 0);
     }
 }
 
 void appenders_stop(struct queue_router *r)
 {
     while (r->appenders != NULL)
-        close_appender(r, r->appenders, ERR_SHUTTING_DOWN);
+        appender_close(r->appenders, ERR_SHUTTING_DOWN);
 }

@@ -9,4 +9,8 @@
 typedef void publisher_divert_fn(void *data, uint64_t sequence, const struct placement *placement);
 void publisher_divert(struct publisher *p, publisher_divert_fn *divert);
 
+size_t publication_size(const struct publication *pub);
+/* Returns a copy in a single allocation of publication_size bytes. */
+struct publication *publication_copy(const struct publication *pub);
+
 #endif

@@ -90,8 +90,7 @@ static struct lease_range decode_range(const struct holder *h, const Flotilla__L
     return checked_range(decode_offset(h, range->first), range->count, range->delivery);
 }
 
-/* Returns the set's ranges in a single allocation, or NULL if it is empty. */
-static Flotilla__LeaseRange **encode_ranges(const struct holder *h, const struct lease_set *set)
+Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset)
 {
     size_t count = set->range_count;
     if (count == 0)
@@ -100,7 +99,7 @@ static Flotilla__LeaseRange **encode_ranges(const struct holder *h, const struct
     Flotilla__LeaseRange *ranges = (Flotilla__LeaseRange *)(pointers + count);
     for (size_t i = 0; i < count; i++) {
         flotilla__lease_range__init(&ranges[i]);
-        ranges[i].first = set->ranges[i].first - h->first_offset;
+        ranges[i].first = set->ranges[i].first - first_offset;
         ranges[i].count = set->ranges[i].count;
         ranges[i].delivery = set->ranges[i].delivery;
         pointers[i] = &ranges[i];
@@ -225,7 +224,7 @@ static void send_settle_request(struct holder *h, struct settle_request *r, bool
         const struct settlement *s = &r->settlements[i];
         pointers[i] = &settlements[i];
         flotilla__queue_settlement__init(&settlements[i]);
-        settlements[i].ranges = encode_ranges(h, &s->leases);
+        settlements[i].ranges = lease_set_encode(&s->leases, h->first_offset);
         settlements[i].n_ranges = s->leases.range_count;
         settlements[i].outcome = s->outcome;
         settlements[i].delay_ms = s->delay_ms;
@@ -624,7 +623,7 @@ static void on_connected(struct log_client *c)
             add_all(&known, &settle_request_of(node)->settlements[i].leases);
     }
     Flotilla__QueueAttach attach = FLOTILLA__QUEUE_ATTACH__INIT;
-    attach.held = encode_ranges(h, &known);
+    attach.held = lease_set_encode(&known, h->first_offset);
     attach.n_held = known.range_count;
     attach.lease_ms = h->owner->lease_ms;
     attach.is_consumer = h->owner->is_consumer;

@@ -134,6 +134,9 @@ enum holder_goal { HOLDER_STAY, HOLDER_CANCEL, HOLDER_LEAVE };
 /* Sends the new settlements, and the next request towards the goal. A holder that has left has ended. */
 void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited);
 
+/* Returns the set's ranges, relative to `first_offset`, in a single allocation, or NULL if it is empty. */
+Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset);
+
 /* Passes a frame from an engine to its holder. */
 void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload);
 

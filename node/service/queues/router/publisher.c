@@ -135,7 +135,7 @@ static void *copy_to(unsigned char **at, const void *data, size_t size)
     return copy;
 }
 
-static size_t publication_size(const struct publication *pub)
+size_t publication_size(const struct publication *pub)
 {
     const struct record *record = &pub->record;
     size_t size = sizeof *pub + strlen(pub->exchange) + 1 + strlen(pub->routing_key) + 1 + record->key_size +
@@ -151,8 +151,7 @@ static size_t publication_size(const struct publication *pub)
     return size;
 }
 
-/* Returns a copy in a single allocation. */
-static struct publication *publication_copy(const struct publication *pub)
+struct publication *publication_copy(const struct publication *pub)
 {
     const struct record *record = &pub->record;
     unsigned char *at = memory_alloc(publication_size(pub));

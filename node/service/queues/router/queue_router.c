@@ -56,6 +56,7 @@ static void check_definitions(struct env_task *task)
 {
     struct queue_router *r = container_of(task, struct queue_router, definitions_task);
     appenders_check_logs(r);
+    commits_check_logs(r);
     receivers_check_queues(r);
     lease_clients_check_queues(r);
     takers_check_queues(r->takers, router_metadata(r));
@@ -116,6 +117,17 @@ static void add_metrics(struct queue_router *r)
                         &c->late_settlements);
     metrics_add_counter(m, next++, "flotilla_queue_edits_total",
                         "Dead letters that this node's clients have edited and redriven", NULL, &c->edits);
+    metrics_add_counter(m, next++, "flotilla_queue_commits_total",
+                        "Queue transactions of this node's clients that have taken effect", NULL,
+                        &c->commits);
+    metrics_add_counter(m, next++, "flotilla_queue_commits_coordinated_total",
+                        "Commits that needed a transaction coordinator", NULL, &c->coordinated_commits);
+    metrics_add_counter(m, next++, "flotilla_queue_commits_failed_total",
+                        "Commits that failed and had no effect", NULL, &c->failed_commits);
+    metrics_add_counter(m, next++, "flotilla_queue_commits_unknown_total",
+                        "Commits whose outcome this node could not learn", NULL, &c->unknown_commits);
+    metrics_add_counter(m, next++, "flotilla_queue_rollbacks_total",
+                        "Queue transactions that their clients have rolled back", NULL, &c->rollbacks);
     ASSERT(next == r->metrics + ROUTER_METRICS);
 }
 
@@ -146,6 +158,9 @@ struct queue_router *queue_router_create(struct service *s)
     list_init(&r->publishers);
     list_init(&r->full_publishers);
     list_init(&r->receivers);
+    list_init(&r->transactions.commits);
+    list_init(&r->transactions.waiting);
+    list_init(&r->transactions.idle_producers);
     list_init(&r->inspections);
     list_init(&r->stream_readers);
     session_init_internal(&r->own_session, s);
@@ -164,6 +179,7 @@ void queue_router_stop(struct queue_router *r)
     access_remove_observer(&r->access_observer);
     env_task_cancel(r->env, &r->definitions_task);
     appenders_stop(r);
+    commits_stop(r);
     publishers_stop(r);
     receivers_stop(r);
     lease_clients_stop(r);
@@ -174,6 +190,7 @@ void queue_router_stop(struct queue_router *r)
 void queue_router_destroy(struct queue_router *r)
 {
     queue_router_stop(r);
+    commits_destroy(r);
     publishers_destroy(r);
     receivers_destroy(r);
     replies_destroy(r);

@@ -2,6 +2,7 @@
  *
  *      publisher.c -> placement.c -> appender.c --+
  *      receiver.c  -> holder.c -------------------+--> log_client.c -> node/queue/link.h
+ *      transactions/ -----------------------------+
  *      leases/ -----------------------------------+
  *      inspect.c ---------------------------------+
  *      streams/reader.c -> streams/pages.c -> node/service/data/partition_query.h
@@ -17,11 +18,12 @@
 
 #define STREAM_ADVICE "read its topic, or consume it over AMQP"
 
-enum { ROUTER_METRICS = 13 };
+enum { ROUTER_METRICS = 18 };
 
 struct router_counters {
     uint64_t published, confirmed, rejected, unroutable;
     uint64_t delivered, delivered_bytes, resends, dropped_replies, edits, late_settlements;
+    uint64_t commits, coordinated_commits, failed_commits, unknown_commits, rollbacks;
 };
 
 struct queue_router {
@@ -53,6 +55,13 @@ struct queue_router {
     struct takers *takers;
     size_t settlement_bytes; /* Memory of the uncommitted settlements of detached leases. */
 
+    struct {
+        struct list commits, waiting; /* The latter wait for a transactional id. */
+        size_t bytes;                 /* Memory of their routed messages. */
+        struct list idle_producers;
+        unsigned producer_count;
+    } transactions;
+
     struct list inspections;
 
     struct session
@@ -82,6 +91,10 @@ static inline const struct metadata *router_metadata(const struct queue_router *
 
 void publishers_stop(struct queue_router *r);
 void publishers_destroy(struct queue_router *r);
+
+void commits_check_logs(struct queue_router *r);
+void commits_stop(struct queue_router *r);
+void commits_destroy(struct queue_router *r);
 
 void receivers_check_queues(struct queue_router *r);
 void receivers_check_access(struct queue_router *r);

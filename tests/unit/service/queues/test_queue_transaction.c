@@ -1,0 +1,302 @@
+/* Tests that the sends and acknowledgements of a queue transaction take effect together or not at all. */
+#include "node/service/queues/queue_transaction.h"
+#include "node/service/transactions/transactions.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 5, PENDING = 1, TIMEOUT_MS = 10000 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+static struct queue_transaction *t;
+static struct visitor *client;
+static int result;
+static size_t padding;
+
+static void on_committed(void *data, int status, const char *message)
+{
+    (void)data;
+    (void)message;
+    assert_int_equal(result, PENDING);
+    result = status;
+}
+
+static void open_cluster(uint64_t seed)
+{
+    router_fixture_open(&f, seed, false);
+    router_fixture_declare(&f, "");
+    client = &f.at[f.follower];
+    t = queue_transaction_create(&client->session,
+                                 &(struct queue_transaction_options){"/", .committed = on_committed});
+    padding = 0;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    open_cluster(SEED);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    if (t != NULL)
+        queue_transaction_destroy(t);
+    router_fixture_close(&f);
+    return 0;
+}
+
+static void send_with_id(const char *queue, unsigned number, const char *id)
+{
+    static char body[256 * 1024];
+    store_be32(body, number);
+    struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (const unsigned char *)id,
+                                   id != NULL ? strlen(id) : 0};
+    const struct publication publication = {"", queue, .is_mandatory = true,
+                                            .record = {.value = (unsigned char *)body,
+                                                       .value_size = 4 + padding,
+                                                       .headers = &header,
+                                                       .header_count = id != NULL}};
+    assert_int_equal(queue_transaction_send(t, &publication), 0);
+}
+
+static void send(const char *queue, unsigned number)
+{
+    send_with_id(queue, number, NULL);
+}
+
+static void acknowledge(unsigned index)
+{
+    assert_int_equal(queue_transaction_settle(t, r->receiver, r->messages[index].ref, OUTCOME_DONE), 0);
+}
+
+static void start_commit(void)
+{
+    result = PENDING;
+    queue_transaction_commit(t);
+}
+
+static int commit(void)
+{
+    start_commit();
+    AWAIT(result != PENDING);
+    return result;
+}
+
+static void receive(unsigned count)
+{
+    test_publish(p, "q", count);
+    test_publisher_confirm(p);
+    test_consume(r, client, f.queue_id, count);
+    test_receiver_expect(r, count);
+}
+
+static uint64_t ready(uint64_t queue_id)
+{
+    return visitor_describe(client, queue_id).ready;
+}
+
+static uint64_t acknowledged(void)
+{
+    return visitor_describe(client, f.queue_id).acknowledged;
+}
+
+static void test_commit_takes_effect_in_all_queues_and_counts_no_marker(void **state)
+{
+    (void)state;
+    uint64_t a = visitor_declare(client, "a", ""), b = visitor_declare(client, "b", "priorities=3");
+    receive(3);
+    for (unsigned i = 0; i < 3; i++) {
+        send("a", i);
+        send("b", i);
+        acknowledge(i);
+        assert_true(ready(a) == i && acknowledged() == i);
+        assert_int_equal(commit(), 0);
+        assert_true(ready(a) == i + 1 && ready(b) == i + 1 && acknowledged() == i + 1);
+    }
+    assert_true(ready(f.queue_id) == 0 && receiver_unsettled(r->receiver) == 0);
+    test_consume(second, client, b, 10);
+    test_receiver_expect_in_order(second, 3);
+}
+
+static void test_rollback_keeps_the_deliveries(void **state)
+{
+    (void)state;
+    receive(1);
+    send("q", 1);
+    acknowledge(0);
+    queue_transaction_rollback(t);
+    assert_int_equal(commit(), 0);
+    struct queue_stats stats = visitor_describe(client, f.queue_id);
+    assert_true(stats.in_flight == 1 && stats.ready == 0 && stats.acknowledged == 0);
+}
+
+static void test_single_write_needs_no_coordinator(void **state)
+{
+    (void)state;
+    receive(2);
+    acknowledge(0);
+    acknowledge(1);
+    assert_true(commit() == 0 && acknowledged() == 2);
+    send("q", 2);
+    assert_int_equal(commit(), 0);
+    test_receiver_expect(r, 3);
+    assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_commits_coordinated_total") == 0);
+}
+
+static void test_full_queue_undoes_the_other_parts(void **state)
+{
+    (void)state;
+    uint64_t a = visitor_declare(client, "a", "");
+    uint64_t full = visitor_declare(client, "full", "max-length=4 overflow=reject-publish-dlx");
+    receive(1);
+    padding = 200 * 1024; /* Each batch fits by itself. */
+    for (unsigned i = 0; i < 5; i++)
+        send("full", i);
+    send("a", 7);
+    acknowledge(0);
+    assert_int_equal(commit(), ERR_QUEUE_FULL);
+    struct queue_stats stats = visitor_describe(client, full);
+    assert_true(ready(a) == 0 && stats.ready == 0 && stats.dead_lettered + stats.moving == 0);
+    assert_true(acknowledged() == 0 && r->lost == 0);
+
+    for (unsigned i = 0; i < 4; i++)
+        send("full", i);
+    send("a", 0);
+    acknowledge(0);
+    assert_true(commit() == 0 && ready(full) == 4 && acknowledged() == 1);
+    test_consume(second, client, a, 10);
+    test_receiver_expect_in_order(second, 1);
+}
+
+static void test_message_without_route_fails_before_any_write(void **state)
+{
+    (void)state;
+    send("q", 0);
+    send("missing", 1);
+    assert_true(commit() == ERR_NO_ROUTE && ready(f.queue_id) == 0);
+}
+
+static void test_lost_lease_fails_the_commit(void **state)
+{
+    (void)state;
+    uint64_t a = visitor_declare(client, "a", "");
+    receive(1);
+    send("a", 0);
+    acknowledge(0);
+    test_receiver_close(r);
+    assert_true(commit() == ERR_LEASE_LOST && ready(a) == 0 && ready(f.queue_id) == 1);
+}
+
+static void test_aborted_id_is_not_a_duplicate(void **state)
+{
+    (void)state;
+    uint64_t a = visitor_declare(client, "a", "dedup-window=1h");
+    visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
+    send_with_id("a", 9, "x");
+    send("full", 0);
+    assert_int_equal(commit(), ERR_QUEUE_FULL);
+    padding = 200 * 1024; /* The repetition is in a later batch. */
+    for (unsigned round = 0; round < 2; round++) {
+        const char *const ids[] = {"x", "y", "z", "x"};
+        for (unsigned i = 0; i < 4; i++)
+            send_with_id("a", i, ids[i]);
+        assert_int_equal(commit(), 0);
+    }
+    test_consume(second, client, a, 10);
+    test_receiver_expect_in_order(second, 3);
+}
+
+static void test_transient_queue_follows_the_decision(void **state)
+{
+    (void)state;
+    uint64_t transient = visitor_declare_exclusive(client, "mine");
+    visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
+    send("mine", 0);
+    send("full", 0);
+    assert_true(commit() == ERR_QUEUE_FULL && ready(transient) == 0);
+    send("mine", 0);
+    send("q", 0);
+    send("q", 1);
+    assert_true(commit() == 0 && ready(transient) == 1 && ready(f.queue_id) == 2);
+}
+
+static void on_initialized(struct transaction_req *req, int status)
+{
+    (void)req;
+    result = status;
+}
+
+static void test_client_cannot_fence_the_nodes_ids(void **state)
+{
+    (void)state;
+    struct transaction_req req = {.transactional_id = "__queues-1-0", .producer_id = -1};
+    result = PENDING;
+    transaction_init(&client->session, &req, 1000, on_initialized);
+    AWAIT(result != PENDING);
+    assert_int_equal(result, ERR_TRANSACTIONAL_ID_DENIED);
+}
+
+/* Kills a node at each step of a commit. Unless it is the client's, the commit must succeed. */
+static void test_killed_node_leaves_all_or_nothing(void **state)
+{
+    (void)state;
+    unsigned outcomes[2] = {0};
+    for (unsigned run = 0; run < 36; run++) {
+        open_cluster(SEED + run / 3);
+        uint64_t a = visitor_declare(client, "a", "");
+        send("a", 0);
+        send("a", 1);
+        assert_int_equal(commit(), 0);
+        receive(1);
+        send("a", 2);
+        acknowledge(0);
+        start_commit();
+        sim_run_for(cluster->sim, run / 3 * UINT64_C(600000));
+        unsigned victim = (f.follower + run) % 3;
+        local_nodes_kill_node(cluster, victim);
+        if (victim == f.follower) {
+            t = NULL;
+            r->receiver = NULL;
+            p->publisher = NULL;
+            client = &f.at[f.leader];
+            router_fixture_run(&f, TIMEOUT_MS + 5000);
+        } else {
+            AWAIT(result != PENDING);
+            assert_int_equal(result, 0);
+            router_fixture_run(&f, 3000);
+        }
+        struct queue_stats source = visitor_describe(client, f.queue_id);
+        assert_int_equal(ready(a), 2 + source.acknowledged);
+        assert_true(source.ready + source.acknowledged == 1 && source.in_flight == 0);
+        assert_true(result != 0 || source.acknowledged == 1);
+        outcomes[source.acknowledged] += victim == f.follower;
+        tear_down(NULL);
+    }
+    assert_true(outcomes[0] > 0 && outcomes[1] > 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_commit_takes_effect_in_all_queues_and_counts_no_marker),
+        TEST(test_rollback_keeps_the_deliveries),
+        TEST(test_single_write_needs_no_coordinator),
+        TEST(test_full_queue_undoes_the_other_parts),
+        TEST(test_message_without_route_fails_before_any_write),
+        TEST(test_lost_lease_fails_the_commit),
+        TEST(test_aborted_id_is_not_a_duplicate),
+        TEST(test_transient_queue_follows_the_decision),
+        TEST(test_client_cannot_fence_the_nodes_ids),
+        cmocka_unit_test(test_killed_node_leaves_all_or_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
