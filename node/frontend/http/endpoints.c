@@ -251,7 +251,12 @@ static bool serve_not_found(struct endpoints *e, const struct http_request *requ
                             struct http_response *response)
 {
     (void)e;
-    (void)request;
+    if (strncmp(request->path, "/admin/v", 8) == 0 || strncmp(request->path, "/lookup/v", 9) == 0) {
+        response->status = 501;
+        add_text(response, "Flotilla does not serve Pulsar's admin REST API; use a pulsar:// URL for "
+                           "clients, and the flotilla command or /v1/ for administration\n");
+        return true;
+    }
     response->status = 404;
     add_text(response, "not found; this port serves /, /livez, /readyz, /stopz, /metrics, /crl/, /subjects, "
                        "/v1/ and /openapi.json\n");

@@ -22,6 +22,7 @@ static unsigned char *put_command(struct pulsar_connection *c, Pulsar__Command__
     end = put_varint(put_varint(end, (size_t)type << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED), body_size);
     size_t envelope_size = (size_t)(end - envelope), command_size = envelope_size + body_size;
     unsigned char *out = connection_reserve_output(&c->base, 8 + command_size + rest);
+    connection_flush_later(&c->base);
     store_be32(out, (uint32_t)(4 + command_size + rest));
     store_be32(out + 4, (uint32_t)command_size);
     memcpy(out + 8, envelope, envelope_size);

@@ -34,7 +34,7 @@ struct group_result {
 
 struct sequencer_options {
     const char *name;
-    /* Distinguishes the producers of one name and address, unless the sequencer is strict. */
+    /* Distinguishes the producers of one name, unless the sequencer is strict. */
     uint64_t instance;
     bool is_resending; /* The producer has reconnected. */
 

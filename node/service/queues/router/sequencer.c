@@ -19,7 +19,7 @@ enum {
     ID_BITS = 24,
     /* A client repeats its groups without waiting. If the last stored one is not among them by then, they
      * are new. */
-    REPETITION_WAIT_MS = 2000,
+    REPETITION_WAIT_MS = 5000,
     POLL_MS = 500,
     NO_SUCH_OFFSET = -2,
 };
@@ -241,15 +241,14 @@ static void handle_conflict(struct sequencer *s, struct chain_end end)
         confirm_sent(s, end.offset + 1 - count);
         return;
     }
-    bool has_rival = s->knows_end && end.offset >= 0 && !has_predecessor;
-    if (has_rival && s->is_strict && s->has_written) {
-        stop(s, ERR_FENCED_PRODUCER, "another producer with this name writes to the partition");
-    } else if (has_rival && !s->is_strict) {
-        stop(s, ERR_OUTCOME_UNKNOWN, "another connection of this producer has written to the partition");
+    if (s->knows_end && end.offset >= 0) {
+        /* This connection may be the one that the client has abandoned, so it must not write again. A strict
+         * producer that had never reconnected would take its new messages for duplicates if it did. */
+        bool is_final = s->is_strict && !s->options.is_resending;
+        stop(s, is_final ? ERR_FENCED_PRODUCER : ERR_OUTCOME_UNKNOWN,
+             "another connection with this producer's name has written to the partition");
     } else if (!env_sabotaged(s->client.router->env, SABOTAGE_PULSAR_SEQUENCE_IGNORED)) {
-        /* A new instance numbers its messages from the `last_id` that it was given. */
-        if (!s->knows_end || has_predecessor)
-            s->last_id = end.mark;
+        s->last_id = end.mark;
         s->expects_repetition = !s->is_strict && has_predecessor && end.offset >= 0;
     }
     s->end = end;
@@ -438,11 +437,10 @@ static void on_connected(struct log_client *c)
 static int64_t producer_id_of(const struct session *session, const struct sequencer_options *options,
                               bool is_strict)
 {
-    char host[SESSION_PEER_SIZE], instance[SESSION_PEER_SIZE + 24] = "";
+    char instance[24] = "";
     unsigned char digest[crypto_hash_sha256_BYTES];
-    session_peer_host(session, host);
     if (!is_strict)
-        snprintf(instance, sizeof instance, "%s %" PRIu64, host, options->instance);
+        snprintf(instance, sizeof instance, "%" PRIu64, options->instance);
     const char *const parts[] = {session->user, options->name, instance};
     crypto_hash_sha256_state hash;
     crypto_hash_sha256_init(&hash);
