@@ -98,7 +98,9 @@ forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do
     for other in $frontends; do
-        [ "$frontend" = "$other" ] || forbid "node/frontend/$frontend" "node/frontend/$other/" "must not include the $other frontend"
+        # Both versions of AMQP share a port, on which 0-9-1 reads the protocol header.
+        [ "$frontend" = "$other" ] || [ "$frontend $other" = "amqp amqp1" ] ||
+            forbid "node/frontend/$frontend" "node/frontend/$other/" "must not include the $other frontend"
     done
 done
 

@@ -2,6 +2,7 @@
 #include "node/frontend/amqp/amqp_connection.h"
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
+#include "node/frontend/amqp1/frontend.h"
 #include "node/service/queues/definitions.h"
 #include "proto/error.h"
 #include "proto/frame.h"
@@ -326,6 +327,8 @@ static int next_frame(struct connection *base)
     if (rv != 1)
         return rv;
     if (c->phase == AMQP_AWAITS_HEADER) {
+        if (amqp1_adopt(c->frontend->version_1, base, data))
+            return 1;
         frame_reader_set_framing(&base->input, find_frame_end);
         amqp_handshake_start(c, data);
     } else if (amqp_frame_decode(data, size, &frame)) {
@@ -358,9 +361,11 @@ static void open(struct connection *base)
     env_timer_start(s->env, &base->timer, AMQP_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_timeout);
 }
 
+_Static_assert(sizeof(struct amqp_connection) <= AMQP1_CONNECTION_SIZE, "both versions use one allocation");
+
 const struct connection_protocol amqp_protocol = {
     .name = "AMQP",
-    .size = sizeof(struct amqp_connection),
+    .size = AMQP1_CONNECTION_SIZE,
     .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + MESSAGE_BODY_MAX,
     .start = amqp_frontend_start,

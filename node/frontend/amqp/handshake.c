@@ -19,11 +19,24 @@ static void put_server_properties(struct bytes *out)
     amqp_put_string_field(out, "platform", "C");
 }
 
+/* OpenWire starts with a size, the type of its first command, and "ActiveMQ". */
+static void log_foreign_header(struct connection *c, const char *header)
+{
+    bool is_openwire = memcmp(header + 4, "\1Act", 4) == 0;
+    if (is_openwire || memcmp(header, "ARTEMIS", 7) == 0)
+        LOG_REJECTION(c,
+                      "closed the connection of an ActiveMQ client; use Qpid JMS with an amqp:// URL instead",
+                      "peer=%s listener=%s protocol=%s", c->session.peer, c->session.listener,
+                      is_openwire ? "OpenWire" : "Core");
+    else
+        LOG_REJECTION(c, "closed a connection that does not use AMQP 0-9-1 or 1.0", "peer=%s listener=%s",
+                      c->session.peer, c->session.listener);
+}
+
 void amqp_handshake_start(struct amqp_connection *c, const void *protocol_header)
 {
     if (memcmp(protocol_header, AMQP_PROTOCOL_HEADER, AMQP_PROTOCOL_HEADER_SIZE) != 0) {
-        LOG_REJECTION(&c->base, "closed a connection that does not use AMQP 0-9-1", "peer=%s listener=%s",
-                      c->base.session.peer, c->base.session.listener);
+        log_foreign_header(&c->base, protocol_header);
         amqp_send_bytes(c, AMQP_PROTOCOL_HEADER, AMQP_PROTOCOL_HEADER_SIZE);
         connection_fail(&c->base, ERR_PROTOCOL, NULL);
         return;

@@ -5,6 +5,7 @@
  * have no other way to send a token. EXTERNAL confirms the login that the client's certificate has already
  * made. */
 #include "node/frontend/amqp/amqp_connection.h"
+#include "node/frontend/common/token_password.h"
 #include "proto/error.h"
 #include <stdio.h>
 
@@ -61,16 +62,6 @@ static bool parse_credentials(struct amqp_text mechanism, struct amqp_text respo
     return true;
 }
 
-/* A token's header is a JSON object in base64, and two dots separate its three parts. */
-static bool is_token(const struct amqp_connection *c, struct amqp_text password)
-{
-    size_t dots = 0;
-    for (size_t i = 0; i < password.size; i++)
-        dots += password.data[i] == '.';
-    return dots == 2 && password.size > 3 && memcmp(password.data, "eyJ", 3) == 0 &&
-           connection_login_offers(&c->base, SASL_OAUTHBEARER);
-}
-
 /* ---- the exchange ---- */
 
 static void reject(struct amqp_connection *c, const char *reason)
@@ -115,7 +106,7 @@ void amqp_sasl_log_in(struct amqp_connection *c, struct amqp_text mechanism, str
             reject(c, "EXTERNAL requires TLS and a client certificate that names a user");
     } else if (!parse_credentials(mechanism, response, &credentials)) {
         reject(c, "the mechanism is not PLAIN, AMQPLAIN or EXTERNAL, or its response is malformed");
-    } else if (is_token(c, credentials.password)) {
+    } else if (password_is_token(&c->base, credentials.password.data, credentials.password.size)) {
         c->login = AMQP_LOGIN_TOKEN;
         check_credentials(c, &credentials);
     } else if (!ignores_passwords(c)) {

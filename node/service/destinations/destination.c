@@ -69,7 +69,7 @@ struct destination_op {
     char queue[QUEUE_NAME_MAX + 1];
     uint64_t queue_id;
     unsigned lookups;
-    bool is_consumer, is_temporary;
+    bool is_consumer, is_temporary, reads_streams;
     bool owns_queue; /* The queue is exclusive, and must be deleted unless the caller gets it. */
     bool is_named, has_destination, is_durable, is_shared, is_no_local;
     char selector[SELECTOR_TEXT_MAX + 1];
@@ -379,7 +379,7 @@ static void on_queue_ready(struct destination_op *op, int status)
     const struct queue_meta *q = metadata_queue_by_id(metadata_of(op->all), op->queue_id);
     if (status != 0 || !op->is_consumer)
         finish(op, status);
-    else if (q != NULL && q->storage == QUEUE_STREAM)
+    else if (q != NULL && q->storage == QUEUE_STREAM && !op->reads_streams)
         fail(op, ERR_UNSUPPORTED,
              "queue '%s' is a stream, which this protocol can only send to; attach a queue to its topic, and "
              "receive from that",
@@ -680,6 +680,7 @@ void subscription_open(struct destinations *all, struct destination_req *req,
     if (op == NULL || !take_selector(op, options->selector))
         return;
     op->is_consumer = true;
+    op->reads_streams = options->reads_streams;
     op->has_destination = d != NULL;
     if (d != NULL) {
         op->destination = *d;

@@ -87,6 +87,7 @@ void destination_delete_temporary(struct destinations *all, const struct destina
 struct subscription_options {
     const struct destination *destination; /* NULL finds an existing durable subscription by its name. */
     const char *selector;                  /* In the syntax of JMS. May be NULL. */
+    bool reads_streams;                    /* The caller can use a stream reader instead of a receiver. */
     /* The remaining fields apply only to topics and exchanges. */
     const char *name; /* Needed if the subscription is durable or shared. */
     bool is_durable, is_shared;
@@ -105,7 +106,7 @@ struct subscription {
 
 /* Finds or creates the queue from which a consumer receives. A durable subscription whose topic or selector
  * differs is replaced, unless it has a consumer (ERR_IN_USE). Other errors: ERR_INVALID_SELECTOR,
- * ERR_UNSUPPORTED for a stream, and those of queue_declare and binding_add. */
+ * ERR_UNSUPPORTED for a stream without `reads_streams`, and those of queue_declare and binding_add. */
 void subscription_open(struct destinations *all, struct destination_req *req,
                        const struct subscription_options *options, destination_cb cb);
 /* Frees the subscription, after the call of receiver_close. One that is not durable ends with its last
