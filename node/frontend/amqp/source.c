@@ -149,7 +149,7 @@ void amqp_source_settle(struct amqp_delivery *delivery, enum message_outcome out
     if (source->receiver != NULL)
         (void)receiver_settle(source->receiver, delivery->ref, outcome, -1, NULL);
     else if (source->reader != NULL) /* In a stream, every outcome only returns the credit. */
-        stream_reader_settle(source->reader);
+        stream_reader_add_credit(source->reader, 1);
     source->has_unflushed = source->receiver != NULL;
     amqp_unacked_remove(&source->channel->unacked, delivery);
     count_settled(source->channel->connection, 1);

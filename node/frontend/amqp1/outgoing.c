@@ -219,7 +219,7 @@ static bool on_stream_record(void *data, const struct record *record, struct buf
 {
     struct amqp1_link *l = data;
     (void)owner;
-    stream_reader_settle(l->consumer->reader); /* The link's credit alone limits the reader. */
+    stream_reader_add_credit(l->consumer->reader, 1); /* The link's credit alone limits the reader. */
     transfer(
         l, record,
         &(struct amqp1_export_options){.queue = l->consumer->subscription->queue, .is_from_stream = true});

@@ -95,6 +95,8 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
     struct message_facts facts;
     message_facts_of(record, &facts);
+    if (q->ignores_delays)
+        facts.due_ms = 0;
     if (!awaits_take_up(q, record->offset, &facts))
         return (struct message_fate){.kind = MESSAGE_FATE_SETTLED};
     if (facts.due_ms > log->ops->time_ms(log))

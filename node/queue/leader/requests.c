@@ -26,6 +26,7 @@ struct request {
     uint64_t received_ns;
     struct scan *scan;
     int64_t seek_offset;
+    bool evicts;            /* Of a seek. */
     bool includes_detached; /* Of a purge. */
     bool lists_holders;     /* Of a describe. */
 };
@@ -69,8 +70,10 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                           .after_append = l->replica->appends_received,
                           .received_ns = env_now_ns(l->log->env),
                           .scan = scan};
-    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK)
+    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
         r->seek_offset = frame->seek->offset;
+        r->evicts = frame->seek->evicts;
+    }
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE)
         r->includes_detached = frame->purge->includes_detached;
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)
@@ -164,6 +167,8 @@ static int check_seek(const struct served_queue *q)
 
 static struct output *seek(struct served_queue *q, const struct request *r)
 {
+    if (r->evicts)
+        holders_evict(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = check_seek(q);
     if (o->result.error != 0)

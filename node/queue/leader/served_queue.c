@@ -21,6 +21,7 @@
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
+#include "proto/queue/subscription_label.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -57,6 +58,9 @@ static const struct queue_state *create_state(struct leader *l, const struct que
 static void apply_settings(struct served_queue *q, const struct queue_meta *meta)
 {
     q->changed = meta->changed;
+    q->is_subscription = queue_setting_value(meta->set, meta->set_count, SUBSCRIPTION_LABEL) != NULL;
+    q->ignores_delays =
+        meta->storage == QUEUE_ATTACHED && subscription_ignores_delays(meta->set, meta->set_count);
     q->created_ms = meta->created_ms;
     q->pace.owner = turn_owner_of(meta->user);
     if (q->leader->log->turn_owner == 0)
@@ -330,9 +334,17 @@ static enum read_result pay(struct served_queue *q, const struct cached_record *
     return READ_DONE;
 }
 
-enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record)
+static enum read_result read_message(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
     enum read_result result = read_record(q, offset, record);
+    if (result == READ_DONE && q->ignores_delays)
+        record->facts.due_ms = 0;
+    return result;
+}
+
+enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    enum read_result result = read_message(q, offset, record);
     return result == READ_DONE ? pay(q, record, 0) : result;
 }
 
@@ -342,7 +354,7 @@ enum read_result served_queue_examine(struct served_queue *q, int64_t offset, st
     enum read_result result = latest_check(q, offset, &record->hole_end);
     uint64_t cost = 0;
     if (result == READ_DONE)
-        result = read_record(q, offset, record);
+        result = read_message(q, offset, record);
     if (result != READ_DONE)
         return result;
     if (timer_prepare(q, offset, &record->facts) &&

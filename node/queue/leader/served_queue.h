@@ -64,8 +64,9 @@ struct served_queue {
     int64_t created_ms;             /* Likewise. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
-    bool advises_removals;        /* True for a JetStream consumer whose client acknowledges. */
-    struct record_cache *records; /* One of the leader's. */
+    bool is_subscription, ignores_delays; /* See proto/queue/subscription_label.h. */
+    bool advises_removals;                /* True for a JetStream consumer whose client acknowledges. */
+    struct record_cache *records;         /* One of the leader's. */
     /* The highest cursor when the settings were applied. It can be beyond the stable offset if the queue has
      * read uncommitted records, or if retention has deleted the start of an open transaction. */
     int64_t min_end;

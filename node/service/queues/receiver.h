@@ -71,6 +71,9 @@ struct receiver_options {
     const char *selector;
     bool selector_is_jms; /* See selector_compile_jms. */
     bool has_credit;      /* A consumer also needs receiver_set_credit for each message. */
+    /* Its acknowledgements count even if another receiver has the message by then, and queue_seek_evicting
+     * ends it with ERR_LEASE_LOST. */
+    bool is_topic_consumer;
     int32_t priority;
     uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
     struct prefetch_pool *pool; /* May be NULL. */
@@ -132,6 +135,13 @@ bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first,
  * holds, whatever their delivery numbers. It skips the others. */
 int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
                           enum message_outcome outcome, const char *error);
+/* Acknowledges the messages in [first, end) that have been delivered, but not by this receiver or not any
+ * more. If the last one has never been delivered, `lease_lost` reports it with the delivery number 0. Returns
+ * 0, ERR_INVALID_ARGUMENT, or ERR_OVERLOADED while too many of these wait for their commit. */
+int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t first, int64_t end);
+/* Returns the unsettled messages of a consumer with `has_credit` without a failure. They precede its later
+ * messages, unless another consumer gets them. */
+void receiver_rewind(struct receiver *r);
 uint32_t receiver_unsettled(const struct receiver *r);
 
 /* A wait for one of the operations below. The caller keeps it in place until the callback, which runs exactly

@@ -1,6 +1,6 @@
-/* A stream reader delivers the messages of a stream to one client, in order, from an offset that the client
- * chooses (decision 138). It runs on any node, and keeps its position across elections. It gets what a
- * read_committed consumer of the topic gets, and stores nothing.
+/* A stream reader delivers the messages of a stream, or of a topic's partition, to one client, in order, from
+ * an offset that the client chooses (decision 138). It runs on any node, and keeps its position across
+ * elections. It gets what a read_committed consumer of the topic gets, and stores nothing.
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service, including
  * stream_reader_close. */
@@ -23,6 +23,8 @@ enum stream_start {
 
 struct stream_reader_options {
     uint64_t queue_id; /* From queue_find (definitions.h). It must be a stream. */
+    const char *topic; /* If not NULL, it and `partition` replace `queue_id`. It is needed only to open. */
+    uint32_t partition;
     enum stream_start start;
     int64_t start_at;    /* Not negative. */
     uint32_t prefetch;   /* The initial credit, in messages. */
@@ -35,19 +37,23 @@ struct stream_reader_options {
     /* Returns false if the client does not want the message, which then takes no credit. `owner` holds the
      * record's bytes, and both are valid during the call. */
     bool (*deliver)(void *data, const struct record *record, struct buf *owner);
-    /* Reports, possibly instead of `opened`, that no more messages will come: ERR_UNKNOWN_QUEUE,
-     * ERR_QUEUE_DENIED, ERR_OVERLOADED at the limit on consumers, ERR_NOT_PRIMARY, ERR_SHUTTING_DOWN, or the
-     * error of a record that cannot be read. The owner must still close the reader. */
+    /* Reports, possibly instead of `opened`, that no more messages will come: ERR_UNKNOWN_QUEUE or
+     * ERR_UNKNOWN_TOPIC, ERR_QUEUE_DENIED or ERR_TOPIC_DENIED, ERR_OVERLOADED at the limit on consumers,
+     * ERR_NOT_PRIMARY, ERR_SHUTTING_DOWN, or the error of a record that cannot be read. The owner must still
+     * close the reader. */
     void (*ended)(void *data, int status, const char *message);
 };
 
 /* Returns false for other queues and for unknown ones. It needs no right. */
 bool queue_is_stream(const struct session *session, uint64_t queue_id);
-/* Needs the right to read the stream. The session must remain valid until stream_reader_close. */
+/* Needs the right to read the stream or the topic. The session must remain valid until stream_reader_close.
+ */
 struct stream_reader *stream_reader_open(const struct session *session,
                                          const struct stream_reader_options *options);
-/* Returns the credit of one delivered message. */
-void stream_reader_settle(struct stream_reader *r);
+/* Each delivered message takes one credit. The sum must not overflow. */
+void stream_reader_add_credit(struct stream_reader *r, uint32_t messages);
+/* Returns the first offset that an opened reader has not passed. */
+int64_t stream_reader_offset(const struct stream_reader *r);
 /* Stops or resumes `deliver` immediately. */
 void stream_reader_pause(struct stream_reader *r, bool paused);
 /* Ends the callbacks immediately, and frees the reader. */

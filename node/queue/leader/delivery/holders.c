@@ -372,6 +372,26 @@ void holders_end_grace(struct served_queue *q)
     }
 }
 
+void holders_evict(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    for (size_t i = 0; i < hs->all.count; i++) {
+        const struct holder *h = hs->all.items[i];
+        if (h->is_consumer && !h->is_evictable)
+            return;
+    }
+    for (size_t i = hs->all.count; i-- > 0;) {
+        struct holder *h = hs->all.items[i];
+        struct recipient to = holder_recipient(q, h);
+        bool was_attached = h->is_attached;
+        if (was_attached && !h->is_evictable)
+            continue;
+        if (was_attached) /* It precedes the result of a poll, which would make the router attach again. */
+            send_detached(q, &to, ERR_LEASE_LOST);
+        remove_holder(q, h);
+    }
+}
+
 /* ---- the breaker ---- */
 
 static bool is_tripped(const struct served_queue *q)
@@ -547,6 +567,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     h->is_attached = true;
     h->attachment = from->attachment;
     h->priority = attach->priority;
+    h->is_evictable = attach->is_evictable;
     h->lease_ms = attach->lease_ms < INT64_MAX ? (int64_t)attach->lease_ms : INT64_MAX;
     h->arrival = ++hs->sequence;
     if (attach->is_consumer)

@@ -31,6 +31,7 @@ struct holder {
     enum { FAILOVER_UNREPORTED, FAILOVER_ACTIVE, FAILOVER_STANDBY } reported_role;
     struct search *search; /* NULL before its first attach to this leader. */
     int32_t priority;
+    bool is_evictable;
     int64_t lease_ms;
     uint64_t arrival;        /* Orders the consumers by the time of their attachment. */
     uint64_t turn;           /* Orders the holders with credit by the time at which they were last served. */
@@ -87,6 +88,8 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
 void holders_link_reset(struct served_queue *q, uint32_t node_id);
 void holders_node_died(struct served_queue *q, uint32_t node_id);
 void holders_end_grace(struct served_queue *q);
+/* Implements `evicts` of QueueSeek. It removes none if another consumer would remain. */
+void holders_evict(struct served_queue *q);
 /* Feeds acknowledgements to the breaker. */
 void holders_note_done(struct served_queue *q, uint64_t count);
 /* Feeds failed messages to the breaker. Returns how many of them may become dead letters, which is none from

@@ -204,6 +204,8 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder)
     while ((r = leases_of(q, holder, 0)) != NULL) {
         if (r->prepared_by != 0)
             disown(q, *r);
+        else if (q->is_subscription)
+            put_back(q, range_in_state(r, r->first, r->end, MESSAGE_READY), 0);
         else
             leases_fail(q, r, "the consumer disconnected");
         plan_checkpoint(&q->leader->plan);
@@ -404,13 +406,38 @@ static void settle_range(struct served_queue *q, const struct settling *s, int64
     }
 }
 
+/* Decides about a delivered message that is not open. A seek may have returned it to the backlog. */
+static bool has_left_queue(const struct queue_state *s, int64_t offset)
+{
+    return offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL;
+}
+
+/* Executes OUTCOME_DONE for the delivery number 0. */
+static void acknowledge_any(struct served_queue *q, const Flotilla__QueueSettlement *settlement,
+                            int64_t offset, int64_t end, struct output *result)
+{
+    const struct range *r = range_set_at(&q->state->open, end - 1);
+    if (r != NULL ? r->deliveries == 0 : !has_left_queue(q->state, end - 1))
+        output_add_lost(result, end - 1, end, 0);
+    while (offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end) {
+        struct range part = *r;
+        part.first = max_i64(r->first, offset);
+        part.end = offset = min_i64(r->end, end);
+        settle_part(q, &(struct settling){&part.holder, 0, settlement, part.deliveries}, &part);
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
 void leases_settle(struct served_queue *q, const struct holder_id *holder, int64_t lease_ms,
                    const Flotilla__QueueSettlement *settlement, struct output *result)
 {
     for (size_t i = 0; i < settlement->n_ranges; i++) {
         const Flotilla__LeaseRange *r = settlement->ranges[i];
         struct settling s = {holder, lease_ms, settlement, r->delivery};
-        settle_range(q, &s, r->first, r->first + r->count, result);
+        if (r->delivery == 0 && r->count > 0 && settlement->outcome == OUTCOME_DONE)
+            acknowledge_any(q, settlement, r->first, r->first + r->count, result);
+        else
+            settle_range(q, &s, r->first, r->first + r->count, result);
     }
 }
 
@@ -424,12 +451,6 @@ void leases_return_unsent(struct served_queue *q, const struct holder_id *holder
 }
 
 /* ---- detached leases ---- */
-
-/* Decides about a delivered message that is not open. A seek may have returned it to the backlog. */
-static bool has_left_queue(const struct queue_state *s, int64_t offset)
-{
-    return offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL;
-}
 
 /* A router may repeat a settlement, so it decides whether an outcome that is not idempotent applies to a
  * later delivery. With order by key, an earlier receiver could unblock a key on which a later one is working.

@@ -7,6 +7,7 @@
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
+#include "proto/queue/subscription_label.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -504,6 +505,10 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
             return op_fail(op, ERR_INVALID_CONFIG,
                            "the setting %s of queue '%s' is fixed; create a new queue instead", key->name,
                            op->name);
+        if (strcmp(op->alter.changes[i].name, SUBSCRIPTION_LABEL) == 0 &&
+            !has_value(op, q, &op->alter.changes[i]))
+            return fail_for_queue(op, ERR_INVALID_CONFIG,
+                                  SUBSCRIPTION_LABEL " is fixed; create a new queue instead");
         all[q->set_count + i] = op->alter.changes[i];
     }
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);

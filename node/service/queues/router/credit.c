@@ -114,7 +114,7 @@ static size_t prefetch_of(const struct receiver *r)
 
 static size_t credit_of(const struct receiver *r)
 {
-    return r->options.has_credit ? r->credit : SIZE_MAX;
+    return r->is_rewinding ? 0 : r->options.has_credit ? r->credit : SIZE_MAX;
 }
 
 bool credit_allows_delivery(const struct receiver *r)
@@ -232,10 +232,14 @@ static size_t count_reserved(const struct receiver *r)
 /* Takes back what the leaders could lease beyond the client's credit. */
 static void withdraw_excess(struct receiver *r)
 {
+    bool has_returned = true;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        has_returned &= r->holders[i]->is_idle && r->holders[i]->buffered.size == 0;
+    r->is_rewinding &= !has_returned;
     for (uint32_t i = 0; i < r->logs.count; i++) {
         struct holder *h = r->holders[i];
-        size_t allowed = r->drain != NULL ? 0 : room(r->credit, h->buffered.size);
-        bool awaits_return = r->credit == 0 && h->buffered.size > 0 && !h->is_idle;
+        size_t allowed = r->drain != NULL ? 0 : room(credit_of(r), h->buffered.size);
+        bool awaits_return = (r->is_rewinding || (r->credit == 0 && h->buffered.size > 0)) && !h->is_idle;
         if (h->is_attached && !log_request_is_pending(&h->poll) &&
             (h->credit_messages > (int64_t)allowed || awaits_return))
             holder_withdraw_credit(h);
@@ -244,6 +248,8 @@ static void withdraw_excess(struct receiver *r)
 
 bool credit_is_drained(const struct receiver *r)
 {
+    if (r->is_rewinding)
+        return false;
     if (!credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
         return true;
     bool is_empty = true;

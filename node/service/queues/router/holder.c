@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -33,7 +34,7 @@ struct settle_request {
     struct log_request request;
     uint64_t position;
     unsigned attempts;
-    size_t count;
+    size_t count, foreign_acks;
     struct settlement settlements[SETTLEMENTS_PER_REQUEST];
 };
 
@@ -174,6 +175,7 @@ static void remove_settle_request(struct holder *h, struct settle_request *r)
 {
     list_remove(&r->node);
     h->settle_count--;
+    h->foreign_acks -= r->foreign_acks;
 }
 
 static void free_settle_request(struct settle_request *r)
@@ -226,6 +228,9 @@ static void send_settle_request(struct holder *h, struct settle_request *r, bool
         flotilla__queue_settlement__init(&settlements[i]);
         settlements[i].ranges = lease_set_encode(&s->leases, h->first_offset);
         settlements[i].n_ranges = s->leases.range_count;
+        for (size_t j = 0;
+             j < s->leases.range_count && s->outcome == OUTCOME_DONE && h->owner->is_topic_consumer; j++)
+            settlements[i].ranges[j]->delivery = 0;
         settlements[i].outcome = s->outcome;
         settlements[i].delay_ms = s->delay_ms;
         if (s->error != NULL)
@@ -286,6 +291,23 @@ int holder_settle_range(struct holder *h, struct lease_range range, enum message
     /* A late acknowledgement still counts unless another holder has the message. */
     if (is_held || outcome == OUTCOME_DONE)
         add_settlement(h, range, outcome, delay_ms, error != NULL ? error : "");
+    return 0;
+}
+
+int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end)
+{
+    if (h->has_ended)
+        return 0;
+    if (h->foreign_acks >= PREFETCH_MAX || h->settle_count >= SETTLE_REQUESTS_MAX)
+        return ERR_OVERLOADED;
+    first = max_i64(max_i64(first, h->first_offset), end - INT32_MAX);
+    for (struct lease_range range; lease_set_find(&h->buffered, first, end, &range);) {
+        lease_set_remove(&h->buffered, range);
+        add_settlement(h, range, OUTCOME_DONE, -1, "");
+    }
+    add_settlement(h, (struct lease_range){first, (uint32_t)(end - first), 0}, OUTCOME_DONE, -1, "");
+    settle_request_of(list_last(&h->settlements))->foreign_acks++;
+    h->foreign_acks++;
     return 0;
 }
 
@@ -634,6 +656,7 @@ static void on_connected(struct log_client *c)
     attach.selector_is_jms = h->owner->selector_is_jms;
     attach.affinity = h->owner->affinity;
     attach.is_failover = h->owner->is_failover;
+    attach.is_evictable = h->owner->is_topic_consumer;
     h->attachment++;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_ATTACH);
     frame.attach = &attach;
@@ -680,6 +703,8 @@ void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
     case FLOTILLA__QUEUE_FRAME__BODY_DETACHED:
         if (frame->detached->error == ERR_UNKNOWN_QUEUE)
             fail(h, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+        else if (frame->detached->error == ERR_LEASE_LOST)
+            fail(h, ERR_LEASE_LOST, "a seek has restarted the queue");
         else
             log_client_retry(&h->client);
         break;

@@ -29,6 +29,7 @@ struct holder_owner {
     enum key_affinity affinity;
     char *selector; /* Owned by the receiver; may be NULL. */
     int32_t priority;
+    bool is_topic_consumer;
     uint64_t settle_position; /* Counts the holders' requests to settle. */
 
     void (*changed)(struct holder_owner *owner); /* Reports that holder_advance or a delivery may be due. */
@@ -83,7 +84,8 @@ struct holder {
 
     struct list settlements; /* Requests that are not committed yet, oldest first. */
     size_t settle_count;
-    bool is_awaited; /* True if the leader knows that the last settlement is awaited. */
+    size_t foreign_acks; /* The calls of holder_acknowledge_any in them. */
+    bool is_awaited;     /* True if the leader knows that the last settlement is awaited. */
 };
 
 struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
@@ -127,6 +129,8 @@ int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome
 /* Works like holder_settle for a range that is completely in `held`, or completely in `lost`. */
 int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error);
+/* Works like receiver_acknowledge_any. */
+int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end);
 /* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
 bool holder_has_settled(const struct holder *h, uint64_t position);
 

@@ -603,6 +603,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .selector_is_jms = options->selector_is_jms,
                                      .affinity = options->affinity,
                                      .priority = options->priority,
+                                     .is_topic_consumer = options->is_topic_consumer,
                                      .changed = on_holder_changed,
                                      .lease_lost = on_lease_lost,
                                      .failed = on_holder_failed};
@@ -693,6 +694,28 @@ int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first,
     receiver_wake(r);
     int status = settle_held(r, h, first, end, outcome, error);
     return status == 0 && last != h ? settle_held(r, last, first, end, outcome, error) : status;
+}
+
+int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t first, int64_t end)
+{
+    if (r->goal == HOLDER_LEAVE)
+        return 0;
+    struct holder *h = first >= 0 && first < end ? holder_of(r, partition, end - 1) : NULL;
+    if (h == NULL || end - h->first_offset > INBOX_FIRST_OFFSET)
+        return ERR_INVALID_ARGUMENT;
+    receiver_wake(r);
+    return holder_acknowledge_any(h, first, end);
+}
+
+void receiver_rewind(struct receiver *r)
+{
+    ASSERT(r->options.has_credit);
+    for (uint32_t i = 0; i < r->logs.count && r->goal != HOLDER_LEAVE; i++) {
+        credit_settled(r, (uint32_t)r->holders[i]->held.size);
+        holder_release_held(r->holders[i]);
+    }
+    r->is_rewinding = true;
+    receiver_wake(r);
 }
 
 uint32_t receiver_unsettled(const struct receiver *r)

@@ -47,7 +47,8 @@ struct receiver {
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;
-    uint32_t credit; /* With options.has_credit. */
+    uint32_t credit;   /* With options.has_credit. */
+    bool is_rewinding; /* The credit does not count until all leased messages have returned. */
     struct prefetch_pool *pool;
     struct list pool_node;
     size_t pool_reserved;        /* This receiver's part of the pool's `reserved`. */

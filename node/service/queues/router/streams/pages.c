@@ -16,8 +16,8 @@ enum {
 };
 
 struct read_key {
-    uint64_t queue_id;
-    int64_t offset;
+    int64_t partition, offset; /* Of the same size, so that the key has no padding. */
+    uint8_t topic_id[TOPIC_ID_SIZE];
 };
 
 struct page_read {
@@ -157,10 +157,12 @@ static void on_fetched(struct partition_query *query, int status)
                          on_decoded);
 }
 
-bool page_wait_start(struct queue_router *router, struct page_wait *wait, const struct queue_meta *stream,
-                     int64_t offset, bool is_at_end)
+bool page_wait_start(struct queue_router *router, struct page_wait *wait,
+                     const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t partition, int64_t offset,
+                     bool is_at_end)
 {
-    const struct read_key key = {stream->id, offset};
+    struct read_key key = {partition, .offset = offset};
+    memcpy(key.topic_id, topic_id, sizeof key.topic_id);
     struct page_read *read;
     HASH_FIND(hh, router->page_reads, &key, sizeof key, read);
     if (read == NULL && !is_at_end && router->backlog_reads == BACKLOG_READS_MAX)
@@ -172,7 +174,7 @@ bool page_wait_start(struct queue_router *router, struct page_wait *wait, const 
                                    .is_at_end = is_at_end,
                                    .is_fetching = true,
                                    .session = *wait->session,
-                                   .query.topic_id = stream->topic_id};
+                                   .query = {.topic_id = topic_id, .partition = partition}};
         list_init(&read->waits);
         HASH_ADD(hh, router->page_reads, key, sizeof key, read);
         router->backlog_reads += !is_at_end;

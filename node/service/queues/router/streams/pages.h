@@ -37,8 +37,9 @@ struct page_wait {
 
 /* Reads the page that begins at `offset`. With `is_at_end`, the read waits for a message. Returns false,
  * without a callback, if too many reads are running. The service must not be stopped. */
-bool page_wait_start(struct queue_router *router, struct page_wait *wait, const struct queue_meta *stream,
-                     int64_t offset, bool is_at_end);
+bool page_wait_start(struct queue_router *router, struct page_wait *wait,
+                     const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t partition, int64_t offset,
+                     bool is_at_end);
 void page_wait_cancel(struct page_wait *wait);
 
 #endif

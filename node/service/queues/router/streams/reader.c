@@ -90,12 +90,12 @@ static void on_located(struct partition_query *query, int status)
     wake(r);
 }
 
-static void locate(struct stream_reader *r, const struct queue_meta *stream)
+static void locate(struct stream_reader *r)
 {
     int64_t target = r->options.start == STREAM_START_TIME   ? r->options.start_at
                      : r->options.start == STREAM_START_LAST ? LOCATE_LAST
                                                              : LOCATE_END;
-    r->location = (struct partition_query){.topic_id = stream->topic_id};
+    r->location = (struct partition_query){.topic_id = r->topic_id, .partition = r->options.partition};
     partition_query_locate(&r->topic_session, &r->location, target, on_located);
 }
 
@@ -176,27 +176,38 @@ static void deliver(struct stream_reader *r)
 /* ---- runs ---- */
 
 /* Returns 0 if the reader can continue. */
-static int check(struct stream_reader *r, const struct queue_meta *stream, char *message, size_t size)
+static int check(struct stream_reader *r, char *message, size_t size)
 {
     const struct service *s = r->router->service;
-    const char *rejection = NULL;
+    if (s->is_stopped || r->router->is_stopped) {
+        snprintf(message, size, "%s", error_text(ERR_SHUTTING_DOWN));
+        return ERR_SHUTTING_DOWN;
+    }
+    const struct metadata *m = router_metadata(r->router);
+    const char *topic = r->options.topic, *rejection = NULL;
+    const struct queue_meta *stream = topic == NULL ? metadata_queue_by_id(m, r->options.queue_id) : NULL;
+    const char *name = stream != NULL ? stream->name : topic;
     int status = r->status;
-    if (s->is_stopped || r->router->is_stopped)
-        status = ERR_SHUTTING_DOWN;
-    else if (stream == NULL)
+    if (name == NULL)
         status = ERR_UNKNOWN_QUEUE;
     else if (status == 0 && (rejection = cluster_write_rejection(s->cluster)) != NULL)
         status = ERR_NOT_PRIMARY;
     else if (status == 0)
-        status = authorize_queue(r->session, &r->access, ACL_READ, stream->vhost, stream->name);
+        status = stream != NULL ? authorize_queue(r->session, &r->access, ACL_READ, stream->vhost, name)
+                                : authorize_again(r->session, &r->access, ACL_READ, ACL_TOPIC, name);
+    if (status == 0 && topic != NULL && metadata_topic_by_id(m, r->topic_id) == NULL)
+        status = ERR_UNKNOWN_TOPIC;
 
-    if (status == ERR_QUEUE_DENIED)
-        snprintf(message, size, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user,
-                 stream->name, stream->vhost);
+    if (status == ERR_QUEUE_DENIED && stream != NULL)
+        snprintf(message, size, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, name,
+                 stream->vhost);
+    else if (status == ERR_TOPIC_DENIED && topic != NULL)
+        snprintf(message, size, "user '%s' may not read topic '%s'", r->session->user, topic);
     else if (status == ERR_OVERLOADED)
         snprintf(message, size, "the user has its share of this node's consumers" POOL_ADVICE);
-    else if (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED)
-        snprintf(message, size, "stream '%s' %s offset %" PRId64 "; start at another one", stream->name,
+    else if (name != NULL && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED))
+        snprintf(message, size, "%s '%s' %s offset %" PRId64 "; start at another one",
+                 stream != NULL ? "stream" : "topic", name,
                  status == ERR_UNSUPPORTED ? "cannot be decoded at" : "has lost its end, and ends before",
                  r->offset);
     else if (status != 0)
@@ -207,9 +218,7 @@ static int check(struct stream_reader *r, const struct queue_meta *stream, char 
 static void advance(struct stream_reader *r)
 {
     char message[1024];
-    const struct queue_meta *stream =
-        r->router->is_stopped ? NULL : metadata_queue_by_id(router_metadata(r->router), r->options.queue_id);
-    int status = check(r, stream, message, sizeof message);
+    int status = check(r, message, sizeof message);
     if (status != 0) {
         stop(r);
         drop_page(r);
@@ -217,7 +226,7 @@ static void advance(struct stream_reader *r)
         return;
     }
     if (r->state == READER_LOCATING && r->location.pending == NULL && !env_timer_running(&r->delay))
-        locate(r, stream);
+        locate(r);
     if (r->state == READER_LOCATED) {
         r->state = READER_OPEN;
         r->options.opened(r->options.data);
@@ -227,7 +236,7 @@ static void advance(struct stream_reader *r)
     if (r->page != NULL || r->wait.read != NULL || !wants_delivery(r))
         return;
     r->asked_ms = env_now_ms(r->router->env);
-    if (!page_wait_start(r->router, &r->wait, stream, r->offset, r->is_at_end))
+    if (!page_wait_start(r->router, &r->wait, r->topic_id, r->options.partition, r->offset, r->is_at_end))
         delay(r, 1 + env_random(r->router->env) % RETRY_MS);
 }
 
@@ -236,6 +245,7 @@ static void destroy(struct stream_reader *r)
     env_task_cancel(r->router->env, &r->run);
     drop_page(r);
     free((void *)r->options.name);
+    free((void *)r->options.topic);
     free(r);
 }
 
@@ -266,6 +276,19 @@ bool queue_is_stream(const struct session *session, uint64_t queue_id)
     return q != NULL && q->storage == QUEUE_STREAM;
 }
 
+/* The id stays zero if there is none, which the first run reports. The topic is read with the node's rights,
+ * so a client must not reach an internal one. */
+static void find_topic(struct stream_reader *r)
+{
+    const struct metadata *m = router_metadata(r->router);
+    const struct queue_meta *stream = metadata_queue_by_id(m, r->options.queue_id);
+    const struct topic_meta *topic = r->options.topic != NULL ? metadata_topic(m, r->options.topic) : NULL;
+    if (topic != NULL && (!topic->internal || topic_holds_events(topic)))
+        memcpy(r->topic_id, topic->id, sizeof r->topic_id);
+    else if (stream != NULL)
+        memcpy(r->topic_id, stream->topic_id, sizeof r->topic_id);
+}
+
 struct stream_reader *stream_reader_open(const struct session *session,
                                          const struct stream_reader_options *options)
 {
@@ -278,6 +301,9 @@ struct stream_reader *stream_reader_open(const struct session *session,
                                 .pace.owner = turn_owner_of(session->user)};
     session_init_charged(&r->topic_session, session);
     r->options.name = memory_strdup(options->name);
+    r->options.topic = options->topic != NULL ? memory_strdup(options->topic) : NULL;
+    if (!r->router->is_stopped)
+        find_topic(r);
     r->id = ++r->router->last_id;
     list_push(&r->router->stream_readers, &r->node);
     if (options->start == STREAM_START_AGE) {
@@ -291,10 +317,16 @@ struct stream_reader *stream_reader_open(const struct session *session,
     return r;
 }
 
-void stream_reader_settle(struct stream_reader *r)
+void stream_reader_add_credit(struct stream_reader *r, uint32_t messages)
 {
-    if (r->credit++ == 0)
+    if (r->credit == 0)
         wake(r);
+    r->credit += messages;
+}
+
+int64_t stream_reader_offset(const struct stream_reader *r)
+{
+    return r->offset;
 }
 
 void stream_reader_pause(struct stream_reader *r, bool paused)

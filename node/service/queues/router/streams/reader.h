@@ -15,7 +15,8 @@ struct stream_reader {
     uint64_t id; /* From the same sequence as those of holders. */
     const struct session *session;
     struct session topic_session;         /* Reads the topic, on which the client needs no right. */
-    struct stream_reader_options options; /* It owns `name`. */
+    struct stream_reader_options options; /* It owns `name` and `topic`. */
+    uint8_t topic_id[TOPIC_ID_SIZE];
     struct access_decision access;
     struct fair_hold slot, memory;
 

@@ -1,0 +1,191 @@
+/* Implements topic_consumer_call. A call is a chain of at most three operations, of which one is pending. It
+ * keeps the consumer's memory, and with it the session, until it ends. */
+#include "node/service/data/partition_query.h"
+#include "node/service/pools.h"
+#include "node/service/queues/inspect.h"
+#include "node/service/queues/router/topics/consumer.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
+
+enum { TIMEOUT_MS = 20000 }; /* Clients give up after 30 seconds. */
+
+struct call {
+    struct topic_call public;
+    struct topic_consumer *consumer;
+    struct list node;
+    struct fair_hold memory;
+    bool is_deferred;
+    struct env_task task;
+    struct receiver_req settling;
+    struct partition_query query;
+    struct inspect_req inspection;
+};
+
+static struct env *env_of(const struct call *call)
+{
+    return call->consumer->session.service->env;
+}
+
+/* `message` may be NULL. */
+static void complete(struct call *call, int status, const char *message)
+{
+    struct topic_consumer *c = call->consumer;
+    list_remove(&call->node);
+    fair_hold_close(&call->memory);
+    c->deletions -= call->public.kind == TOPIC_UNSUBSCRIBE;
+    if (!c->is_closed)
+        c->options.completed(c->options.data, &call->public, status,
+                             message != NULL || status == 0 ? message : error_text(status));
+    free(call);
+    topic_consumer_unref(c);
+}
+
+static void on_task(struct env_task *task)
+{
+    complete(container_of(task, struct call, task), 0, NULL);
+}
+
+static void complete_later(struct call *call)
+{
+    call->is_deferred = true;
+    env_defer(env_of(call), &call->task, on_task);
+}
+
+static void on_inspected(struct inspect_req *req, int status)
+{
+    struct call *call = container_of(req, struct call, inspection);
+    uint32_t partition = call->consumer->options.partition;
+    if (status == 0 && partition < req->partition_count) {
+        const struct queue_stats *stats = &req->partitions[partition];
+        call->public.offset = stats->position.ack_floor;
+        call->public.backlog = stats->ready + stats->in_flight + stats->delayed;
+        if (call->public.kind == TOPIC_CHECK_ALONE && stats->consumers > 1) {
+            complete(call, ERR_IN_USE, "the subscription has other consumers; close them first");
+            return;
+        }
+    }
+    complete(call, status, req->message);
+}
+
+static void locate(struct call *call, int64_t target, partition_query_cb cb)
+{
+    const struct topic_consumer *c = call->consumer;
+    call->query = (struct partition_query){.topic = c->options.topic, .partition = c->options.partition};
+    partition_query_locate(&c->session, &call->query, target, cb);
+}
+
+static void on_last_located(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    const struct topic_consumer *c = call->consumer;
+    call->public.last_offset = query->next_offset < query->summary.end_offset ? query->next_offset : -1;
+    call->public.backlog = (uint64_t)max_i64(0, call->public.last_offset + 1 - call->public.offset);
+    if (status == 0 && c->options.subscription != NULL)
+        queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
+    else
+        complete(call, status, NULL);
+}
+
+static void on_target_located(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    const struct topic_consumer *c = call->consumer;
+    call->public.offset =
+        call->public.is_time ? query->next_offset : min_i64(call->public.position, query->next_offset);
+    if (status == 0 && c->options.subscription != NULL)
+        queue_seek_evicting(&c->session, &call->inspection, c->queue_id, c->options.partition,
+                            call->public.offset, on_inspected);
+    else
+        complete(call, status, NULL);
+}
+
+static void seek(struct call *call)
+{
+    locate(call, call->public.is_time ? call->public.position : LOCATE_END, on_target_located);
+}
+
+static void on_settled(struct receiver_req *req, int status)
+{
+    struct call *call = container_of(req, struct call, settling);
+    struct topic_consumer *c = call->consumer;
+    if (status == 0 && call->public.kind == TOPIC_SEEK && !c->is_closed && !c->session.service->is_stopped) {
+        seek(call);
+    } else if (status == 0 && call->public.kind == TOPIC_FLUSH && c->has_undelivered_ack) {
+        c->has_undelivered_ack = false;
+        complete(call, ERR_NOT_FOUND, "an acknowledged message has not been delivered yet; seek to skip it");
+    } else {
+        complete(call, status == 0 && call->public.kind == TOPIC_SEEK ? ERR_SHUTTING_DOWN : status, NULL);
+    }
+}
+
+static void start_for_subscription(struct topic_consumer *c, struct call *call)
+{
+    switch (call->public.kind) {
+    case TOPIC_FLUSH:
+        receiver_flush(c->receiver, &call->settling, on_settled);
+        break;
+    case TOPIC_FINISH:
+    case TOPIC_SEEK:
+        topic_consumer_finish(c, &call->settling, on_settled);
+        break;
+    case TOPIC_DESCRIBE:
+        locate(call, LOCATE_LAST, on_last_located);
+        break;
+    case TOPIC_CHECK_ALONE:
+        queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
+        break;
+    case TOPIC_UNSUBSCRIBE:
+        queue_delete_if(&c->session, &call->inspection, c->queue_id, false, false, on_inspected);
+        break;
+    }
+}
+
+static void start_for_reader(struct topic_consumer *c, struct call *call)
+{
+    enum topic_call_kind kind = call->public.kind;
+    call->public.offset = c->marked.size > 0 ? c->marked.ranges[0].first : stream_reader_offset(c->reader);
+    if (kind == TOPIC_FINISH || kind == TOPIC_SEEK)
+        topic_consumer_finish(c, NULL, NULL);
+    if (kind == TOPIC_SEEK)
+        seek(call);
+    else if (kind == TOPIC_DESCRIBE)
+        locate(call, LOCATE_LAST, on_last_located);
+    else
+        complete_later(call);
+}
+
+int topic_consumer_call(struct topic_consumer *c, const struct topic_call *public)
+{
+    struct fair_hold memory = {0};
+    if (!c->is_opened || c->is_finished || c->session.service->is_stopped)
+        return ERR_QUEUE_LOADING;
+    if (!session_take(&c->session, POOL_CLIENT_STATE_BYTES, sizeof(struct call), &memory))
+        return ERR_OVERLOADED;
+    struct call *call = memory_alloc(sizeof *call);
+    *call = (struct call){*public, c, .memory = memory, .inspection.timeout_ms = TIMEOUT_MS};
+    list_push(&c->calls, &call->node);
+    c->references++;
+    c->deletions += public->kind == TOPIC_UNSUBSCRIBE;
+    if (c->receiver != NULL)
+        start_for_subscription(c, call);
+    else
+        start_for_reader(c, call);
+    return 0;
+}
+
+void topic_calls_cancel(struct topic_consumer *c)
+{
+    for (struct list *node = list_first(&c->calls), *next; node != &c->calls; node = next) {
+        next = node->next;
+        struct call *call = LIST_ITEM(node, struct call, node);
+        if (call->inspection.op != NULL) {
+            inspect_req_cancel(&call->inspection);
+        } else if (call->query.pending != NULL || call->is_deferred) {
+            partition_query_cancel(&call->query);
+            env_task_cancel(env_of(call), &call->task);
+            complete(call, ERR_CANCELED, NULL);
+        }
+    }
+}

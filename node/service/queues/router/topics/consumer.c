@@ -1,0 +1,380 @@
+/* Opens topic consumers, and translates between their offsets and the leases of a receiver or the position of
+ * a reader; see topic_consumer.h. */
+#include "node/service/queues/router/topics/consumer.h"
+
+#include "node/cluster/cluster.h"
+#include "node/env/sabotage.h"
+#include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/definitions.h"
+#include "proto/error.h"
+#include "proto/queue/subscription_label.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Beyond this, a reader remembers its acknowledgements less exactly, and a redelivery may repeat some. */
+enum { READER_RANGES_MAX = 4096 };
+
+static bool is_ordered(enum topic_sharing sharing)
+{
+    return sharing == SHARING_EXCLUSIVE || sharing == SHARING_FAILOVER;
+}
+
+static struct lease_range range_at(int64_t offset)
+{
+    return (struct lease_range){.first = offset, .count = 1};
+}
+
+static void unmark(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    for (struct lease_range range; lease_set_find(&c->marked, first, end, &range);)
+        lease_set_remove(&c->marked, range);
+}
+
+/* ---- subscriptions ---- */
+
+struct creation {
+    struct session session;
+    struct definition_req req;
+    struct env_task rejection;
+    int status;
+    char topic[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
+    struct queue_setting settings[5];
+    void (*cb)(void *data, int status, const char *message);
+    void *data;
+    uint64_t *queue_id; /* May be NULL. */
+};
+
+static void on_declared(struct definition_req *req, int status)
+{
+    struct creation *n = container_of(req, struct creation, req);
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(n->session.service), req->queue_id);
+    if (status == 0 && q != NULL &&
+        (q->storage != QUEUE_ATTACHED || strcmp(q->settings.topic, n->topic) != 0)) {
+        status = ERR_DEFINITION_DIFFERS;
+        snprintf(req->message, sizeof req->message,
+                 "queue '%s' does not read the topic; delete it, or rename the subscription", n->name);
+    }
+    if (n->queue_id != NULL)
+        *n->queue_id = req->queue_id;
+    n->cb(n->data, status, req->message);
+    free(n);
+}
+
+static void on_rejected(struct env_task *task)
+{
+    struct creation *n = container_of(task, struct creation, rejection);
+    on_declared(&n->req, n->status);
+}
+
+/* The clients implement attempt limits and back-offs. A topic's name has no colon, so the name is unique. */
+static void create(const struct creation *arguments, const struct topic_consumer_options *o)
+{
+    struct creation *n = memory_dup(arguments, sizeof *n);
+    const struct queue_setting settings[] = {
+        {"topic", n->topic},
+        {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
+        {"max-attempts", "none"},
+        {"backoff-on", "none"},
+        {SUBSCRIPTION_LABEL, is_ordered(o->sharing) ? SUBSCRIPTION_ORDERED : SUBSCRIPTION_SHARED}};
+    _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
+    memcpy(n->settings, settings, sizeof settings);
+    snprintf(n->topic, sizeof n->topic, "%s", o->topic);
+    int length = snprintf(n->name, sizeof n->name, "pulsar:%s:%s", o->topic, o->subscription);
+    if ((n->status = authorize(&n->session, ACL_READ, ACL_TOPIC, n->topic)) != 0) {
+        snprintf(n->req.message, sizeof n->req.message, "user '%.200s' may not read topic '%s'",
+                 n->session.user, n->topic);
+    } else if (o->subscription[0] == '\0' || length > QUEUE_NAME_MAX) {
+        n->status = ERR_INVALID_ARGUMENT;
+        snprintf(n->req.message, sizeof n->req.message,
+                 "a subscription needs a name, which may have %zu bytes together with that of its topic",
+                 QUEUE_NAME_MAX - strlen("pulsar::"));
+    }
+    if (n->status != 0)
+        env_defer(n->session.service->env, &n->rejection, on_rejected);
+    else
+        queue_declare(&n->session, &n->req,
+                      &(struct queue_declaration){VHOST_DEFAULT, n->name, n->settings,
+                                                  .setting_count = sizeof settings / sizeof settings[0]},
+                      on_declared);
+}
+
+void topic_subscription_create(const struct session *session, const char *topic, const char *subscription,
+                               void (*cb)(void *data, int status, const char *message), void *data)
+{
+    create(&(struct creation){*session, .cb = cb, .data = data},
+           &(struct topic_consumer_options){topic, subscription, .sharing = SHARING_ANY,
+                                            .start = STREAM_START_OFFSET});
+}
+
+/* ---- the events of receivers and readers ---- */
+
+static void on_opened(void *data)
+{
+    struct topic_consumer *c = data;
+    if (c->is_opened) /* A redelivery reopens the reader. */
+        return;
+    c->is_opened = true;
+    c->options.opened(c->options.data);
+}
+
+static void on_ended(void *data, int status, const char *message)
+{
+    struct topic_consumer *c = data;
+    if (status == ERR_UNKNOWN_QUEUE && c->deletions > 0)
+        return;
+    topic_consumer_finish(c, NULL, NULL);
+    c->options.ended(c->options.data, status, message);
+}
+
+static void on_active_changed(void *data, uint32_t partition, bool is_active)
+{
+    struct topic_consumer *c = data;
+    (void)partition;
+    if (c->options.sharing == SHARING_FAILOVER)
+        c->options.active_changed(c->options.data, is_active);
+}
+
+/* The client knows no leases, so a lost one must not keep its place. A late acknowledgement still counts. */
+static void on_lease_lost(void *data, struct message_ref ref, int cause)
+{
+    struct topic_consumer *c = data;
+    (void)cause;
+    if (ref.delivery == 0) {
+        c->has_undelivered_ack = true;
+    } else if (receiver_settle(c->receiver, ref, OUTCOME_RELEASE, 0, NULL) == 0) {
+        unmark(c, ref.offset, ref.offset + 1);
+    }
+}
+
+/* A subscription keeps the treatment of delays with which it was created, although its consumers' sharing
+ * may change. */
+static void on_delivery(void *data, const struct delivery *d)
+{
+    struct topic_consumer *c = data;
+    bool ordered = is_ordered(c->options.sharing);
+    int64_t due_ms;
+    if (ordered != c->ignores_delays &&
+        message_header_number(message_header(&d->record, HEADER_DUE), &due_ms)) {
+        int64_t delay_ms = due_ms - cluster_time_ms(c->session.service->cluster);
+        if (ordered) { /* It may be out of order, and clients drop those as duplicates. */
+            lease_set_add(&c->marked, range_at(d->ref.offset));
+        } else if (delay_ms > 0) {
+            receiver_settle(c->receiver, d->ref, OUTCOME_RELEASE, delay_ms, NULL);
+            receiver_set_credit(c->receiver, c->credit);
+            return;
+        }
+    }
+    c->credit--;
+    c->options.deliver(c->options.data, &d->record, ordered ? 0 : d->failures);
+}
+
+static bool on_record(void *data, const struct record *record, struct buf *owner)
+{
+    struct topic_consumer *c = data;
+    struct lease_range range = range_at(record->offset);
+    (void)owner;
+    if (record->offset >= c->delivered_end) {
+        if (c->marked.range_count >= READER_RANGES_MAX) {
+            struct lease_range last = c->marked.ranges[c->marked.range_count - 1];
+            range.first = max_i64(last.first + last.count, record->offset - INT32_MAX);
+            range.count = (uint32_t)(record->offset + 1 - range.first);
+        }
+        lease_set_add(&c->marked, range);
+        c->delivered_end = record->offset + 1;
+    } else if (!lease_set_overlaps(&c->marked, range)) {
+        return false;
+    }
+    c->credit--;
+    c->options.deliver(c->options.data, record, 0);
+    return true;
+}
+
+/* ---- opening and closing ---- */
+
+static void open_reader(struct topic_consumer *c, enum stream_start start, int64_t start_at)
+{
+    c->reader =
+        stream_reader_open(&c->session, &(struct stream_reader_options){.topic = c->options.topic,
+                                                                        .partition = c->options.partition,
+                                                                        .start = start,
+                                                                        .start_at = start_at,
+                                                                        .prefetch = c->credit,
+                                                                        .name = c->options.name,
+                                                                        .data = c,
+                                                                        .opened = on_opened,
+                                                                        .deliver = on_record,
+                                                                        .ended = on_ended});
+    stream_reader_pause(c->reader, c->is_paused);
+}
+
+static void open_receiver(struct topic_consumer *c)
+{
+    const struct topic_consumer_options *o = &c->options;
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(c->session.service), c->queue_id);
+    c->ignores_delays = q != NULL && subscription_ignores_delays(q->set, q->set_count);
+    const struct receiver_options options = {
+        .queue_id = c->queue_id,
+        .has_partition = true,
+        .partition = o->partition,
+        .is_consumer = true,
+        .is_exclusive = o->sharing == SHARING_EXCLUSIVE,
+        /* The next exclusive consumer must also wait until the messages of its predecessor have returned. */
+        .is_failover = is_ordered(o->sharing),
+        .affinity = o->sharing == SHARING_BY_KEY ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_NONE,
+        .is_topic_consumer = true,
+        .has_credit = true,
+        .priority = o->priority,
+        .lease = LEASE_FIXED,
+        .data = c,
+        .opened = on_opened,
+        .deliver = on_delivery,
+        .lease_lost = on_lease_lost,
+        .active_changed = on_active_changed,
+        .ended = on_ended};
+    c->receiver = receiver_open(&c->session, &options);
+    receiver_set_name(c->receiver, o->name, strlen(o->name));
+    receiver_set_credit(c->receiver, c->credit);
+    receiver_pause(c->receiver, c->is_paused);
+}
+
+static void on_created(void *data, int status, const char *message)
+{
+    struct topic_consumer *c = data;
+    if (!c->is_finished && status == 0)
+        open_receiver(c);
+    else if (!c->is_finished)
+        on_ended(c, status, message);
+    topic_consumer_unref(c);
+}
+
+struct topic_consumer *topic_consumer_open(const struct session *session,
+                                           const struct topic_consumer_options *options)
+{
+    struct topic_consumer *c = memory_alloc(sizeof *c);
+    *c = (struct topic_consumer){*session, *options, .references = 1};
+    list_init(&c->calls);
+    c->options.topic = memory_strdup(options->topic);
+    c->options.name = memory_strdup(options->name);
+    if (options->subscription == NULL) {
+        open_reader(c, options->start, options->start_at);
+        return c;
+    }
+    c->options.subscription = memory_strdup(options->subscription);
+    c->references++;
+    create(&(struct creation){*session, .cb = on_created, .data = c, .queue_id = &c->queue_id}, options);
+    return c;
+}
+
+void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb)
+{
+    if (c->receiver != NULL)
+        receiver_close(c->receiver, req, cb);
+    if (c->reader != NULL)
+        stream_reader_close(c->reader);
+    c->receiver = NULL;
+    c->reader = NULL;
+    c->is_finished = true;
+}
+
+void topic_consumer_unref(struct topic_consumer *c)
+{
+    if (--c->references > 0)
+        return;
+    lease_set_clear(&c->marked);
+    free((void *)c->options.topic);
+    free((void *)c->options.subscription);
+    free((void *)c->options.name);
+    free(c);
+}
+
+void topic_consumer_close(struct topic_consumer *c)
+{
+    c->is_closed = true;
+    topic_consumer_finish(c, NULL, NULL);
+    topic_calls_cancel(c);
+    topic_consumer_unref(c);
+}
+
+/* ---- credit and acknowledgements ---- */
+
+void topic_consumer_add_credit(struct topic_consumer *c, uint32_t messages)
+{
+    messages = (uint32_t)min_u64(messages, INT32_MAX - c->credit);
+    c->credit += messages;
+    if (c->receiver != NULL)
+        receiver_set_credit(c->receiver, c->credit);
+    if (c->reader != NULL)
+        stream_reader_add_credit(c->reader, messages);
+}
+
+uint32_t topic_consumer_credit(const struct topic_consumer *c)
+{
+    return c->credit;
+}
+
+uint64_t topic_consumer_unacknowledged(const struct topic_consumer *c)
+{
+    return c->receiver != NULL ? receiver_unsettled(c->receiver) : c->marked.size;
+}
+
+void topic_consumer_pause(struct topic_consumer *c, bool paused)
+{
+    c->is_paused = paused;
+    if (c->receiver != NULL)
+        receiver_pause(c->receiver, paused);
+    if (c->reader != NULL)
+        stream_reader_pause(c->reader, paused);
+}
+
+/* Acknowledges the held messages in [first, end) that are not marked. */
+static void acknowledge_held(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    for (struct lease_range skipped; first < end; first = skipped.first + skipped.count) {
+        lease_set_find(&c->marked, first, end, &skipped);
+        if (first < skipped.first)
+            receiver_settle_range(c->receiver, c->options.partition, first, skipped.first, OUTCOME_DONE,
+                                  NULL);
+    }
+}
+
+int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is_cumulative)
+{
+    if (is_cumulative && !is_ordered(c->options.sharing))
+        return ERR_UNSUPPORTED;
+    if (c->receiver == NULL && c->reader == NULL)
+        return ERR_OVERLOADED;
+    if (offset < 0)
+        return 0;
+    offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
+    int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
+    if (c->reader != NULL) {
+        if (is_cumulative || c->marked.range_count < READER_RANGES_MAX)
+            unmark(c, first, offset + 1);
+        return 0;
+    }
+    uint32_t partition = c->options.partition;
+    bool is_held = receiver_holds(c->receiver, partition, offset, offset + 1);
+    unmark(c, offset, offset + 1);
+    acknowledge_held(
+        c, first,
+        offset + 1 + (is_cumulative && env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_ACK_TOO_FAR)));
+    return is_held ? 0
+                   : receiver_acknowledge_any(c->receiver, partition, c->ignores_delays ? first : offset,
+                                              offset + 1);
+}
+
+void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    if (c->reader != NULL && c->marked.size > 0) {
+        stream_reader_close(c->reader);
+        open_reader(c, STREAM_START_OFFSET, c->marked.ranges[0].first);
+    } else if (c->receiver != NULL && is_ordered(c->options.sharing)) {
+        lease_set_clear(&c->marked);
+        receiver_rewind(c->receiver);
+    } else if (c->receiver != NULL && first >= 0 && first < end) {
+        receiver_settle_range(c->receiver, c->options.partition, first, end, OUTCOME_RETRY, NULL);
+    }
+}

@@ -1,0 +1,37 @@
+/* The state of a topic consumer, which consumer.c and calls.c share. */
+#ifndef SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
+#define SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
+
+#include "node/service/queues/receiver.h"
+#include "node/service/queues/router/lease_set.h"
+#include "node/service/queues/topic_consumer.h"
+
+struct topic_consumer {
+    struct session session;
+    struct topic_consumer_options options; /* It owns the strings. */
+    unsigned references;                   /* One for the owner, and one for each pending operation. */
+    struct list calls;
+    unsigned deletions; /* While one is pending, its result replaces `ended`. */
+    bool is_opened, is_paused, is_closed;
+    bool is_finished; /* It has neither a receiver nor a reader, and gets none. */
+    uint32_t credit;
+
+    uint64_t queue_id;
+    struct receiver *receiver;
+    bool ignores_delays;      /* See proto/queue/subscription_label.h. */
+    bool has_undelivered_ack; /* Since the last flush. */
+
+    struct stream_reader *reader;
+    int64_t delivered_end; /* Below it, a reader delivers only the marked offsets. */
+
+    /* A reader's unacknowledged messages, or those of a receiver that a cumulative acknowledgement skips. */
+    struct lease_set marked;
+};
+
+void topic_consumer_unref(struct topic_consumer *c);
+/* Closes the receiver or the reader. `req` and `cb` are those of receiver_close. */
+void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb);
+/* Makes the pending calls end soon. */
+void topic_calls_cancel(struct topic_consumer *c);
+
+#endif
