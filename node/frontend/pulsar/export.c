@@ -73,6 +73,46 @@ static void export_properties(const struct record *record, Pulsar__Metadata *m, 
                                              (size_t)snprintf(count, 24, "%zu", omitted)});
 }
 
+static void append_item(struct bytes *batch, const Pulsar__BatchItem *item)
+{
+    size_t size = pulsar__batch_item__get_packed_size(item);
+    unsigned char *out = bytes_extend(batch, 4 + size);
+    store_be32(out, (uint32_t)size);
+    pulsar__batch_item__pack(item, out + 4);
+}
+
+/* Sends the message at its id's index of a batch, whose earlier messages are empty and acknowledged. */
+static void send_in_batch(struct pulsar_connection *c, Pulsar__Delivery delivery, Pulsar__Metadata m,
+                          const void *payload)
+{
+    size_t index = (size_t)delivery.id->batch_index;
+    struct bytes batch = {0};
+    Pulsar__BatchItem item = PULSAR__BATCH_ITEM__INIT;
+    for (size_t i = 0; i < index; i++)
+        append_item(&batch, &item);
+    item.payload_size = (int32_t)m.uncompressed_size;
+    item.properties = m.properties;
+    item.n_properties = m.n_properties;
+#define MOVE(field) item.has_##field = m.has_##field, item.field = m.field, m.has_##field = false
+    MOVE(key), MOVE(key_is_base64), MOVE(ordering_key), MOVE(event_time_ms), MOVE(value_is_null);
+#undef MOVE
+    item.has_sequence_id = true;
+    item.sequence_id = m.sequence_id;
+    append_item(&batch, &item);
+    if (m.uncompressed_size > 0)
+        bytes_append(&batch, payload, m.uncompressed_size);
+    m.n_properties = 0;
+    m.has_batch_size = true;
+    m.batch_size = (int32_t)index + 1;
+    m.uncompressed_size = (uint32_t)batch.size;
+    delivery.n_ack_set = index / 64 + 1;
+    delivery.ack_set = memory_zalloc(delivery.n_ack_set * sizeof *delivery.ack_set);
+    delivery.ack_set[index / 64] = (int64_t)(UINT64_C(1) << index % 64);
+    pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, &delivery, &m, batch.data, batch.size);
+    free(delivery.ack_set);
+    bytes_close(&batch);
+}
+
 void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record)
 {
@@ -104,8 +144,11 @@ void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic
     char count[24], *key = export_keys(record, &m);
     export_properties(record, &m, count);
     c->frontend->counters[PULSAR_DELIVERIES]++;
-    pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m,
-                        prefix > 0 ? record->value + prefix : record->value, m.uncompressed_size);
+    const unsigned char *payload = prefix > 0 ? record->value + prefix : record->value;
+    if (delivery->id->batch_index > 0)
+        send_in_batch(c, *delivery, m, payload);
+    else
+        pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m, payload, m.uncompressed_size);
     free(m.properties);
     free(key);
 }

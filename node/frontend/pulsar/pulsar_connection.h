@@ -89,7 +89,8 @@ Pulsar__Code pulsar_code_of(int status);
 
 /* ---- export.c ---- */
 
-/* Sends any record as one message that is no batch, and so uses one permit. The caller fills in `delivery`.
+/* Sends any record as one message, which is no batch unless its id has a positive batch index. The caller
+ * fills in `delivery`.
  */
 void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record);

@@ -1,0 +1,646 @@
+/* Translates the commands of consumers and readers to topic_consumer.h; see consumers.h. Each record is an
+ * entry of its own, so acknowledgements and redeliveries are exact (decision 160). */
+#include "node/frontend/pulsar/consumers/consumers.h"
+
+#include "node/base/hash.h"
+#include "node/frontend/pulsar/message.h"
+#include "node/service/metadata_view.h"
+#include "node/service/pools.h"
+#include "node/service/queues/topic_consumer.h"
+#include "proto/error.h"
+#include "proto/queue/message.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    CONSUMER_BYTES = 4096,  /* The memory of a consumer, without its receiver or reader. */
+    IDS_MAX = 65536,        /* In one command. A consumer has no more unacknowledged messages. */
+    BATCH_INDEX_MAX = 32768 /* See `start` in struct consumer. */
+};
+
+struct consumer {
+    uint64_t id;
+    UT_hash_handle hh;
+    struct pulsar_connection *connection;
+    struct fair_hold memory;
+    struct pulsar_topic topic;
+    char subscription[QUEUE_NAME_MAX + 2]; /* A name that was cut to this size is still too long. */
+    char name[QUEUE_NAME_MAX + 1];
+    Pulsar__Subscribe__Type type;
+    bool is_durable, has_epoch;
+    uint64_t epoch, subscribe_request;
+
+    enum { OPENING, OPEN, FINISHING, ENDED } state;
+    struct topic_consumer *source;
+    unsigned calls;
+    struct list paused; /* Linked while it waits for the output. */
+
+    /* A reader's start, if it has a batch index. Only the client knows whether it wants that message, so it
+     * gets the message under this id. */
+    struct {
+        int64_t entry;
+        int32_t index;
+    } start;
+
+    /* Either of these keeps an ended consumer, because a later command needs it. */
+    bool has_sought, has_unsubscribed;
+    bool has_sought_time;
+    int64_t sought_offset;
+};
+
+struct pulsar_consumers {
+    struct consumer *by_id;
+    struct list paused;
+    bool has_unsubscriptions; /* True if a consumer may have `has_unsubscribed`. */
+};
+
+static const struct {
+    const char *name;
+    enum topic_sharing sharing;
+} types[] = {[PULSAR__SUBSCRIBE__TYPE__EXCLUSIVE] = {"Exclusive", SHARING_EXCLUSIVE},
+             [PULSAR__SUBSCRIBE__TYPE__SHARED] = {"Shared", SHARING_ANY},
+             [PULSAR__SUBSCRIBE__TYPE__FAILOVER] = {"Failover", SHARING_FAILOVER},
+             [PULSAR__SUBSCRIBE__TYPE__KEY_SHARED] = {"Key_Shared", SHARING_BY_KEY}};
+
+static struct consumer *find_consumer(const struct pulsar_connection *c, uint64_t id)
+{
+    struct consumer *k = NULL;
+    if (c->consumers != NULL)
+        HASH_FIND(hh, c->consumers->by_id, &id, sizeof id, k);
+    return k;
+}
+
+static void destroy(struct consumer *k)
+{
+    if (k->source != NULL)
+        topic_consumer_close(k->source);
+    HASH_DEL(k->connection->consumers->by_id, k);
+    list_remove(&k->paused);
+    fair_hold_close(&k->memory);
+    free(k);
+}
+
+/* Frees an ended consumer once its requests have their responses. */
+static void tidy(struct consumer *k)
+{
+    if (k->state == ENDED && k->calls == 0 && !k->has_sought && !k->has_unsubscribed)
+        destroy(k);
+}
+
+/* The client then subscribes again. */
+static void disconnect(struct consumer *k)
+{
+    Pulsar__ConsumerRequest close = PULSAR__CONSUMER_REQUEST__INIT;
+    close.consumer_id = k->id;
+    close.request_id = UINT64_MAX;
+    pulsar_send(k->connection, PULSAR__COMMAND__TYPE__CLOSE_CONSUMER, &close);
+    k->state = ENDED;
+}
+
+/* ---- message ids ---- */
+
+static Pulsar__MessageId id_of(const struct consumer *k, int64_t offset)
+{
+    bool is_start = k->start.index > 0 && offset == k->start.entry + k->start.index;
+    Pulsar__MessageId id = pulsar_message_id(&k->topic, is_start ? k->start.entry : offset);
+    id.has_batch_index = is_start;
+    id.batch_index = is_start ? k->start.index : -1;
+    return id;
+}
+
+static bool is_unacknowledged(const Pulsar__MessageId *id, size_t index)
+{
+    return index / 64 < id->n_ack_set && ((uint64_t)id->ack_set[index / 64] >> index % 64 & 1) != 0;
+}
+
+/* Returns the offset of the first message that the id's ack set leaves, or else that of the id. */
+static int64_t first_offset_of(const Pulsar__MessageId *id)
+{
+    Pulsar__MessageId first = *id;
+    for (size_t i = 0; i < id->n_ack_set && i < IDS_MAX / 64; i++) {
+        if (id->ack_set[i] != 0) {
+            first.batch_index = (int32_t)i * 64 + __builtin_ctzll((uint64_t)id->ack_set[i]);
+            break;
+        }
+    }
+    return pulsar_message_offset(&first);
+}
+
+/* ---- responses ---- */
+
+static void send_ack_response(struct pulsar_connection *c, uint64_t consumer_id, uint64_t request_id,
+                              Pulsar__Code code, const char *text)
+{
+    Pulsar__AckResponse response = PULSAR__ACK_RESPONSE__INIT;
+    response.consumer_id = consumer_id;
+    response.has_request_id = true;
+    response.request_id = request_id;
+    response.has_code = text != NULL;
+    response.code = code;
+    response.text = text != NULL ? pulsar_text(text) : NULL;
+    pulsar_send(c, PULSAR__COMMAND__TYPE__ACK_RESPONSE, &response);
+}
+
+static void send_last_id(const struct consumer *k, const struct topic_call *call)
+{
+    Pulsar__LastIdResponse response = PULSAR__LAST_ID_RESPONSE__INIT;
+    Pulsar__MessageId last = id_of(k, call->last_offset);
+    Pulsar__MessageId acknowledged = pulsar_message_id(&k->topic, call->offset - 1);
+    response.request_id = call->id;
+    response.last = &last;
+    response.acknowledged = &acknowledged;
+    pulsar_send(k->connection, PULSAR__COMMAND__TYPE__LAST_ID_RESPONSE, &response);
+}
+
+/* It leaves out the rates, which the node does not measure for each consumer. */
+static void send_stats(const struct consumer *k, const struct topic_call *call)
+{
+    Pulsar__StatsResponse response = PULSAR__STATS_RESPONSE__INIT;
+    response.request_id = call->id;
+    response.consumer_name = pulsar_text(k->name);
+    response.address = pulsar_text(k->connection->base.session.peer);
+    response.type = pulsar_text(types[k->type].name);
+    response.has_permits = response.has_unacknowledged = response.has_backlog = true;
+    response.permits = topic_consumer_credit(k->source);
+    response.unacknowledged = topic_consumer_unacknowledged(k->source);
+    response.backlog = call->backlog;
+    pulsar_send(k->connection, PULSAR__COMMAND__TYPE__STATS_RESPONSE, &response);
+}
+
+static void fail_call(const struct consumer *k, const struct topic_call *call, int status, const char *text)
+{
+    Pulsar__Code code = status == ERR_IN_USE ? PULSAR__CODE__CONSUMER_BUSY : pulsar_code_of(status);
+    if (call->tag == PULSAR__COMMAND__TYPE__ACK)
+        send_ack_response(k->connection, k->id, call->id, code, text);
+    else
+        pulsar_send_error(k->connection, call->id, code, text);
+}
+
+/* `call.tag` is the type of the client's command. Returns false if it has sent an error instead. */
+static bool start_call(struct consumer *k, struct topic_call call)
+{
+    int status = topic_consumer_call(k->source, &call);
+    if (status != 0) {
+        fail_call(k, &call, status,
+                  status == ERR_OVERLOADED ? "too many requests are pending" POOL_ADVICE
+                                           : "the consumer is not ready; retry later");
+        return false;
+    }
+    k->calls++;
+    if (call.kind == TOPIC_FINISH || call.kind == TOPIC_SEEK)
+        k->state = FINISHING;
+    return true;
+}
+
+/* ---- unsubscribing ----
+ *
+ * A client unsubscribes from each partition, but one queue serves them all. The last request deletes it. */
+
+static bool is_sibling(const struct consumer *a, const struct consumer *b)
+{
+    return b->is_durable && strcmp(a->topic.name, b->topic.name) == 0 &&
+           strcmp(a->subscription, b->subscription) == 0;
+}
+
+/* Returns true if each other partition has a consumer of this connection that has unsubscribed, or with
+ * `counts_open` one that still can. */
+static bool covers_topic(const struct consumer *k, bool counts_open)
+{
+    const struct topic_meta *topic =
+        view_visible_topic(&k->connection->base.session, k->topic.name, strlen(k->topic.name));
+    if (topic == NULL)
+        return true;
+    bool *is_covered = memory_zalloc(topic->partition_count);
+    uint32_t count = 0;
+    for (const struct consumer *other = k->connection->consumers->by_id; other != NULL;
+         other = other->hh.next) {
+        uint32_t partition = other->topic.partition;
+        if ((other == k || other->has_unsubscribed || (counts_open && other->state == OPEN)) &&
+            is_sibling(k, other) && partition < topic->partition_count && !is_covered[partition]) {
+            is_covered[partition] = true;
+            count++;
+        }
+    }
+    free(is_covered);
+    return count == topic->partition_count;
+}
+
+static void forget_unsubscriptions(struct consumer *k, bool of_all_partitions)
+{
+    struct consumer *other, *next;
+    if (!k->is_durable || !k->connection->consumers->has_unsubscriptions)
+        return;
+    HASH_ITER (hh, k->connection->consumers->by_id, other, next) {
+        if (other != k && other->has_unsubscribed && is_sibling(k, other) &&
+            (of_all_partitions || other->topic.partition == k->topic.partition)) {
+            other->has_unsubscribed = false;
+            tidy(other);
+        }
+    }
+}
+
+static void leave_subscription(struct consumer *k, uint64_t request_id)
+{
+    bool is_last = k->is_durable && covers_topic(k, false);
+    if (start_call(k, (struct topic_call){is_last ? TOPIC_UNSUBSCRIBE : TOPIC_FINISH, request_id,
+                                          .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE}))
+        k->has_unsubscribed = k->is_durable && !is_last;
+    k->connection->consumers->has_unsubscriptions |= k->has_unsubscribed;
+}
+
+static void unsubscribe(struct consumer *k, const Pulsar__Unsubscribe *command)
+{
+    if (k->is_durable && !covers_topic(k, true))
+        pulsar_send_error(
+            k->connection, command->request_id, PULSAR__CODE__NOT_ALLOWED,
+            "a subscription covers all partitions of its topic; unsubscribe from the whole topic");
+    else if (k->is_durable && !command->force)
+        start_call(k, (struct topic_call){TOPIC_CHECK_ALONE, command->request_id,
+                                          .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE});
+    else
+        leave_subscription(k, command->request_id);
+}
+
+/* ---- the events of a topic consumer ---- */
+
+static void on_opened(void *data)
+{
+    struct consumer *k = data;
+    k->state = OPEN;
+    forget_unsubscriptions(k, false);
+    pulsar_send_success(k->connection, k->subscribe_request);
+}
+
+static void on_deliver(void *data, const struct record *record, uint32_t redeliveries)
+{
+    struct consumer *k = data;
+    struct pulsar_connection *c = k->connection;
+    Pulsar__Delivery delivery = PULSAR__DELIVERY__INIT;
+    Pulsar__MessageId id = id_of(k, record->offset);
+    delivery.consumer_id = k->id;
+    delivery.id = &id;
+    delivery.has_redelivery_count = redeliveries > 0;
+    delivery.redelivery_count = redeliveries;
+    delivery.has_epoch = k->has_epoch;
+    delivery.epoch = k->epoch;
+    pulsar_send_delivery(c, &k->topic, &delivery, record);
+    if (connection_output_full(&c->base)) {
+        topic_consumer_pause(k->source, true);
+        list_push(&c->consumers->paused, &k->paused);
+    }
+}
+
+static void on_active_changed(void *data, bool is_active)
+{
+    struct consumer *k = data;
+    Pulsar__ActiveChange change = PULSAR__ACTIVE_CHANGE__INIT;
+    change.consumer_id = k->id;
+    change.has_is_active = true;
+    change.is_active = is_active;
+    pulsar_send(k->connection, PULSAR__COMMAND__TYPE__ACTIVE_CHANGE, &change);
+}
+
+static void complete_call(struct consumer *k, const struct topic_call *call)
+{
+    if (call->kind == TOPIC_FLUSH) {
+        send_ack_response(k->connection, k->id, call->id, PULSAR__CODE__UNKNOWN, NULL);
+    } else if (call->kind == TOPIC_CHECK_ALONE) {
+        leave_subscription(k, call->id);
+    } else if (call->tag == PULSAR__COMMAND__TYPE__LAST_ID) {
+        send_last_id(k, call);
+    } else if (call->tag == PULSAR__COMMAND__TYPE__STATS) {
+        send_stats(k, call);
+    } else {
+        if (call->kind == TOPIC_UNSUBSCRIBE)
+            forget_unsubscriptions(k, true);
+        if (call->kind == TOPIC_SEEK) { /* Clients expect this order. */
+            k->has_sought = !k->is_durable;
+            k->has_sought_time = call->is_time;
+            k->sought_offset = call->offset;
+            disconnect(k);
+        }
+        pulsar_send_success(k->connection, call->id);
+        k->state = ENDED;
+    }
+}
+
+static void on_completed(void *data, const struct topic_call *call, int status, const char *message)
+{
+    struct consumer *k = data;
+    k->calls--;
+    if (status == 0)
+        complete_call(k, call);
+    else
+        fail_call(k, call, status, message);
+    if (status != 0 && (call->kind == TOPIC_SEEK || call->kind == TOPIC_FINISH)) {
+        k->has_unsubscribed = false;
+        disconnect(k);
+    }
+    tidy(k);
+}
+
+static void on_ended(void *data, int status, const char *message)
+{
+    struct consumer *k = data;
+    if (status == ERR_EXCLUSIVE_CONSUMER)
+        message = "the subscription has an exclusive consumer, or consumers of another type";
+    /* The subscription may have been deleted or moved meanwhile, which the next attempt survives. */
+    bool is_passing = status == ERR_UNKNOWN_QUEUE || status == ERR_LEASE_LOST;
+    if (k->state == OPENING)
+        pulsar_send_error(k->connection, k->subscribe_request,
+                          is_passing ? PULSAR__CODE__NOT_READY : pulsar_code_of(status), message);
+    else
+        disconnect(k);
+    k->state = ENDED;
+    tidy(k);
+}
+
+/* ---- subscribing ---- */
+
+static const char *check_subscribe(const Pulsar__Subscribe *s)
+{
+    if ((size_t)s->type >= sizeof types / sizeof types[0])
+        return "the subscription type is unknown";
+    if (s->is_replicated)
+        return "geo-replication is not supported; do not replicate the subscription's state";
+    if (s->key_sharing != NULL && s->key_sharing->has_fixed_ranges)
+        return "sticky hash ranges are not supported; use the auto-split policy, or read all keys";
+    if (!s->is_durable && s->type != PULSAR__SUBSCRIBE__TYPE__EXCLUSIVE)
+        return "a non-durable subscription must be Exclusive; use a durable one to share messages";
+    return NULL;
+}
+
+/* `before` is the reader's predecessor if that has sought, because the client repeats its former start. */
+static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, const struct consumer *before,
+                         struct topic_consumer_options *o)
+{
+    const Pulsar__MessageId *id = s->is_durable ? NULL : s->start;
+    int64_t offset = id != NULL ? pulsar_message_offset(id) : s->starts_at_earliest ? -1 : INT64_MAX;
+    bool has_index = id != NULL && id->batch_index > 0 && offset >= 0 && offset < INT64_MAX;
+    if (before != NULL) { /* Some clients leave the batch index out of a seek. */
+        has_index = has_index && !before->has_sought_time &&
+                    ((int64_t)id->entry == before->sought_offset || offset == before->sought_offset);
+        offset = has_index ? offset : before->sought_offset;
+    } else if (!s->is_durable && s->rollback_s > 0) {
+        o->start = STREAM_START_AGE;
+        o->start_at = (int64_t)min_u64(s->rollback_s, UINT32_MAX) * 1000;
+        return;
+    }
+    o->start = offset == INT64_MAX ? STREAM_START_NEXT : STREAM_START_OFFSET;
+    o->start_at = max_i64(offset, 0);
+    if (has_index && id->batch_index <= BATCH_INDEX_MAX) {
+        k->start.entry = (int64_t)id->entry;
+        k->start.index = id->batch_index;
+    }
+}
+
+void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
+                      const struct pulsar_topic *topic)
+{
+    struct consumer *before = find_consumer(c, s->consumer_id);
+    const char *rejection = check_subscribe(s);
+    bool is_same = before != NULL && before->topic.partition == topic->partition &&
+                   strcmp(before->topic.name, topic->name) == 0 &&
+                   before->is_durable == (s->is_durable != 0) &&
+                   (!s->is_durable || strcmp(before->subscription, s->subscription) == 0);
+    if (rejection == NULL && before != NULL && before->state != ENDED && !is_same)
+        rejection = "the consumer id is in use";
+    struct fair_hold memory = {0};
+    if (rejection != NULL) {
+        pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_ALLOWED, rejection);
+        return;
+    }
+    if (before != NULL && before->state == OPEN) {
+        pulsar_send_success(c, s->request_id);
+        return;
+    }
+    if (before != NULL && before->state != ENDED) {
+        pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_READY,
+                          "the consumer is not ready; retry later");
+        return;
+    }
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, CONSUMER_BYTES, &memory)) {
+        pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_READY,
+                          "the memory for consumers is used up" POOL_ADVICE);
+        return;
+    }
+    if (c->consumers == NULL) {
+        c->consumers = memory_zalloc(sizeof *c->consumers);
+        list_init(&c->consumers->paused);
+    }
+    struct consumer *k = memory_alloc(sizeof *k);
+    *k = (struct consumer){.id = s->consumer_id,
+                           .connection = c,
+                           .memory = memory,
+                           .topic = *topic,
+                           .type = s->type,
+                           .is_durable = s->is_durable,
+                           .has_epoch = s->has_epoch,
+                           .epoch = s->epoch,
+                           .subscribe_request = s->request_id};
+    list_init(&k->paused);
+    snprintf(k->subscription, sizeof k->subscription, "%s", s->subscription);
+    snprintf(k->name, sizeof k->name, "%s", s->consumer_name != NULL ? s->consumer_name : "");
+    struct topic_consumer_options options = {.topic = topic->name,
+                                             .subscription = s->is_durable ? k->subscription : NULL,
+                                             .name = k->name,
+                                             .partition = topic->partition,
+                                             .sharing = types[s->type].sharing,
+                                             .priority = s->priority_level > 0 ? -s->priority_level : 0,
+                                             .data = k,
+                                             .opened = on_opened,
+                                             .deliver = on_deliver,
+                                             .active_changed = on_active_changed,
+                                             .completed = on_completed,
+                                             .ended = on_ended};
+    choose_start(k, s, is_same && before->has_sought ? before : NULL, &options);
+    if (before != NULL)
+        destroy(before);
+    HASH_ADD(hh, c->consumers->by_id, id, sizeof k->id, k);
+    k->source = topic_consumer_open(&c->base.session, &options);
+}
+
+void pulsar_subscription_create(struct pulsar_connection *c, const struct pulsar_topic *topic,
+                                const char *name, void (*cb)(void *data, int status, const char *text),
+                                void *data)
+{
+    topic_subscription_create(&c->base.session, topic->name, name, cb, data);
+}
+
+/* ---- acknowledgements ---- */
+
+/* Only a producer's id has a batch. Returns 0 or an error. `budget` limits the messages of one command. */
+static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool is_cumulative, size_t *budget)
+{
+    int64_t offset = pulsar_message_offset(id);
+    if (k->start.index > 0 && (int64_t)id->entry == k->start.entry)
+        return topic_consumer_acknowledge(k->source, k->start.entry + k->start.index, is_cumulative);
+    if (id->n_ack_set == 0 || offset < 0 || offset >= INT64_MAX - IDS_MAX)
+        return topic_consumer_acknowledge(k->source, offset, is_cumulative);
+    size_t size = id->batch_size > 0 ? (size_t)id->batch_size : 0;
+    if (size == 0) /* The bits above the highest one need not belong to the batch. */
+        for (size_t i = 0; i < id->n_ack_set; i++)
+            if (id->ack_set[i] != 0)
+                size = i * 64 + 64 - (size_t)__builtin_clzll((uint64_t)id->ack_set[i]);
+    if (size > *budget)
+        return ERR_TOO_LARGE;
+    *budget -= size;
+    int status = 0;
+    for (size_t i = 0; i < size && status == 0 && !(is_cumulative && is_unacknowledged(id, i)); i++)
+        if (!is_unacknowledged(id, i))
+            status = topic_consumer_acknowledge(k->source, (int64_t)id->entry + (int64_t)i, is_cumulative);
+    return status;
+}
+
+/* Returns NULL, or the reason for a rejection. */
+static const char *acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, Pulsar__Code *code)
+{
+    size_t budget = IDS_MAX;
+    int status = ack->n_ids <= (ack->is_cumulative ? 1 : IDS_MAX) ? 0 : ERR_TOO_LARGE;
+    *code = PULSAR__CODE__NOT_ALLOWED;
+    if (ack->has_transaction_low || ack->has_transaction_high)
+        return "transactions are not supported; acknowledge without one";
+    for (size_t i = 0; i < ack->n_ids && status == 0; i++)
+        status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
+    *code = pulsar_code_of(status);
+    return status == 0                 ? NULL
+           : status == ERR_UNSUPPORTED ? "a shared subscription has no cumulative acknowledgement"
+           : status == ERR_TOO_LARGE   ? "the acknowledgement names too many messages"
+                                       : "the consumer cannot take acknowledgements now; retry later";
+}
+
+static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
+{
+    struct consumer *k = find_consumer(c, ack->consumer_id);
+    Pulsar__Code code = PULSAR__CODE__NOT_READY;
+    const char *rejection = k != NULL ? acknowledge_ids(k, ack, &code) : "the consumer is not connected";
+    if (rejection != NULL)
+        pulsar_note_rejection(c, code, rejection);
+    if (ack->has_request_id && rejection != NULL)
+        send_ack_response(c, ack->consumer_id, ack->request_id, code, rejection);
+    else if (ack->has_request_id)
+        start_call(k, (struct topic_call){TOPIC_FLUSH, ack->request_id, .tag = PULSAR__COMMAND__TYPE__ACK});
+    else if (rejection != NULL && k != NULL && k->state == OPEN && code == PULSAR__CODE__NOT_READY)
+        pulsar_fail(c, "too many acknowledgements wait for their partition's leader");
+}
+
+static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
+{
+    if (command->has_epoch && k->has_epoch && command->epoch > k->epoch)
+        k->epoch = command->epoch;
+    enum topic_sharing sharing = types[k->type].sharing;
+    if (command->n_ids == 0 || command->n_ids > IDS_MAX || sharing == SHARING_EXCLUSIVE ||
+        sharing == SHARING_FAILOVER) {
+        topic_consumer_redeliver(k->source, 0, INT64_MAX);
+        return;
+    }
+    for (size_t i = 0; i < command->n_ids; i++) {
+        int64_t offset = pulsar_message_offset(command->ids[i]);
+        if (offset < INT64_MAX)
+            topic_consumer_redeliver(k->source, offset, offset + 1);
+    }
+}
+
+/* ---- other commands ---- */
+
+static void seek(struct consumer *k, const Pulsar__Seek *command)
+{
+    struct topic_call call = {TOPIC_SEEK, command->request_id, PULSAR__COMMAND__TYPE__SEEK,
+                              .is_time = command->id == NULL};
+    call.position = call.is_time ? (int64_t)min_u64(command->publish_time_ms, INT64_MAX)
+                                 : max_i64(first_offset_of(command->id), 0);
+    if (call.is_time && !command->has_publish_time_ms)
+        pulsar_send_error(k->connection, call.id, PULSAR__CODE__NOT_ALLOWED, "a seek needs an id or a time");
+    else
+        start_call(k, call);
+}
+
+static void close_consumer(struct pulsar_connection *c, const Pulsar__ConsumerRequest *request)
+{
+    struct consumer *k = find_consumer(c, request->consumer_id);
+    if (k != NULL && k->state == OPEN &&
+        topic_consumer_call(k->source, &(struct topic_call){TOPIC_FINISH, request->request_id,
+                                                            .tag = PULSAR__COMMAND__TYPE__CLOSE_CONSUMER}) ==
+            0) {
+        k->calls++;
+        k->state = FINISHING;
+        return;
+    }
+    if (k != NULL && k->state == OPENING)
+        pulsar_send_error(c, k->subscribe_request, PULSAR__CODE__NOT_READY, "the consumer has been closed");
+    if (k != NULL && !k->has_unsubscribed)
+        destroy(k);
+    pulsar_send_success(c, request->request_id);
+}
+
+/* Returns the consumer, or sends an error and returns NULL. */
+static struct consumer *require_consumer(struct pulsar_connection *c, uint64_t id, uint64_t request_id)
+{
+    struct consumer *k = find_consumer(c, id);
+    if (k == NULL)
+        pulsar_send_error(c, request_id, PULSAR__CODE__CONSUMER_NOT_FOUND, "the consumer is not connected");
+    return k;
+}
+
+void pulsar_consumers_execute(struct pulsar_connection *c, const Pulsar__Command *command)
+{
+    struct consumer *k;
+    switch (command->type) {
+    case PULSAR__COMMAND__TYPE__FLOW:
+        if ((k = find_consumer(c, command->flow->consumer_id)) != NULL)
+            topic_consumer_add_credit(k->source, command->flow->permits);
+        break;
+    case PULSAR__COMMAND__TYPE__ACK:
+        acknowledge(c, command->ack);
+        break;
+    case PULSAR__COMMAND__TYPE__REDELIVER:
+        if ((k = find_consumer(c, command->redeliver->consumer_id)) != NULL)
+            redeliver(k, command->redeliver);
+        break;
+    case PULSAR__COMMAND__TYPE__SEEK:
+        if ((k = require_consumer(c, command->seek->consumer_id, command->seek->request_id)) != NULL)
+            seek(k, command->seek);
+        break;
+    case PULSAR__COMMAND__TYPE__UNSUBSCRIBE:
+        if ((k = require_consumer(c, command->unsubscribe->consumer_id, command->unsubscribe->request_id)) !=
+            NULL)
+            unsubscribe(k, command->unsubscribe);
+        break;
+    case PULSAR__COMMAND__TYPE__CLOSE_CONSUMER:
+        close_consumer(c, command->close_consumer);
+        break;
+    case PULSAR__COMMAND__TYPE__LAST_ID:
+        if ((k = require_consumer(c, command->last_id->consumer_id, command->last_id->request_id)) != NULL)
+            start_call(k, (struct topic_call){TOPIC_DESCRIBE, command->last_id->request_id,
+                                              .tag = (int)command->type});
+        break;
+    case PULSAR__COMMAND__TYPE__STATS:
+        if ((k = require_consumer(c, command->stats->consumer_id, command->stats->request_id)) != NULL)
+            start_call(k, (struct topic_call){TOPIC_DESCRIBE, command->stats->request_id,
+                                              .tag = (int)command->type});
+        break;
+    default:
+        break;
+    }
+}
+
+void pulsar_consumers_output_ready(struct pulsar_connection *c)
+{
+    while (c->consumers != NULL && !list_empty(&c->consumers->paused) && !connection_output_full(&c->base)) {
+        struct consumer *k = LIST_ITEM(list_first(&c->consumers->paused), struct consumer, paused);
+        list_remove(&k->paused);
+        topic_consumer_pause(k->source, false);
+    }
+}
+
+void pulsar_consumers_close(struct pulsar_connection *c)
+{
+    if (c->consumers == NULL)
+        return;
+    while (c->consumers->by_id != NULL)
+        destroy(c->consumers->by_id);
+    free(c->consumers);
+    c->consumers = NULL;
+}
