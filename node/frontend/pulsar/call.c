@@ -250,6 +250,7 @@ void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command
     call->creation.data = call;
     auto_create_init(&call->creation, &c->base.session, &call->arena,
                      call->may_create && !call->topic.has_suffix);
+    call->creation.partitions = 1; /* As in Pulsar, whose applications rely on the order of such a topic. */
     auto_create_add(&call->creation, call->topic.name, strlen(call->topic.name));
     call->is_busy = auto_create_start(&call->creation, on_created);
     if (!call->is_busy)

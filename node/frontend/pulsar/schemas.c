@@ -107,13 +107,18 @@ static void on_result(void *data, const struct registry_result *result)
     Pulsar__Command__Type type = call->command->type;
     bool is_missing = result->status == ERR_UNKNOWN_SCHEMA_SUBJECT || result->status == ERR_UNKNOWN_SCHEMA ||
                       result->status == ERR_UNKNOWN_SCHEMA_VERSION;
+    const char *problem = result->problem_count > 0 ? result->problems[0] : result->message;
     if (is_missing && type == PULSAR__COMMAND__TYPE__SUBSCRIBE) {
         pulsar_call_execute(call);
+    } else if (strstr(problem, "NAME_MISMATCH at $:") != NULL && strstr(problem, "PulsarType") != NULL) {
+        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA,
+                         "the topic has a schema of another type, another key-value schema, or another "
+                         "Protobuf root message; see the registry's subject TOPIC-value");
     } else if (result->status != 0) {
         pulsar_call_fail(call, is_missing ? PULSAR__CODE__TOPIC_NOT_FOUND : pulsar_code_of(result->status),
                          result->message);
     } else if (result->problem_count > 0) {
-        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA, result->problems[0]);
+        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA, problem);
     } else if (type == PULSAR__COMMAND__TYPE__GET_SCHEMA && !is_avro(&result->entries[0].schema)) {
         pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA,
                          "of the schemas that other clients register, Pulsar's can use only Avro without "

@@ -97,7 +97,8 @@ static void start_topic(struct auto_create_req *req, struct missing_topic *topic
     }
     if (req->may_create && authorize_permits(req->session, ACL_CREATE, ACL_TOPIC, topic->name)) {
         topic->admin.timeout_ms = CREATE_TIMEOUT_MS;
-        admin_create_topic(req->session, &topic->admin, &(struct topic_spec){.name = topic->name},
+        admin_create_topic(req->session, &topic->admin,
+                           &(struct topic_spec){.name = topic->name, .partitions = req->partitions},
                            on_topic_done);
         return;
     }

@@ -20,6 +20,7 @@ enum { AUTO_CREATE_TOPICS_MAX = 100 };
 
 struct auto_create_req {
     void *data;
+    uint32_t partitions; /* May be set after auto_create_init. 0 selects the default. */
 
     /* Private. */
     struct service *service;
