@@ -89,6 +89,9 @@ static const struct option option_table[] = {
     {"prefetch.messages", OPTION_NUMBER, AT(prefetch_messages), "100", 1, 65535, NULL},
     {"lease.ms", OPTION_NUMBER, AT(lease_ms), "0", 0, 12 * HOUR_MS, NULL},
     {"max.messages", OPTION_NUMBER, AT(max_messages), "0", 0, 2000000000, NULL},
+    {"filter", OPTION_TEXT, AT(filter), "", 0, OPTION_FILTER_SIZE - 1, NULL},
+    {"key.affinity", OPTION_CHOICE, AT(key_affinity), "none", 0, 0, "none sticky balanced"},
+    FLAG("failover", failover, "false"),
     {"transactional.id", OPTION_TEXT, AT(transactional_id), "", 0, 255, NULL},
     {"transaction.timeout.ms", OPTION_NUMBER, AT(transaction_timeout_ms), "60000", 100, HOUR_MS, NULL},
 };

@@ -7,7 +7,12 @@
 #include "client/include/flotilla.h"
 #include <stdbool.h>
 
-enum { OPTION_TEXT_SIZE = 256, OPTION_PATH_SIZE = 1024, OPTION_PASSWORD_SIZE = 1025 };
+enum {
+    OPTION_TEXT_SIZE = 256,
+    OPTION_PATH_SIZE = 1024,
+    OPTION_PASSWORD_SIZE = 1025,
+    OPTION_FILTER_SIZE = 1025
+};
 enum { ACKS_OPTION_ALL, ACKS_OPTION_LEADER, ACKS_OPTION_NONE }; /* Values of `acks`. */
 enum { RESET_EARLIEST, RESET_LATEST, RESET_ERROR };             /* Values of `reset`. */
 enum { AT_LEAST_ONCE, AT_MOST_ONCE, EXACTLY_ONCE };             /* Values of `processing`. */
@@ -56,6 +61,9 @@ struct client_settings {
     int64_t prefetch_messages;
     int64_t lease_ms;
     int64_t max_messages;
+    char filter[OPTION_FILTER_SIZE];
+    int64_t key_affinity; /* As in ReceiveRequest. */
+    int64_t failover;
 
     flotilla_log_cb log_cb;
     void *log_data;

@@ -41,7 +41,13 @@ extern "C" {
  *                                                   for slow jobs, and about 1000 for the highest throughput.
  *     lease.ms              0         0..43200000   The duration of each lease. 0 selects the queue's `lease`.
  *     max.messages          0         0..2000000000 The receiver stops after this many messages, and takes no others
- *                                                   from the queue. 0 means no limit. */
+ *                                                   from the queue. 0 means no limit.
+ *     filter                          0..1024 chars The receiver gets only the messages that match this filter
+ *                                                   (docs/reference/filters.md). The others stay in the queue.
+ *     key.affinity          none      none, sticky, Keeps the messages of a key with one receiver, in order
+ *                                     balanced      (docs/queues/guarantees.md). The queue's `key-affinity` replaces it.
+ *     failover              false     false, true   Only one of the queue's receivers is active in each partition.
+ *                                                   All of them must set it. */
 /* clang-format on */
 
 /* ---- messages ---- */

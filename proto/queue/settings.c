@@ -464,6 +464,9 @@ static const char *check_delivery(const struct queue_settings *s)
         return "order=key excludes priorities; remove one of them";
     if ((s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT) && s->priorities > 1)
         return "subjects and latest-before exclude priorities; remove one of them";
+    if (s->key_affinity != KEY_AFFINITY_NONE && (s->is_jetstream || s->webhook_url != NULL))
+        return "key-affinity needs connected consumers, so it excludes webhooks and JetStream; use order=key "
+               "instead";
     if (s->default_priority >= s->priorities)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)

@@ -21,7 +21,7 @@ struct receiving {
     int64_t count;
     bool follows, is_full;
     enum outcome outcome;
-    const char *error_text;
+    const char *error_text, *filter;
     uint64_t received;
     struct decoding_options decoding_options;
 };
@@ -70,7 +70,7 @@ static int receive_messages(struct receiving *r)
 {
     struct cli_session *s = &r->session;
     struct flotilla_receiver *receiver = NULL;
-    int status = session_create_receiver(s, PREFETCH, r->count, 0, &receiver);
+    int status = session_create_receiver(s, PREFETCH, r->count, 0, r->filter, &receiver);
     if (status != 0)
         return status;
     interrupt_catch("the last settlements", INTERRUPT_RESTARTS_IO);
@@ -116,6 +116,8 @@ static int receive(const struct cli_command *self, int argc, char **argv)
          2000000000},
         {"follow", 'f', CLI_FLAG, &r.follows, NULL,
          "wait for messages without a timeout, and without a default --count", 0, 0},
+        {"filter", 0, CLI_TEXT, &r.filter, "EXPRESSION",
+         "take only the matching messages, and leave the others in the queue", 0, 0},
         {"outcome", 0, CLI_TEXT, &outcome, "OUTCOME",
          "ack removes a message, retry counts a failure, release returns it, and reject dead-letters it", 0,
          0},

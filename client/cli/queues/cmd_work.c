@@ -24,6 +24,7 @@ struct work {
     const struct cli_command *command;
     struct cli_session session;
     int64_t concurrency, count, lease_ms, time_limit_ms;
+    const char *filter; /* May be NULL. */
     struct flotilla_receiver *receiver;
     struct flotilla_sender *sender; /* Only for `flotilla reply`. */
 
@@ -209,7 +210,7 @@ static int serve(struct work *w)
     if (strcmp(w->command->name, "reply") == 0)
         status = flotilla_sender_create(&w->sender, s->client, NULL, NULL, NULL, CLI_ERROR(*s));
     if (status == 0)
-        status = session_create_receiver(s, w->concurrency, w->count, w->lease_ms, &w->receiver);
+        status = session_create_receiver(s, w->concurrency, w->count, w->lease_ms, w->filter, &w->receiver);
     if (status == 0) {
         signal(SIGCHLD, SIG_DFL); /* If it is inherited as ignored, the exit statuses are discarded. */
         interrupt_catch("the running commands", INTERRUPT_RESTARTS_IO);
@@ -241,6 +242,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"concurrency", 'j', CLI_NUMBER, &w.concurrency, "N", "run up to N commands at a time", 1,
          CONCURRENCY_MAX},
         {"count", 'n', CLI_NUMBER, &w.count, "N", "stop after N deliveries", 1, 2000000000},
+        {"filter", 0, CLI_TEXT, &w.filter, "EXPRESSION",
+         "take only the matching messages, and leave the others in the queue", 0, 0},
         {"time-limit", 0, CLI_DURATION, &w.time_limit_ms, "TIME",
          "kill a command after this long, and retry its message", 1, INT64_MAX},
         {"lease", 0, CLI_DURATION, &w.lease_ms, "TIME",

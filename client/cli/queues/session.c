@@ -22,7 +22,7 @@ int session_open_for_messages(const struct cli_command *command, struct cli_sess
 }
 
 int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max_messages, int64_t lease_ms,
-                            struct flotilla_receiver **receiver)
+                            const char *filter, struct flotilla_receiver **receiver)
 {
     const struct {
         const char *name;
@@ -35,6 +35,8 @@ int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max
         snprintf(value, sizeof(value), "%" PRId64, numbers[i].value);
         status = flotilla_options_set(options, numbers[i].name, value, CLI_ERROR(*s));
     }
+    if (status == 0 && filter != NULL)
+        status = flotilla_options_set(options, "filter", filter, CLI_ERROR(*s));
     if (status == 0)
         status = flotilla_receiver_create(receiver, s->client, s->rest[0], options, receiver_timeout(s),
                                           CLI_ERROR(*s));

@@ -22,9 +22,9 @@ static inline int session_timeout(const struct cli_session *s)
  * connections that are reserved for administration. */
 int session_open_for_messages(const struct cli_command *command, struct cli_session *s);
 /* Creates a receiver for the queue s->rest[0]. A `max_messages` or `lease_ms` of 0 selects the default.
- * Returns 0 or a library error, which is explained in s->error. */
+ * `filter` may be NULL. Returns 0 or a library error, which is explained in s->error. */
 int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max_messages, int64_t lease_ms,
-                            struct flotilla_receiver **receiver);
+                            const char *filter, struct flotilla_receiver **receiver);
 /* Waits until the receiver's settlements are committed, and destroys it. Returns `status` unless it is 0,
  * and otherwise the result of the wait. */
 int session_close_receiver(struct cli_session *s, struct flotilla_receiver *receiver, int status);

@@ -20,6 +20,9 @@ struct core_receiver {
     struct lease_buffer *leases;
     uint32_t prefetch;
     uint32_t lease_ms;
+    char *filter;
+    uint32_t key_affinity;
+    bool is_failover;
     enum receiver_state state;
     uint64_t open_deadline_ns; /* UINT64_MAX once the receiver has opened for the first time. */
     uint64_t failing_since_ns;
@@ -141,6 +144,18 @@ static void on_settled(struct core_receiver *r)
     }
 }
 
+static bool ignores_options(const struct core_receiver *r, const struct core_frame *frame)
+{
+    if (r->filter[0] == '\0' && r->key_affinity == 0 && !r->is_failover)
+        return false;
+    Flotilla__Queues__ReceiveResponse *m =
+        flotilla__queues__receive_response__unpack(NULL, frame->head.header_length, frame->header);
+    bool ignores = m == NULL || !m->knows_dispatch;
+    if (m != NULL)
+        flotilla__queues__receive_response__free_unpacked(m, NULL);
+    return ignores;
+}
+
 static void on_response(struct core *core, struct core_request *request, int status,
                         const struct core_frame *frame)
 {
@@ -152,6 +167,9 @@ static void on_response(struct core *core, struct core_request *request, int sta
     const Flotilla__Status *result = core_status_unpack(core, frame->header, frame->head.header_length);
     if (result->error != 0)
         on_closed_by_node(r, result);
+    else if (r->state == RECEIVER_OPENING && ignores_options(r, frame))
+        end(r, ERR_UNSUPPORTED,
+            "the node does not know the options filter, key.affinity and failover; upgrade it");
     else if (r->state == RECEIVER_OPENING)
         on_opened(r);
     else
@@ -316,6 +334,9 @@ static void try_open(struct core_receiver *r, uint32_t remaining)
     m.prefetch = remaining > 0 && remaining < r->prefetch ? remaining : r->prefetch;
     m.lease_ms = r->lease_ms;
     m.max_messages = remaining;
+    m.filter = r->filter;
+    m.key_affinity = r->key_affinity;
+    m.is_failover = r->is_failover;
     r->state = RECEIVER_OPENING;
     core_endpoint_request(r->stream.endpoint, &r->request, FRAME_QUEUE_RECEIVE, &m.base, NULL);
 }
@@ -387,6 +408,9 @@ struct core_receiver *core_receiver_create(struct core *core, const struct clien
     r->leases = leases;
     r->prefetch = (uint32_t)settings->prefetch_messages;
     r->lease_ms = (uint32_t)settings->lease_ms;
+    r->filter = memory_strdup(settings->filter);
+    r->key_affinity = (uint32_t)settings->key_affinity;
+    r->is_failover = settings->failover != 0;
     r->open_deadline_ns = core->now + timeout_ns;
     r->request.done = on_response;
     core_receiver_wake(r);
@@ -408,6 +432,7 @@ void core_receiver_destroy(struct core_receiver *r)
     core_stream_close(&r->stream);
     bytes_close(&r->unsent);
     free(r->frame);
+    free(r->filter);
     free(r);
     core_run(core);
 }

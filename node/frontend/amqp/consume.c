@@ -80,6 +80,9 @@ static void on_ended(void *data, int status, const char *message)
 struct consuming {
     struct amqp_consumer_tag tag;
     int64_t priority, timeout_ms;
+    char filter[QUEUE_SETTING_VALUE_MAX + 1];
+    enum key_affinity affinity;
+    bool is_failover;
 };
 
 static struct amqp_source *find_consumer(struct amqp_channel *ch, struct amqp_text tag)
@@ -126,6 +129,38 @@ static bool read_integer(struct amqp_call *call, const char *name, int64_t min, 
     return false;
 }
 
+static bool reject_argument(struct amqp_call *call, const char *name, const char *expected)
+{
+    amqp_call_fail(call, AMQP_PRECONDITION_FAILED,
+                   "invalid arg '%s' for queue '%s' in vhost '%s': expected %s", name, call->queue,
+                   call->vhost, expected);
+    return false;
+}
+
+/* Reads the arguments that decide which messages the consumer gets. */
+static bool read_dispatch(struct amqp_call *call, struct consuming *consuming)
+{
+    struct amqp_value value;
+    if (amqp_table_find(call->method.arguments, "x-filter", &value)) {
+        if (value.type != AMQP_STRING || value.bytes.size >= sizeof(consuming->filter) ||
+            memchr(value.bytes.data, 0, value.bytes.size) != NULL)
+            return reject_argument(call, "x-filter", "a text of at most 1024 bytes");
+        memcpy(consuming->filter, value.bytes.data, value.bytes.size);
+    }
+    if (amqp_table_find(call->method.arguments, "x-key-affinity", &value)) {
+        bool is_sticky = value.type == AMQP_STRING && amqp_text_is(value.bytes, "sticky");
+        if (!is_sticky && (value.type != AMQP_STRING || !amqp_text_is(value.bytes, "balanced")))
+            return reject_argument(call, "x-key-affinity", "sticky or balanced");
+        consuming->affinity = is_sticky ? KEY_AFFINITY_STICKY : KEY_AFFINITY_BALANCED;
+    }
+    if (amqp_table_find(call->method.arguments, "x-failover", &value)) {
+        if (value.type != AMQP_BOOLEAN)
+            return reject_argument(call, "x-failover", "a boolean");
+        consuming->is_failover = amqp_value_is_true(value);
+    }
+    return true;
+}
+
 static void on_queue_found(struct definition_req *req, int status)
 {
     struct amqp_call *call = amqp_call_resume(req->data);
@@ -149,6 +184,9 @@ static void on_queue_found(struct definition_req *req, int status)
     struct receiver_options options = {.queue_id = req->queue_id,
                                        .is_consumer = true,
                                        .is_exclusive = m->exclusive,
+                                       .is_failover = consuming->is_failover,
+                                       .affinity = consuming->affinity,
+                                       .selector = consuming->filter,
                                        .priority = (int32_t)consuming->priority,
                                        .prefetch = call->channel->prefetch,
                                        .pool = m->no_ack ? NULL : pool_of(call->channel),
@@ -169,7 +207,8 @@ void amqp_handle_consume(struct amqp_call *call)
     struct consuming *consuming = amqp_call_state(call, sizeof(*consuming), NULL);
     if (!amqp_call_name_queue(call) || !choose_tag(call, &consuming->tag) ||
         !read_integer(call, "x-priority", INT32_MIN, INT32_MAX, &consuming->priority) ||
-        !read_integer(call, "x-consumer-timeout", 1, AMQP_DURATION_MAX_MS, &consuming->timeout_ms))
+        !read_integer(call, "x-consumer-timeout", 1, AMQP_DURATION_MAX_MS, &consuming->timeout_ms) ||
+        !read_dispatch(call, consuming))
         return;
     if (strcmp(call->queue, AMQP_REPLY_QUEUE) == 0)
         amqp_reply_consumer_open(call, &consuming->tag);

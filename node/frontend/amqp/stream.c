@@ -60,10 +60,10 @@ bool amqp_stream_check_arguments(struct amqp_call *call, bool is_stream)
     static const struct {
         const char *name;
         bool is_for_streams;
-    } arguments[] = {{"x-stream-offset", true},
-                     {"x-stream-filter", true},
-                     {"x-stream-match-unfiltered", true},
-                     {"x-priority", false}};
+    } arguments[] = {
+        {"x-stream-offset", true}, {"x-stream-filter", true}, {"x-stream-match-unfiltered", true},
+        {"x-priority", false},     {"x-filter", false},       {"x-key-affinity", false},
+        {"x-failover", false}};
     struct amqp_value value;
     for (size_t i = 0; i < sizeof(arguments) / sizeof(arguments[0]); i++)
         if (arguments[i].is_for_streams != is_stream &&

@@ -16,6 +16,21 @@
 #define HEADER_SELECTED "selected"
 enum { COLORS = 3, ROUTING_KEYS = 4, SIM_QUEUE_NAME_SIZE = 32, ROUTES_MAX = 128 };
 
+/* Decides which messages a worker gets. */
+struct worker_terms {
+    int color; /* For color_selector, or -1. */
+    enum key_affinity affinity;
+    bool is_failover;
+};
+
+/* The selectors of workers. The last one also matches the records without a color. */
+static inline const char *color_selector(int color)
+{
+    return color == 0   ? HEADER_COLOR " = '0'"
+           : color == 1 ? HEADER_COLOR " = '1'"
+                        : HEADER_COLOR " IS NULL OR " HEADER_COLOR " = '2'";
+}
+
 enum sim_exchange { BY_NAME, BY_DIRECT, BY_TOPIC, BY_SELECTOR, BY_FANOUT, BY_DEAD_LETTERS, SIM_EXCHANGES };
 const char *sim_exchange_name(enum sim_exchange exchange);
 

@@ -42,17 +42,106 @@ static uint32_t level_of(const struct queue_model *q, int64_t offset)
     return level < s->priorities ? level : s->priorities - 1;
 }
 
+static bool selects(struct worker_terms terms, const struct record_model *r)
+{
+    return terms.color < 0 || terms.color == (r->color >= 0 ? r->color : COLORS - 1);
+}
+
+/* Returns the holder's terms, with the affinity that is promised to it. */
+static struct worker_terms terms_of(const struct queue_model *q, const struct holder_id *holder)
+{
+    struct worker_terms terms = holders_model_terms(&q->log->holders, holder);
+    if (q->definition->settings.key_affinity != KEY_AFFINITY_NONE)
+        terms.affinity = q->definition->settings.key_affinity;
+    return terms;
+}
+
+/* Delays, priorities, selectors and redrives may change the order of a key. */
+static bool must_precede(struct queue_model *q, int64_t earlier, int64_t offset)
+{
+    const struct record_model *a = replay_record(q->log, earlier), *b = replay_record(q->log, offset);
+    const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
+    const struct copy *c = replay_copy(q, earlier);
+    bool waits = c->fate == FATE_BACKLOG || c->fate == MESSAGE_READY ||
+                 (c->fate == MESSAGE_DELAYED && range_set_at(&s->open, earlier)->affinity_hash != 0);
+    return waits && earlier < offset && a->facts.due_ms == 0 && b->facts.due_ms == 0 &&
+           a->color == b->color && level_of(q, earlier) == level_of(q, offset) && c->move.target_id == 0 &&
+           replay_copy(q, offset)->move.target_id == 0 && !q->log->has_size_limit;
+}
+
+static void check_affinity(struct queue_model *q, int64_t offset, const struct holder_id *holder)
+{
+    uint64_t key = replay_record(q->log, offset)->facts.key_hash;
+    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other++) {
+        if (replay_record(q->log, other)->facts.key_hash != key || !replay_is_unsettled(q, other))
+            continue;
+        const struct copy *c = replay_copy(q, other);
+        if (c->fate == MESSAGE_LEASED && holder_id_compare(&c->holder, holder) != 0 &&
+            terms_of(q, &c->holder).affinity != KEY_AFFINITY_NONE)
+            replay_fail(q, offset, "is leased while another consumer holds offset %" PRId64 " of its key",
+                        other);
+        if (must_precede(q, other, offset))
+            replay_fail(q, offset, "overtakes offset %" PRId64 " despite key affinity", other);
+    }
+}
+
+/* Follows the keys among the holders without a selector. */
+static void check_stickiness(struct queue_model *q, int64_t offset, const struct holder_id *holder)
+{
+    struct key_owner {
+        uint64_t key;
+        struct holder_id holder;
+    } *owners = (struct key_owner *)q->key_owners.data,
+      new = {replay_record(q->log, offset)->facts.key_hash, *holder};
+    for (size_t i = 0; i < q->key_owners.size / sizeof(new); i++) {
+        struct key_owner *old = &owners[i];
+        if (old->key != new.key)
+            continue;
+        if (holder_id_compare(&old->holder, holder) != 0 &&
+            terms_of(q, &old->holder).affinity == KEY_AFFINITY_STICKY &&
+            !holders_model_may_revoke(&q->log->holders, q->log->verifier, &old->holder))
+            replay_fail(q, offset, "takes a sticky key from holder %" PRIu64, old->holder.number);
+        *old = new;
+        return;
+    }
+    bytes_append(&q->key_owners, &new, sizeof(new));
+}
+
+static void check_terms(struct queue_model *q, int64_t offset, const struct holder_id *holder)
+{
+    const struct record_model *r = replay_record(q->log, offset);
+    struct worker_terms terms = terms_of(q, holder);
+    bool is_single = terms.is_failover || q->definition->settings.single_active_consumer;
+    bool has_key = r->facts.key_hash != 0;
+    if (!selects(terms, r))
+        replay_fail(q, offset, "is leased to a consumer whose selector excludes it");
+    if (has_key && terms.affinity != KEY_AFFINITY_NONE)
+        check_affinity(q, offset, holder);
+    if (has_key && terms.color < 0 && !is_single)
+        check_stickiness(q, offset, holder);
+    if (is_single)
+        check_single_consumer(q, offset, holder);
+    count(q, "queue_leases_selected", terms.color >= 0);
+    count(q, "queue_leases_sticky", has_key && terms.affinity == KEY_AFFINITY_STICKY);
+    count(q, "queue_leases_balanced", has_key && terms.affinity == KEY_AFFINITY_BALANCED);
+    count(q, "queue_leases_failover", terms.is_failover);
+}
+
 /* A message must not leave the backlog before an earlier one of a higher priority. */
 static void check_priority(struct queue_model *q, int64_t offset, const struct range *lease)
 {
     if (lease->level != level_of(q, offset))
         replay_fail(q, offset, "is leased at level %u instead of %u", lease->level, level_of(q, offset));
-    if (replay_copy(q, offset)->fate != FATE_BACKLOG || q->log->has_size_limit)
+    if (replay_copy(q, offset)->fate != FATE_BACKLOG || q->log->has_size_limit || q->had_affinity)
         return;
+    struct worker_terms terms = terms_of(q, &lease->holder);
     for (int64_t earlier = q->unsettled_from; earlier < offset; earlier++) {
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
-            !r->is_carried && r->facts.due_ms == 0 && level_of(q, earlier) > lease->level)
+            !r->is_carried && r->facts.due_ms == 0 && level_of(q, earlier) > lease->level &&
+            selects(terms, r) &&
+            (r->facts.key_hash == 0 ||
+             queue_table_find(&q->log->table, q->definition->id)->assignments.count == 0))
             replay_fail(q, offset, "is leased before offset %" PRId64 ", which has a higher priority",
                         earlier);
     }
@@ -76,8 +165,8 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         check_key(q, offset);
     if (d->settings.priorities > 1)
         check_priority(q, offset, lease);
-    if (d->settings.single_active_consumer)
-        check_single_consumer(q, offset, &lease->holder);
+    q->had_affinity |= lease->affinity_hash != 0;
+    check_terms(q, offset, &lease->holder);
     c->leases++;
     c->client_id = NULL;
     c->has_settlement = false;

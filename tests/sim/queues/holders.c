@@ -15,6 +15,7 @@ struct holder_model {
     uint64_t detached_ns;    /* Since when the holder is not known to be attached; 0 while it is. */
     int64_t credit;          /* Of the current attachment. */
     bool may_lose_leases;
+    struct worker_terms terms;
 };
 
 static int compare_id(const void *key, const void *item)
@@ -28,6 +29,7 @@ static struct holder_model *find_or_add(struct holder_models *hs, const struct h
     if (h == NULL) {
         h = memory_zalloc(sizeof(*h));
         h->id = *id;
+        h->terms.color = -1;
         sorted_set_insert(&hs->all, id, compare_id, h);
     }
     return h;
@@ -39,6 +41,11 @@ static void check_grace(struct holder_model *h, const struct queue_verifier *v)
         h->may_lose_leases = true;
 }
 
+struct worker_terms holders_model_terms(struct holder_models *hs, const struct holder_id *id)
+{
+    return find_or_add(hs, id)->terms;
+}
+
 void holders_model_request(struct holder_models *hs, struct queue_peer from,
                            const Flotilla__QueueFrame *frame)
 {
@@ -47,6 +54,10 @@ void holders_model_request(struct holder_models *hs, struct queue_peer from,
         h->attachment = frame->attachment;
         h->attach_request = frame->request_id;
         h->credit = 0;
+        h->terms = (struct worker_terms){-1, frame->attach->affinity, frame->attach->is_failover};
+        for (int color = 0; color < COLORS; color++)
+            if (strcmp(frame->attach->selector, color_selector(color)) == 0)
+                h->terms.color = color;
     } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_CREDIT) {
         h->credit += frame->credit->messages;
     } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_POLL) {

@@ -15,6 +15,8 @@ struct holder_models {
     struct sorted_set all;
 };
 
+/* Returns the terms with which the holder has attached. */
+struct worker_terms holders_model_terms(struct holder_models *hs, const struct holder_id *id);
 /* Reports a router's frame to the current leader. */
 void holders_model_request(struct holder_models *hs, struct queue_peer from,
                            const Flotilla__QueueFrame *frame);

@@ -62,6 +62,8 @@ static void draw_delivery(const struct plan *p, struct slot *s)
     }
     if (one_in(p, 5))
         set(s, "single-active-consumer", "true");
+    if (one_in(p, 8))
+        set(s, "key-affinity", "%s", one_in(p, 2) ? "sticky" : "balanced");
     if (one_in(p, 5))
         set(s, "rate", "%u", 10 + draw(p, 100));
     if (one_in(p, 4))

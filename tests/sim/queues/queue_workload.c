@@ -102,13 +102,32 @@ static struct workers *any_workers(struct queue_workload *q)
     return q->machines[sim_random(q->plan.sim, q->workload->machine_count)].workers;
 }
 
+/* The workers of a queue must agree on failover and balanced affinity, so its id decides about them. */
+static struct worker_terms draw_terms(const struct queue_workload *q, uint64_t queue_id, const char *name)
+{
+    enum { PLAIN, SELECTIVE, STICKY, STICKY_AND_SELECTIVE, BALANCED, FAILOVER, KINDS };
+    struct worker_terms terms = {.color = -1};
+    bool is_planned =
+        name[0] == 'q' && name[1] >= 'a' && name[1] < 'a' + SLOTS_MAX; /* No other client reads it. */
+    uint64_t kind = is_planned ? (queue_id + q->plan.pause_ms) % KINDS : PLAIN;
+    if ((kind == SELECTIVE || kind == STICKY_AND_SELECTIVE) && sim_random(q->plan.sim, 3) != 0)
+        terms.color = (int)sim_random(q->plan.sim, COLORS);
+    if ((kind == STICKY || kind == STICKY_AND_SELECTIVE) && sim_random(q->plan.sim, 5) != 0)
+        terms.affinity = KEY_AFFINITY_STICKY;
+    if (kind == BALANCED)
+        terms.affinity = KEY_AFFINITY_BALANCED;
+    terms.is_failover = kind == FAILOVER;
+    return terms;
+}
+
 static void add_any_worker(struct queue_workload *q)
 {
     struct workers *workers = any_workers(q);
     const struct definition *d = catalog_any_queue(&q->verifier.catalog);
     if (workers != NULL && d != NULL && workers_count(workers, NULL) < WORKERS_PER_MACHINE)
         workers_add(workers, d->name,
-                    d->settings.max_attempts != QUEUE_NO_LIMIT && plan_has(&q->plan, d->name));
+                    d->settings.max_attempts != QUEUE_NO_LIMIT && plan_has(&q->plan, d->name),
+                    draw_terms(q, d->id, d->name));
 }
 
 static bool has_worker(const struct queue_workload *q, const char *queue)
@@ -126,8 +145,16 @@ static void release_queue(void *data, const struct queue_meta *meta)
     struct workers *workers = any_workers(q);
     if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
         operator_release(&q->operator, meta->name);
-    if (workers != NULL && strcmp(meta->name, LEASE_QUEUE) != 0 && !has_worker(q, meta->name))
-        workers_add(workers, meta->name, false);
+    if (workers == NULL || strcmp(meta->name, LEASE_QUEUE) == 0 || has_worker(q, meta->name))
+        return;
+    struct worker_terms terms = draw_terms(q, meta->id, meta->name);
+    if (terms.color < 0 || meta->settings.single_active_consumer) {
+        terms.color = -1;
+        workers_add(workers, meta->name, false, terms);
+        return;
+    }
+    for (terms.color = 0; terms.color < COLORS; terms.color++)
+        workers_add(workers, meta->name, false, terms);
 }
 
 static void add_workers(struct queue_workload *q)

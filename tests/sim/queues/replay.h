@@ -6,6 +6,8 @@
  * - Every delivery has a committed lease, and no two deliveries to applications have the same number.
  * - No message is leased before it is due, ahead of an unsettled message of its key, beyond the rate, or
  *   while another single active consumer has leases.
+ * - A holder gets only what its selector matches. With affinity, a key is with one holder at a time, in
+ * order, and a sticky one stays until that holder leaves.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
  * - A carried message is live exactly once, and keeps its state. An open one also keeps its offset.
  * - A seek skips no more than was requested, and the messages from its offset on are new again.
@@ -56,9 +58,11 @@ struct copy {
 struct queue_model {
     struct log_model *log;
     const struct definition *definition;
-    int64_t unsettled_from; /* All records below it are settled or are not the queue's. */
-    struct bytes copies;    /* An array of struct copy, indexed by offset. */
-    uint64_t bucket_term;   /* The term that the token bucket belongs to. */
+    int64_t unsettled_from;  /* All records below it are settled or are not the queue's. */
+    struct bytes copies;     /* An array of struct copy, indexed by offset. */
+    struct bytes key_owners; /* Private to fates.c. */
+    bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */
+    uint64_t bucket_term;    /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;
 };

@@ -28,6 +28,7 @@ struct worker {
     unsigned failure_rate; /* In percent. */
     uint64_t end_ns;       /* When the worker starts to close, and then when it stops waiting for that. */
     bool may_reject, is_closing, is_woken;
+    bool leaves_at_drain; /* Its selector would leave messages behind. */
 };
 
 struct workers {
@@ -135,7 +136,7 @@ static bool run(struct worker *w)
     int status = work(w);
     client_check_access(w->all->client, status);
     verifier_count(v, "queue_receivers_ended_by_deletion", status == ERR_UNKNOWN_QUEUE);
-    if (status == 0 && (w->all->is_draining || now_ns(w) < w->end_ns))
+    if (status == 0 && (w->all->is_draining ? !w->leaves_at_drain : now_ns(w) < w->end_ns))
         return true;
     w->is_closing = draw(w, 3) != 0;
     w->end_ns = now_ns(w) + draw(w, CLOSE_MS) * NS_PER_MS;
@@ -189,7 +190,7 @@ struct workers *workers_create(struct queue_verifier *v, struct sim_client *clie
     return all;
 }
 
-void workers_add(struct workers *all, const char *queue, bool may_reject)
+void workers_add(struct workers *all, const char *queue, bool may_reject, struct worker_terms terms)
 {
     struct worker *w = memory_zalloc(sizeof(*w));
     w->all = all;
@@ -198,6 +199,11 @@ void workers_add(struct workers *all, const char *queue, bool may_reject)
     w->settings.prefetch_messages = all->is_draining ? 100 : 1 + draw(w, draw(w, 2) == 0 ? 3 : 40);
     w->settings.lease_ms = draw(w, 4) == 0 ? 200 + draw(w, 1000) : 0;
     w->settings.max_messages = !all->is_draining && draw(w, 8) == 0 ? 1 + draw(w, 20) : 0;
+    snprintf(w->settings.filter, sizeof(w->settings.filter), "%s",
+             terms.color >= 0 ? color_selector(terms.color) : "");
+    w->settings.key_affinity = terms.affinity;
+    w->settings.failover = terms.is_failover;
+    w->leaves_at_drain = terms.color >= 0 && !all->is_draining;
     w->job_limit = 1 + draw(w, JOBS_MAX);
     w->work_ms = 1 + draw(w, 60);
     w->failure_rate = draw(w, 70);

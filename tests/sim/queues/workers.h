@@ -12,7 +12,7 @@ struct workers;
 
 struct workers *workers_create(struct queue_verifier *v, struct sim_client *client);
 /* `may_reject` is false for a queue that must not have dead letters. */
-void workers_add(struct workers *all, const char *queue, bool may_reject);
+void workers_add(struct workers *all, const char *queue, bool may_reject, struct worker_terms terms);
 /* Returns the number of workers that have not ended, for one queue or with NULL for all. */
 unsigned workers_count(const struct workers *all, const char *queue);
 /* Makes the present and future workers acknowledge every message immediately, and keep their receivers. */

@@ -218,15 +218,23 @@ static void on_opened(void *data)
     struct request *r = n->request;
     n->request = NULL;
     env_timer_start(env_of(n), &n->liveness, QUEUE_HEARTBEAT_MS * NS_PER_MS, check_liveness);
-    request_fail(r, 0, NULL);
+    Flotilla__Status status = status_make(0, NULL);
+    Flotilla__Queues__ReceiveResponse response = FLOTILLA__QUEUES__RECEIVE_RESPONSE__INIT;
+    response.status = &status;
+    response.knows_dispatch = true;
+    request_respond(r, &response.base);
 }
 
-static void open_receiver(struct native_receiver *n, uint64_t queue_id, uint32_t prefetch)
+static void open_receiver(struct native_receiver *n, uint64_t queue_id,
+                          const Flotilla__Queues__ReceiveRequest *m)
 {
     const struct receiver_options options = {
         .queue_id = queue_id,
         .is_consumer = true,
-        .prefetch = prefetch,
+        .is_failover = m->is_failover,
+        .affinity = (enum key_affinity)m->key_affinity,
+        .selector = m->filter,
+        .prefetch = m->prefetch,
         .lease = LEASE_EXTENDABLE,
         .lease_ms = n->lease_ms,
         .data = n,
@@ -251,7 +259,7 @@ static void on_found(struct definition_req *req, int status)
         destroy(n, NULL, NULL);
         request_fail(r, status, req->message);
     } else {
-        open_receiver(n, req->queue_id, m->prefetch);
+        open_receiver(n, req->queue_id, m);
     }
 }
 
@@ -285,6 +293,9 @@ void native_queue_receive(struct request *r, const ProtobufCMessage *message)
     struct native_connection *c = native_connection_of(r->connection);
     if (m->prefetch == 0 || m->prefetch > PREFETCH_MAX)
         request_fail(r, ERR_INVALID_ARGUMENT, "the prefetch must be between 1 and 65535 messages");
+    else if (m->key_affinity > KEY_AFFINITY_BALANCED)
+        request_fail(r, ERR_INVALID_ARGUMENT,
+                     "the key affinity must be 0 (none), 1 (sticky) or 2 (balanced)");
     else if (find(c, m->receiver) != NULL)
         request_fail(r, ERR_EXISTS, "this receiver id is already in use");
     else if (c->receiver_count == RECEIVERS_MAX)

@@ -91,6 +91,9 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
 {
     if (request->messages == 0 || request->bytes == 0 || request->lease_ms > INT64_MAX)
         return ERR_INVALID_ARGUMENT;
+    if (q->settings.key_affinity !=
+        KEY_AFFINITY_NONE) /* A key cannot stay with a client that has no holder. */
+        return ERR_UNSUPPORTED;
     if (q->take_count >= TAKES_MAX)
         return ERR_OVERLOADED;
     struct take *t = add_take(q, &q->takes, from);
@@ -181,14 +184,6 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
 void takes_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     int status;
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE &&
-        q->settings.key_affinity != KEY_AFFINITY_NONE) {
-        outputs_push_result(
-            &q->leader->outputs, from, ERR_UNSUPPORTED,
-            "the queue has key-affinity, which needs consumers that stay connected; use such a "
-            "protocol, or order=key in place of key-affinity");
-        return;
-    }
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
         status = on_take(q, from, frame->take);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)

@@ -552,12 +552,12 @@ void receivers_destroy(struct queue_router *router)
 /* The leaders compile the selector too, but one may be unreachable. */
 static void set_selector(struct receiver *r, const char *text)
 {
-    struct selector *selector;
-    char message[200];
+    struct selector *selector = NULL;
+    char message[300];
     if (text == NULL || *text == '\0')
         return;
-    int status = (r->options.selector_is_jms ? selector_compile_jms
-                                             : selector_compile)(text, &selector, message, sizeof message);
+    int status = r->options.selector_is_jms ? selector_compile_jms(text, &selector, message, sizeof message)
+                                            : selector_check(text, "", message, sizeof message);
     selector_destroy(selector);
     if (status == 0)
         r->owner.selector = memory_strdup(text);

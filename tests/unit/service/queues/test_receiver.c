@@ -71,6 +71,42 @@ static void test_consumer_gets_no_more_than_its_prefetch(void **state)
     assert_true(stats().acknowledged == 2 && stats().in_flight == 3 && stats().consumers == 1);
 }
 
+static void test_selector_applies_to_polls_and_leaves_the_rest(void **state)
+{
+    (void)state;
+    fill_queue("", 5);
+    open_receiver(r, (struct receiver_options){.selector = "offset >="});
+    assert_int_equal(r->end_status, ERR_INVALID_SELECTOR);
+    test_receiver_close(r);
+    open_receiver(r, (struct receiver_options){.selector = "offset >= 3"});
+    assert_int_equal(test_poll(r, 10).delivered, 2);
+    test_consume(second, &f.at[f.follower], f.queue_id, 10);
+    test_receiver_expect_in_order(second, 3);
+}
+
+static char roles[2];
+
+static void on_active_changed(void *data, uint32_t partition, bool is_active)
+{
+    (void)partition;
+    roles[data == second] = is_active ? 'A' : 's';
+}
+
+static void test_failover_consumers_learn_their_roles(void **state)
+{
+    (void)state;
+    fill_queue("", 2);
+    const struct receiver_options options = {
+        .is_consumer = true, .is_failover = true, .active_changed = on_active_changed};
+    open_receiver(r, options);
+    open_receiver(second, options);
+    test_receiver_expect(r, 2);
+    assert_memory_equal(roles, "As", 2);
+    test_receiver_close(r);
+    test_receiver_expect(second, 2);
+    assert_int_equal(roles[1], 'A');
+}
+
 static void test_settle_of_unknown_delivery_is_rejected(void **state)
 {
     (void)state;
@@ -556,6 +592,10 @@ static void test_receiver_that_ends_without_leaving_returns_its_messages(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_selector_applies_to_polls_and_leaves_the_rest, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_failover_consumers_learn_their_roles, set_up,
+                                        router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_consumer_gets_no_more_than_its_prefetch, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_settle_of_unknown_delivery_is_rejected, set_up,

@@ -20,6 +20,9 @@ const char *lease_error_text(const struct service *s, int status)
     case ERR_OVERLOADED:
         return "too many receives or settlements are pending, or too many responses are unread, on this "
                "node; retry, or use another node";
+    case ERR_UNSUPPORTED:
+        return "the queue is a stream or has key-affinity, which need a consumer that stays connected; use "
+               "AMQP or libflotilla";
     case ERR_LEASE_LOST:
         return "the lease has ended, because it has expired or the message was settled already";
     case ERR_TIMED_OUT:

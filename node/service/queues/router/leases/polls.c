@@ -526,6 +526,10 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     int status = lease_check_access(session, req->queue_id);
     if (status != 0)
         return status;
+    /* The leader rejects a take too, but a poll of an empty queue may send none. */
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), req->queue_id);
+    if (q != NULL && q->settings.key_affinity != KEY_AFFINITY_NONE)
+        return ERR_UNSUPPORTED;
     struct fair_hold slot = {0};
     if (!session_take(session, POOL_RECEIVES, 1, &slot))
         return ERR_OVERLOADED;
