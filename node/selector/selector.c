@@ -115,10 +115,9 @@ static int64_t header_number(const struct record *record, const char *name, int6
     return message_header_number(message_header(record, name), &number) ? number : fallback;
 }
 
-/* Every id in JMS begins with "ID:". Qpid JMS shows any other with this prefix. */
 static struct value jms_message_id(struct evaluation *ev)
 {
-    static const char prefix[] = "ID:AMQP_NO_PREFIX:";
+    static const char prefix[] = JMS_PLAIN_ID_PREFIX;
     struct value id = header_string(amqp_export_property(ev->record, HEADER_MESSAGE_ID));
     if (id.type == VALUE_NULL || (id.size >= 3 && memcmp(id.bytes, prefix, 3) == 0))
         return id;
@@ -144,7 +143,7 @@ static struct value jms_value(struct evaluation *ev, enum jms_field field)
     case JMS_TYPE:
         return header_string(amqp_export_property(record, "type"));
     case JMS_TIMESTAMP:
-        return integer(header_number(record, HEADER_CREATED, 0));
+        return integer(header_number(record, HEADER_CREATED, record->timestamp_ms));
     case JMS_DELIVERY_MODE: {
         bool is_transient = message_header_number(amqp_export_property(record, "delivery-mode"), &number) &&
                             number == NON_PERSISTENT;

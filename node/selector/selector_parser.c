@@ -190,11 +190,12 @@ static struct expression *parse_jms_identifier(struct parser *p)
     };
     /* As properties, these would be NULL, and the selector would silently match nothing. */
     static const char *const excluded[] = {"JMSDestination",  "JMSReplyTo",     "JMSExpiration",
-                                           "JMSDeliveryTime", "JMSRedelivered", "JMSXDeliveryCount"};
+                                           "JMSDeliveryTime", "JMSRedelivered", "JMSXDeliveryCount",
+                                           "JMSXGroupSeq"};
     struct token name = p->token;
     for (size_t i = 0; i < sizeof excluded / sizeof *excluded; i++)
         if (accept_identifier(p, excluded[i]))
-            fail_at(p, name, "a property or a header field that JMS allows in selectors");
+            fail_at(p, name, "a property, or a header field that a selector can use");
     if (p->failed)
         return fail(p, "a value");
     struct expression *e = expression_make(p->arena, EXPRESSION_JMS, NULL, NULL);
@@ -336,12 +337,35 @@ static void reject_bare_word(struct parser *p, struct token first, const struct 
              "headers");
 }
 
+/* Qpid JMS shows an id that is a UUID or a number with a prefix for its type. A header has only the text. */
+static void remove_id_type(struct parser *p, const struct expression *left, struct expression *right)
+{
+    static const char *const prefixes[] = {"ID:AMQP_UUID:", "ID:AMQP_ULONG:"};
+    if (left->kind != EXPRESSION_JMS || right->kind != EXPRESSION_LITERAL ||
+        right->value.type != VALUE_STRING ||
+        (left->value.integer != JMS_MESSAGE_ID && left->value.integer != JMS_CORRELATION_ID))
+        return;
+    struct value *id = &right->value;
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        size_t removed = strlen(prefixes[i]),
+               added = left->value.integer == JMS_MESSAGE_ID ? strlen(JMS_PLAIN_ID_PREFIX) : 0;
+        if (id->size <= removed || memcmp(id->bytes, prefixes[i], removed) != 0)
+            continue;
+        unsigned char *text = selector_allocate(p->arena, added + id->size - removed);
+        memcpy(text, JMS_PLAIN_ID_PREFIX, added);
+        memcpy(text + added, id->bytes + removed, id->size - removed);
+        *id = (struct value){.type = VALUE_STRING, .bytes = text, .size = added + id->size - removed};
+        return;
+    }
+}
+
 /* Parses a value that `left` is tested to be equal to, or not. */
 static struct expression *parse_equal(struct parser *p, const struct expression *left)
 {
     struct token first = p->token;
     struct expression *right = parse_typed(p, parse_sum, expression_types(left));
     reject_bare_word(p, first, left, right);
+    remove_id_type(p, left, right);
     return right;
 }
 

@@ -50,6 +50,9 @@ enum expression_kind {
     EXPRESSION_MATCHES, /* `right` is a list of literals. */
 };
 
+/* Every message id in JMS begins with "ID:". Qpid JMS shows any other with this prefix. */
+#define JMS_PLAIN_ID_PREFIX "ID:AMQP_NO_PREFIX:"
+
 enum jms_field {
     JMS_PRIORITY,
     JMS_MESSAGE_ID,

@@ -55,8 +55,9 @@ static void test_header_fields_have_their_jms_values(void **state)
     assert_matches(&full, "JMSPriority = 9 AND JMSTimestamp = 1700000000000");
     assert_matches(&full, "JMSDeliveryMode = 'NON_PERSISTENT' AND JMSXGroupID = 'g' AND JMSXUserID = 'ann'");
     assert_matches(&full, "jmstype IS NULL");
-    const struct record empty = {0};
-    assert_matches(&empty, "JMSPriority = 4 AND JMSDeliveryMode = 'PERSISTENT' AND JMSTimestamp = 0");
+    assert_matches(&full, "JMSCorrelationID = 'ID:AMQP_ULONG:17' AND JMSMessageID IN ('ID:AMQP_UUID:m1')");
+    const struct record empty = {.timestamp_ms = 5};
+    assert_matches(&empty, "JMSPriority = 4 AND JMSDeliveryMode = 'PERSISTENT' AND JMSTimestamp = 5");
     assert_matches(&empty, "JMSType IS NULL AND JMSMessageID IS NULL AND JMSXGroupID IS NULL");
     const struct record_header id = HEADER(HEADER_MESSAGE_ID, "ID:a:1");
     assert_matches(&(struct record){.headers = &id, .header_count = 1}, "JMSMessageID = 'ID:a:1'");
