@@ -65,7 +65,7 @@ struct receiver_options {
     bool hands_over_on_cancel;
     /* Of the consumers with this flag, only one per partition is active, as with single-active-consumer. */
     bool is_failover;
-    enum key_affinity affinity; /* KEY_AFFINITY_NONE selects the queue's setting. */
+    enum key_affinity affinity; /* Only for a consumer. The queue's setting replaces it. */
     /* If not NULL, the receiver gets only the matching messages, and the others stay for other receivers. It
      * is copied. An invalid one ends the receiver with ERR_INVALID_SELECTOR. */
     const char *selector;

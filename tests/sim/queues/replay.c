@@ -238,8 +238,8 @@ static void check_queue(struct queue_model *q)
     const struct log_model *log = q->log;
     const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
     pass_settled(q);
-    /* With key ordering, a cursor may exceed the limit by one message (cursor_capacity). */
-    if (s->open.messages > log->open_limit + q->definition->settings.ordered_by_key)
+    /* Order by key and affinity may exceed the limit by the one message that unblocks the others. */
+    if (s->open.messages > log->open_limit + (q->definition->settings.ordered_by_key || q->had_affinity))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
     int64_t in_flight = (int64_t)s->open.messages_in[MESSAGE_LEASED],
             limit = q->definition->settings.max_in_flight;

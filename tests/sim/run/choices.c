@@ -117,7 +117,8 @@ bool run_has_queues(const struct run_options *o)
         return is_between(o->sabotage, SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_PUBLISH_REPEATED) ||
                is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_POLICY_ONLY_FOR_NEW) ||
                is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
-               is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED);
+               is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED) ||
+               is_between(o->sabotage, SABOTAGE_CONSUMER_SELECTOR_IGNORED, SABOTAGE_KEY_AFFINITY_IGNORED);
     return o->seed / 4 % 2 == 0 && takes_part(o, QUEUES);
 }
 

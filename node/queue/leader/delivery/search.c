@@ -466,8 +466,10 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
     u->target = affinity_target(q, u->holder, key, offset);
     if (!is_stale && !accepts(u, u->target))
         return park(u, key, offset, u->target);
-    /* The later messages of its key may have all the capacity. */
-    bool unblocks = earlier != NULL && q->state->open.messages_in[MESSAGE_LEASED] == 0 && backlog_may_skip(q);
+    /* The later messages of its key may have all the capacity, so it may exceed the limit by one. */
+    bool unblocks = earlier != NULL && q->state->open.messages_in[MESSAGE_LEASED] == 0 &&
+                    backlog_may_skip(q) &&
+                    q->state->open.messages <= open_messages_limit(q->leader->log->env);
     if (open == NULL && !unblocks && !backlog_may_open(q, u->level, offset)) {
         lane->open_end = max_i64(lane->open_end, offset);
         return STOPPED;
