@@ -35,6 +35,16 @@ finish() { kill -TERM "$1"; wait "$1" || fail "a worker exited with $? after SIG
 flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 
+# ---- a consumer's filter ----
+
+prints '^created keyed' queue create keyed --key-affinity sticky
+flotilla queue send keyed --key ada one two >/dev/null
+flotilla queue send keyed --key bob three >/dev/null
+prints '^three $' queue receive keyed --filter "key = 'bob'"
+exits 1 'the selector is invalid.*single quotes' queue receive keyed --filter 'key = ada'
+prints '^one two $' queue receive keyed --count 2
+flotilla queue delete keyed --yes >/dev/null
+
 # ---- definitions ----
 
 prints '^created jobs' queue create jobs --max-attempts 2 --backoff-min 1ms --priorities 3 --dedup-window 1m
