@@ -31,6 +31,10 @@ void key_value_clients_node_stopping(struct key_value_clients *c, const struct s
 /* Returns true if the bucket works again after the faults, and all its replicas hold what they must. */
 bool key_value_clients_are_settled(struct key_value_clients *c, char *why, size_t why_size);
 
+/* Produce batches to the stream's topic and to one without dedup.window.ms, and consume the second. */
+struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct env *env);
+void pulsar_clients_step(struct pulsar_clients *c);
+
 /* Attach queues to the stream's topic. They then use those through SQS and the HTTP API, redrive dead
  * letters, and read the topic. They also fan messages out through a FIFO topic of SNS. */
 struct http_clients *http_clients_create(struct message_history *h);

@@ -17,6 +17,7 @@ static const char *const names[DESTINATIONS] = {"the work queue",
                                                 "the attached queue of HTTP",
                                                 "the JetStream pull consumer",
                                                 "the JetStream push consumer",
+                                                "the Pulsar subscription",
                                                 "the raw subscription of SNS",
                                                 "the filtered subscription of SNS"};
 

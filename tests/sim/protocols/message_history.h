@@ -28,6 +28,7 @@ enum destination {
     TO_SHIPPING,
     TO_PULL_CONSUMER,
     TO_PUSH_CONSUMER,
+    TO_PULSAR,           /* The subscription of a topic that only Pulsar's clients use. */
     TO_RAW_SUBSCRIPTION, /* The queues of the SNS topic. */
     TO_FILTERED_SUBSCRIPTION,
     DESTINATIONS

@@ -11,6 +11,7 @@ struct protocol_workload {
     struct ordering_client *ordering;
     struct key_value_clients *key_value;
     struct http_clients *http;
+    struct pulsar_clients *pulsar;
     bool has_started;
 };
 
@@ -47,6 +48,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->ordering = ordering_client_create(&w->history, env, workload->replicas);
     w->key_value = key_value_clients_create(&w->history, env, workload->replicas);
     w->http = http_clients_create(&w->history);
+    w->pulsar = pulsar_clients_create(&w->history, env);
     w->next_observer = cluster->observer;
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
     return w;
@@ -73,6 +75,7 @@ void protocol_workload_step(struct protocol_workload *w)
     ordering_client_step(w->ordering, true);
     key_value_clients_step(w->key_value, true);
     http_clients_step(w->http, true);
+    pulsar_clients_step(w->pulsar);
 }
 
 void protocol_workload_end(struct protocol_workload *w)

@@ -247,7 +247,8 @@ bool run_has_protocols(const struct run_options *o)
     if (o->protocols != RUN_PROTOCOLS_OF_SEED)
         return o->protocols == RUN_PROTOCOLS_ON;
     if (is_between(o->sabotage, SABOTAGE_REMOVALS_FORGOTTEN, SABOTAGE_REMOVED_SERVED) ||
-        is_between(o->sabotage, SABOTAGE_STREAM_READ_UNCONFIRMED, SABOTAGE_STREAM_CONDITION_STALE))
+        is_between(o->sabotage, SABOTAGE_STREAM_READ_UNCONFIRMED, SABOTAGE_STREAM_CONDITION_STALE) ||
+        is_between(o->sabotage, SABOTAGE_PULSAR_RECEIPT_EARLY, SABOTAGE_PULSAR_ACK_TOO_FAR))
         return true;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_FIFO_DUPLICATE_ROUTED, SABOTAGE_SUBSCRIPTION_SKIPPED) ||

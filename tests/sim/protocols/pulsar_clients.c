@@ -1,0 +1,253 @@
+/* Like real clients, a producer repeats its unconfirmed batches after each reconnect. Every message must be
+ * stored once, at the offset in its receipt. */
+#include "proto/util/memory.h"
+#include "tests/sim/protocols/client_socket.h"
+#include "tests/sim/protocols/clients.h"
+#include "tests/sim/protocols/pulsar_wire.h"
+#include <inttypes.h>
+
+#define OWN_TOPIC "pulsar-events"
+
+enum {
+    PENDING_MAX = 3,
+    BATCH_MAX = 3,
+    PING_MS = 1000,
+    SEND_MS = 400,
+    REQUEST_TIMEOUT_MS = 5000,
+    PERMITS = 16
+};
+enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, ROLES };
+
+struct pending {
+    uint64_t sequence_id;
+    unsigned count, numbers[BATCH_MAX];
+    struct bytes frame;
+};
+
+struct client {
+    struct client_socket socket;
+    struct pulsar_clients *all;
+    enum role role;
+    bool has_greeted, is_ready;
+    uint64_t greeted_ms, ping_ms, send_ms;
+    uint64_t epoch, next_sequence_id;
+    struct pending pending[PENDING_MAX];
+    unsigned pending_count;
+};
+
+struct pulsar_clients {
+    struct message_history *history;
+    struct client clients[ROLES];
+    struct arena arena;
+    int64_t ends[MESSAGES_MAX]; /* One more than each message's offset in OWN_TOPIC, or 0. */
+};
+
+static void send_command(struct client *c, Pulsar__Command__Type type, const void *body)
+{
+    struct bytes frame = {0};
+    pulsar_put_frame(&frame, type, body, NULL, NULL, 0);
+    client_socket_send(&c->socket, frame.data, frame.size);
+    bytes_close(&frame);
+}
+
+static void disconnect(struct client *c)
+{
+    client_socket_close(&c->socket);
+    c->has_greeted = c->is_ready = false;
+}
+
+static void note_offset(struct client *c, unsigned number, int64_t offset)
+{
+    int64_t *end = &c->all->ends[number];
+    if (*end != 0 && *end != offset + 1)
+        message_history_fail(c->all->history, "Pulsar's message %u has the offsets %" PRId64 " and %" PRId64,
+                             number, *end - 1, offset);
+    *end = offset + 1;
+}
+
+/* ---- producers ---- */
+
+static void open_producer(struct client *c)
+{
+    Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
+    producer.topic = PULSAR_TEXT(c->role == STREAM_PRODUCER ? STREAM : OWN_TOPIC);
+    producer.name = PULSAR_TEXT("p");
+    producer.has_epoch = true;
+    producer.epoch = c->epoch++;
+    send_command(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
+}
+
+/* OWN_PRODUCER has one batch in flight, because the node waits only so long for the rest of a repetition. */
+static void produce(struct client *c)
+{
+    struct message_history *h = c->all->history;
+    unsigned required = c->role == STREAM_PRODUCER ? TOPIC_DESTINATIONS : TO(TO_PULSAR);
+    if (c->pending_count == (c->role == STREAM_PRODUCER ? PENDING_MAX : 1) ||
+        message_history_now_ms(h) < c->send_ms || !message_history_may_send(h, required))
+        return;
+    struct pending *p = &c->pending[c->pending_count++];
+    struct bytes payload = {0};
+    *p = (struct pending){.sequence_id = c->next_sequence_id};
+    do {
+        char body[SENT_BODY_MAX];
+        p->numbers[p->count++] =
+            message_history_send(h, required, c->role == STREAM_PRODUCER ? TO(TO_PUSH_CONSUMER) : 0, body);
+        pulsar_put_batch_item(&payload, body);
+    } while (p->count < BATCH_MAX && message_history_draw(h, 3) == 0 &&
+             message_history_may_send(h, required));
+    c->next_sequence_id += p->count + message_history_draw(h, 2);
+    c->send_ms = message_history_now_ms(h) + message_history_draw(h, SEND_MS);
+    pulsar_put_send(&p->frame, 0, p->sequence_id, p->count, &payload);
+    client_socket_send(&c->socket, p->frame.data, p->frame.size);
+    bytes_close(&payload);
+}
+
+static void on_receipt(struct client *c, const Pulsar__SendReceipt *receipt)
+{
+    struct message_history *h = c->all->history;
+    struct pending *p = &c->pending[0];
+    if (c->pending_count == 0 || receipt->sequence_id != p->sequence_id) {
+        message_history_fail(h, "Pulsar's receipt for %" PRIu64 " is out of order", receipt->sequence_id);
+        return;
+    }
+    if (h->history->pauses == NULL && message_history_draw(h, 16) == 0) { /* The receipt is lost. */
+        message_history_count(h, "protocol_pulsar_repetitions");
+        disconnect(c);
+        return;
+    }
+    for (unsigned i = 0; i < p->count; i++) {
+        message_history_confirm(h, p->numbers[i]);
+        if (c->role == OWN_PRODUCER && (int64_t)receipt->id->entry >= 0)
+            note_offset(c, p->numbers[i], (int64_t)receipt->id->entry + i);
+    }
+    bytes_close(&p->frame);
+    memmove(p, p + 1, --c->pending_count * sizeof *p);
+    if (h->history->pauses == NULL && message_history_draw(h, 16) == 0)
+        disconnect(c);
+}
+
+/* ---- the consumer ---- */
+
+static void subscribe(struct client *c)
+{
+    Pulsar__Subscribe request = PULSAR__SUBSCRIBE__INIT;
+    request.topic = PULSAR_TEXT(OWN_TOPIC);
+    request.subscription = PULSAR_TEXT("s");
+    request.type = PULSAR__SUBSCRIBE__TYPE__SHARED;
+    request.has_starts_at_earliest = request.starts_at_earliest = true;
+    send_command(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &request);
+}
+
+static void grant(struct client *c, uint32_t permits)
+{
+    Pulsar__Flow flow = PULSAR__FLOW__INIT;
+    flow.permits = permits;
+    send_command(c, PULSAR__COMMAND__TYPE__FLOW, &flow);
+}
+
+static void on_delivery(struct client *c, const struct pulsar_frame *frame)
+{
+    struct message_history *h = c->all->history;
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    ack.n_ids = 1;
+    ack.ids = &frame->command->delivery->id;
+    unsigned number = message_history_receive(h, TO_PULSAR, frame->payload, frame->payload_size, false);
+    note_offset(c, number, (int64_t)ack.ids[0]->entry);
+    message_history_process(h, TO_PULSAR, number);
+    message_history_count(h, "protocol_pulsar_deliveries");
+    send_command(c, PULSAR__COMMAND__TYPE__ACK, &ack);
+    grant(c, 1);
+}
+
+/* ---- connections ---- */
+
+static void on_frame(struct client *c, const struct pulsar_frame *frame)
+{
+    const Pulsar__Command *command = frame->command;
+    Pulsar__Partitions partitions = PULSAR__PARTITIONS__INIT;
+    switch (command->type) {
+    case PULSAR__COMMAND__TYPE__CONNECTED:
+        partitions.topic = PULSAR_TEXT(c->role == STREAM_PRODUCER ? STREAM : OWN_TOPIC);
+        send_command(c, PULSAR__COMMAND__TYPE__PARTITIONS, &partitions);
+        break;
+    case PULSAR__COMMAND__TYPE__PARTITIONS_RESPONSE:
+        if (command->partitions_response->has_failed)
+            disconnect(c);
+        else if (c->role == CONSUMER)
+            subscribe(c);
+        else
+            open_producer(c);
+        break;
+    case PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS:
+        c->is_ready = true;
+        for (unsigned i = 0; i < c->pending_count; i++)
+            client_socket_send(&c->socket, c->pending[i].frame.data, c->pending[i].frame.size);
+        break;
+    case PULSAR__COMMAND__TYPE__SUCCESS:
+        c->is_ready = true;
+        grant(c, PERMITS);
+        break;
+    case PULSAR__COMMAND__TYPE__SEND_RECEIPT:
+        on_receipt(c, command->send_receipt);
+        break;
+    case PULSAR__COMMAND__TYPE__SEND_ERROR:
+        message_history_fail(c->all->history, "a Pulsar message was rejected: %s", command->send_error->text);
+        break;
+    case PULSAR__COMMAND__TYPE__DELIVERY:
+        on_delivery(c, frame);
+        break;
+    case PULSAR__COMMAND__TYPE__ERROR:
+    case PULSAR__COMMAND__TYPE__CLOSE_PRODUCER:
+    case PULSAR__COMMAND__TYPE__CLOSE_CONSUMER:
+        disconnect(c);
+        break;
+    default:
+        break;
+    }
+}
+
+static void step(struct client *c)
+{
+    uint64_t now_ms = message_history_now_ms(c->all->history);
+    while (pulsar_frame_size(&c->socket.input) > 0) {
+        struct pulsar_frame frame = pulsar_take_frame(&c->socket.input, &c->all->arena);
+        on_frame(c, &frame);
+    }
+    if (client_socket_is_lost(&c->socket) ||
+        (c->has_greeted && !c->is_ready && now_ms - c->greeted_ms > REQUEST_TIMEOUT_MS))
+        disconnect(c);
+    client_socket_connect_if_due(&c->socket);
+    if (!c->socket.is_open)
+        return;
+    if (!c->has_greeted) {
+        Pulsar__Connect connect = PULSAR__CONNECT__INIT;
+        connect.client_version = PULSAR_TEXT("simulator");
+        connect.has_protocol_version = true;
+        connect.protocol_version = 21;
+        send_command(c, PULSAR__COMMAND__TYPE__CONNECT, &connect);
+        c->has_greeted = true;
+        c->greeted_ms = c->ping_ms = now_ms;
+    } else if (now_ms - c->ping_ms >= PING_MS) {
+        send_command(c, PULSAR__COMMAND__TYPE__PING, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
+        c->ping_ms = now_ms;
+    }
+    if (c->is_ready && c->role != CONSUMER)
+        produce(c);
+}
+
+struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct env *env)
+{
+    struct pulsar_clients *all = memory_zalloc(sizeof *all);
+    all->history = h;
+    arena_init(&all->arena, 1024 * 1024);
+    for (enum role role = 0; role < ROLES; role++)
+        all->clients[role] =
+            (struct client){.socket = {h, env, CLUSTER_PULSAR_PORT}, .all = all, .role = role};
+    return all;
+}
+
+void pulsar_clients_step(struct pulsar_clients *c)
+{
+    for (enum role role = 0; role < ROLES; role++)
+        step(&c->clients[role]);
+}

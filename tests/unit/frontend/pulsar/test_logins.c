@@ -1,0 +1,117 @@
+/* Tests TLS, the logins and the rights of Pulsar clients. */
+#include "node/app/node_internal.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/keys/secure_config.h"
+#include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/sasl_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static struct access_node node;
+static struct pulsar_client client, *const c = &client;
+
+static int set_up(void **state)
+{
+    (void)state;
+    secure_config_init(LISTENER_PULSAR);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    pulsar_client_close(c);
+    secure_config_close();
+    access_node_close(&node);
+    return 0;
+}
+
+/* Connects again, and returns true if the node accepts the client. */
+static bool log_in(unsigned listener, const char *method, const char *secret)
+{
+    struct tls_context *context = secure_client_context(node.cluster.env);
+    pulsar_client_close(c);
+    pulsar_client_connect(c, node.cluster.env, node.cluster.nodes[0]->listeners.items[listener].bind.port,
+                          listener == TLS_LISTENER ? context : NULL);
+    tls_context_unref(context);
+    const Pulsar__Command *response = pulsar_client_greet(c, method, secret);
+    assert_true(response->connected != NULL || response->error->code == PULSAR__CODE__AUTHENTICATION);
+    return response->connected != NULL;
+}
+
+static const Pulsar__Command *send_one(uint64_t sequence_id)
+{
+    struct bytes payload = {0}, frame = {0};
+    pulsar_put_batch_item(&payload, "v");
+    pulsar_put_send(&frame, 0, sequence_id, 1, &payload);
+    pulsar_client_write(c, &frame);
+    bytes_close(&payload);
+    return pulsar_client_receive(c);
+}
+
+static void test_password_needs_tls_and_each_message_needs_the_right(void **state)
+{
+    char secret[256];
+    uint8_t id[16];
+    (void)state;
+    access_node_open(&node, 0, secure);
+    create_topic(&node.admin, "t", 1, 1, id);
+    snprintf(secret, sizeof secret, "alice:%s", test_password("alice"));
+    assert_false(log_in(PLAINTEXT_LISTENER, "basic", secret));
+    assert_false(log_in(TLS_LISTENER, NULL, NULL));
+    assert_false(log_in(TLS_LISTENER, "basic", "alice:wrong"));
+    assert_true(log_in(TLS_LISTENER, "basic", secret));
+    Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
+    producer.topic = PULSAR_TEXT("t");
+    assert_int_equal(pulsar_client_call(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->error->code,
+                     PULSAR__CODE__AUTHORIZATION);
+    access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "t"));
+    assert_non_null(pulsar_client_call(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->producer_success);
+    assert_non_null(send_one(0)->send_receipt);
+    access_node_delete_rules(&node, NULL);
+    assert_non_null(send_one(1)->send_error);
+    assert_non_null(pulsar_client_receive(c)->close_producer);
+}
+
+static void test_token_logs_in_and_renews_only_for_its_user(void **state)
+{
+    Pulsar__Credentials credentials = PULSAR__CREDENTIALS__INIT;
+    Pulsar__Auth auth = PULSAR__AUTH__INIT;
+    (void)state;
+    access_node_open(&node, 0, secure_with_issuer);
+    assert_false(log_in(TLS_LISTENER, "token", secure_token(node.cluster.env, "alice", -600)));
+    assert_true(log_in(TLS_LISTENER, "token", secure_token(node.cluster.env, "alice", 600)));
+    auth.credentials = &credentials;
+    credentials.method = PULSAR_TEXT("token");
+    credentials.has_data = true;
+    const char *token = secure_token(node.cluster.env, "alice", 900);
+    credentials.data = PULSAR_BYTES(token);
+    pulsar_client_send(c, PULSAR__COMMAND__TYPE__AUTH_RESPONSE, &auth);
+    assert_non_null(
+        pulsar_client_call(c, PULSAR__COMMAND__TYPE__PING, &(Pulsar__Empty)PULSAR__EMPTY__INIT)->pong);
+    token = secure_token(node.cluster.env, "bob", 900);
+    credentials.data = PULSAR_BYTES(token);
+    assert_int_equal(pulsar_client_call(c, PULSAR__COMMAND__TYPE__AUTH_RESPONSE, &auth)->error->code,
+                     PULSAR__CODE__AUTHENTICATION);
+}
+
+static void test_certificate_logs_in_without_credentials(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, secure_with_client_ca);
+    assert_true(log_in(TLS_LISTENER, "tls", ""));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_password_needs_tls_and_each_message_needs_the_right, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_token_logs_in_and_renews_only_for_its_user, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_certificate_logs_in_without_credentials, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,292 @@
+/* Tests Pulsar's names, producers, duplicates and schemas on simulated nodes. */
+#include "node/frontend/pulsar/names.h"
+#include "tests/unit/support/pulsar_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static struct local_nodes cluster;
+static struct client admin;
+static struct pulsar_client first, second;
+static uint8_t topic_id[16];
+
+static void open_cluster(const char *settings)
+{
+    local_nodes_open_simulated(&cluster, 1, 3, pulsar_enable);
+    local_nodes_connect(&cluster, 0, &admin);
+    create_configured_topic(&admin, "t", 1, 3, settings, topic_id);
+    pulsar_client_open(&first, &cluster, 0);
+    pulsar_client_open(&second, &cluster, 1);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    pulsar_client_close(&first);
+    pulsar_client_close(&second);
+    client_close(&admin);
+    local_nodes_close(&cluster);
+    return 0;
+}
+
+static Pulsar__Producer producer_of(uint64_t epoch)
+{
+    Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
+    producer.topic = PULSAR_TEXT("persistent://public/default/t");
+    producer.name = PULSAR_TEXT("p");
+    producer.has_epoch = true;
+    producer.epoch = epoch;
+    return producer;
+}
+
+/* Returns the last sequence id. */
+static int64_t open_producer(struct pulsar_client *c, uint64_t epoch)
+{
+    Pulsar__Producer producer = producer_of(epoch);
+    const Pulsar__Command *response = pulsar_client_call(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
+    assert_non_null(response->producer_success);
+    return response->producer_success->last_sequence_id;
+}
+
+/* Sends the values v-NUMBER and following as one batch. */
+static void send_batch(struct pulsar_client *c, uint64_t sequence_id, unsigned number, unsigned count)
+{
+    struct bytes payload = {0}, frame = {0};
+    for (unsigned i = 0; i < count; i++) {
+        char value[16];
+        snprintf(value, sizeof value, "v-%u", number + i);
+        pulsar_put_batch_item(&payload, value);
+    }
+    pulsar_put_send(&frame, 0, sequence_id, count, &payload);
+    pulsar_client_write(c, &frame);
+    bytes_close(&payload);
+}
+
+static void expect_receipt(struct pulsar_client *c, uint64_t sequence_id, int64_t entry)
+{
+    const Pulsar__SendReceipt *receipt = pulsar_client_receive(c)->send_receipt;
+    assert_non_null(receipt);
+    assert_int_equal(receipt->sequence_id, sequence_id);
+    assert_int_equal(receipt->id->entry, entry);
+}
+
+static void expect_send_error(struct pulsar_client *c, const char *reason)
+{
+    const Pulsar__SendError *error = pulsar_client_receive(c)->send_error;
+    assert_non_null(error);
+    assert_non_null(strstr(error->text, reason));
+}
+
+/* Checks that the topic has exactly the values v-0 to v-(count - 1). */
+static void expect_stored(unsigned count)
+{
+    struct client reader;
+    local_nodes_connect(&cluster, find_leader(&admin, "t", 0, 0) - 1, &reader);
+    assert_int_equal(read_back(&reader, topic_id, 0, 0, "v"), count);
+    client_close(&reader);
+}
+
+static void test_names_map_both_ways_or_are_rejected(void **state)
+{
+    static const char *const pairs[][2] = {{"persistent://public/default/a__b", "a__b"},
+                                           {"persistent://shop/eu/x__y", "shop__eu__x__y"},
+                                           {"persistent://public/default/a-partition-x", "a-partition-x"}};
+    static const char *const rejected[] = {
+        "non-persistent://public/default/a", "a__b__c", "a_/b/c", "a/b", "a/b/c/d", "a:b", "",
+        "a-partition-1-partition-2"};
+    struct pulsar_topic topic;
+    char name[PULSAR_NAME_SIZE];
+    (void)state;
+    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
+        assert_null(pulsar_topic_parse(pairs[i][0], &topic));
+        assert_string_equal(topic.name, pairs[i][1]);
+        assert_true(pulsar_topic_format(topic.name, name));
+        assert_string_equal(name, pairs[i][0]);
+    }
+    for (size_t i = 0; i < sizeof rejected / sizeof rejected[0]; i++)
+        assert_non_null(pulsar_topic_parse(rejected[i], &topic));
+    assert_null(pulsar_topic_parse("a-partition-12", &topic));
+    assert_true(topic.has_suffix && topic.partition == 12 && strcmp(topic.name, "a") == 0);
+}
+
+static void test_repetition_through_another_node_is_stored_once(void **state)
+{
+    (void)state;
+    open_cluster("'compression.type': 'zstd'");
+    assert_int_equal(open_producer(&first, 0), -1);
+    send_batch(&first, 0, 0, 3);
+    send_batch(&first, 3, 3, 2);
+    expect_receipt(&first, 0, 0);
+    expect_receipt(&first, 3, 3);
+    open_producer(&second, 1);
+    send_batch(&second, 0, 0, 3);
+    run_loop_for(cluster.env, 1000);
+    send_batch(&second, 3, 3, 2);
+    send_batch(&second, 5, 5, 1);
+    expect_receipt(&second, 0, -1);
+    expect_receipt(&second, 3, 3);
+    expect_receipt(&second, 5, 5);
+    send_batch(&first, 5, 5, 1); /* The abandoned connection is late. */
+    assert_non_null(pulsar_client_receive(&first)->close_producer);
+    expect_stored(6);
+}
+
+static void test_restarted_producer_loses_nothing_with_old_ids(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    send_batch(&first, 7, 0, 1);
+    expect_receipt(&first, 7, 0);
+    assert_int_equal(open_producer(&second, 1), -1); /* Its first attempt to connect has failed. */
+    send_batch(&second, 7, 1, 1);
+    expect_receipt(&second, 7, 1);
+    pulsar_client_close(&first);
+    pulsar_client_open(&first, &cluster, 2);
+    open_producer(&first, 1);
+    send_batch(&first, 0, 2, 1);
+    expect_receipt(&first, 0, 2);
+    expect_stored(3);
+}
+
+static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **state)
+{
+    (void)state;
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    send_batch(&first, UINT64_C(1) << 40, 0, 2);
+    expect_receipt(&first, UINT64_C(1) << 40, 0);
+    pulsar_client_close(&first);
+    pulsar_client_close(&second);
+    client_close(&admin);
+    for (unsigned i = 0; i < 3; i++)
+        local_nodes_stop_node(&cluster, i, false);
+    for (unsigned i = 0; i < 3; i++)
+        local_nodes_start_node(&cluster, i);
+    run_loop_for(cluster.env, 3000);
+    local_nodes_connect(&cluster, 0, &admin);
+    pulsar_client_open(&first, &cluster, 2);
+    pulsar_client_open(&second, &cluster, 1);
+    assert_int_equal(open_producer(&first, 0), (INT64_C(1) << 40) + 1);
+    open_producer(&second, 0);
+    send_batch(&first, 5, 9, 1);
+    send_batch(&first, UINT64_C(1) << 41, 2, 1);
+    send_batch(&first, UINT64_C(1) << 46, 9, 1);
+    expect_receipt(&first, 5, -1);
+    expect_receipt(&first, UINT64_C(1) << 41, 2);
+    expect_send_error(&first, "below 2^46");
+    send_batch(&second, UINT64_C(1) << 41, 9, 1);
+    expect_send_error(&second, "another connection with this producer's name");
+    expect_stored(3);
+}
+
+static void test_rejected_batch_stores_nothing_and_keeps_the_order(void **state)
+{
+    struct bytes payload = {0}, frame = {0};
+    (void)state;
+    open_cluster("'max.message.bytes': '2000'");
+    open_producer(&first, 0);
+    send_batch(&first, 0, 0, 1);
+    send_batch(&first, 1, 50, 100);
+    pulsar_put_batch_item(&payload, "the second item is missing");
+    pulsar_put_send(&frame, 0, 101, 2, &payload);
+    pulsar_client_write(&first, &frame);
+    bytes_close(&payload);
+    send_batch(&first, 103, 1, 1);
+    expect_receipt(&first, 0, 0);
+    expect_send_error(&first, "max.message.bytes");
+    expect_send_error(&first, "malformed");
+    expect_receipt(&first, 103, 1);
+    expect_stored(2);
+}
+
+static void test_producer_with_unsupported_option_or_busy_name_is_rejected(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    Pulsar__Producer producer = producer_of(0);
+    producer.producer_id = 1;
+    assert_int_equal(pulsar_client_call(&first, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->error->code,
+                     PULSAR__CODE__PRODUCER_BUSY);
+    producer.has_access_mode = true;
+    producer.access_mode = 1;
+    assert_non_null(
+        strstr(pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->error->text,
+               "exclusive access"));
+}
+
+static void test_missing_topic_is_created_without_partitions(void **state)
+{
+    Pulsar__Partitions request = PULSAR__PARTITIONS__INIT;
+    (void)state;
+    open_cluster("");
+    request.topic = PULSAR_TEXT("persistent://shop/eu/orders-s-DLQ");
+    request.has_may_create = true;
+    request.may_create = false;
+    assert_int_equal(
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PARTITIONS, &request)->partitions_response->code,
+        PULSAR__CODE__TOPIC_NOT_FOUND);
+    request.may_create = true;
+    const Pulsar__PartitionsResponse *response =
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PARTITIONS, &request)->partitions_response;
+    assert_true(!response->has_failed && response->count == 0);
+    Pulsar__ListTopics list = PULSAR__LIST_TOPICS__INIT;
+    list.namespace_name = PULSAR_TEXT("shop/eu");
+    const Pulsar__ListTopicsResponse *topics =
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__LIST_TOPICS, &list)->list_topics_response;
+    assert_int_equal(topics->n_topics, 1);
+    assert_string_equal(topics->topics[0], request.topic);
+}
+
+static const Pulsar__AddSchemaResponse *add_schema(Pulsar__Schema__Type type, const char *field_type)
+{
+    char text[128];
+    snprintf(text, sizeof text,
+             "{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"%s\"}]}",
+             field_type);
+    Pulsar__Schema schema = PULSAR__SCHEMA__INIT;
+    Pulsar__AddSchema request = PULSAR__ADD_SCHEMA__INIT;
+    schema.name = request.topic = PULSAR_TEXT("t");
+    schema.type = type;
+    schema.definition = PULSAR_BYTES(text);
+    request.schema = &schema;
+    return pulsar_client_call(&first, PULSAR__COMMAND__TYPE__ADD_SCHEMA, &request)->add_schema_response;
+}
+
+static void test_json_schema_evolves_and_returns_unchanged(void **state)
+{
+    unsigned char version[8];
+    (void)state;
+    open_cluster("");
+    memcpy(version, add_schema(PULSAR__SCHEMA__TYPE__JSON, "int")->version.data, sizeof version);
+    assert_false(add_schema(PULSAR__SCHEMA__TYPE__JSON, "long")->has_code);
+    assert_int_equal(add_schema(PULSAR__SCHEMA__TYPE__JSON, "string")->code,
+                     PULSAR__CODE__INCOMPATIBLE_SCHEMA);
+    assert_int_equal(add_schema(PULSAR__SCHEMA__TYPE__AVRO, "long")->code, PULSAR__CODE__INCOMPATIBLE_SCHEMA);
+    Pulsar__GetSchema request = PULSAR__GET_SCHEMA__INIT;
+    request.topic = PULSAR_TEXT("t");
+    request.has_version = true;
+    request.version = (ProtobufCBinaryData){sizeof version, version};
+    const Pulsar__Schema *schema =
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__GET_SCHEMA, &request)->get_schema_response->schema;
+    assert_int_equal(schema->type, PULSAR__SCHEMA__TYPE__JSON);
+    assert_non_null(memmem(schema->definition.data, schema->definition.len, "\"int\"", 5));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_names_map_both_ways_or_are_rejected),
+        cmocka_unit_test_teardown(test_repetition_through_another_node_is_stored_once, tear_down),
+        cmocka_unit_test_teardown(test_restarted_producer_loses_nothing_with_old_ids, tear_down),
+        cmocka_unit_test_teardown(test_dedup_window_drops_old_ids_after_restart_of_all_nodes, tear_down),
+        cmocka_unit_test_teardown(test_rejected_batch_stores_nothing_and_keeps_the_order, tear_down),
+        cmocka_unit_test_teardown(test_producer_with_unsupported_option_or_busy_name_is_rejected, tear_down),
+        cmocka_unit_test_teardown(test_missing_topic_is_created_without_partitions, tear_down),
+        cmocka_unit_test_teardown(test_json_schema_evolves_and_returns_unchanged, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
