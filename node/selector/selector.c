@@ -10,7 +10,7 @@
 struct evaluation {
     const struct record *record;
     json_t *json; /* NULL if the body is not JSON. */
-    bool is_parsed;
+    bool is_parsed, converts_strings;
     struct bytes message_id; /* Empty until JMSMessageID needs a prefix. */
 };
 
@@ -86,15 +86,15 @@ static struct value header_value(const struct record *record, struct value name)
     return null;
 }
 
-static struct value property_value(const struct record *record, struct value name)
+static struct value property_value(const struct evaluation *ev, struct value name)
 {
     unsigned char buffer[8];
     int64_t whole;
     double number;
     struct amqp_value v =
-        amqp_export_field(record, (struct amqp_text){(const char *)name.bytes, name.size}, buffer);
+        amqp_export_field(ev->record, (struct amqp_text){(const char *)name.bytes, name.size}, buffer);
     if (v.type == AMQP_STRING)
-        return string(VALUE_STRING, v.bytes.data, v.bytes.size);
+        return string(ev->converts_strings ? VALUE_TEXT : VALUE_STRING, v.bytes.data, v.bytes.size);
     if (v.type == AMQP_BOOLEAN)
         return boolean(amqp_value_is_true(v));
     if (amqp_value_integer(v, &whole))
@@ -348,7 +348,7 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
     case EXPRESSION_HEADER:
         return header_value(record, e->value);
     case EXPRESSION_PROPERTY:
-        return property_value(record, e->value);
+        return property_value(ev, e->value);
     case EXPRESSION_JMS:
         return jms_value(ev, (enum jms_field)e->value.integer);
     case EXPRESSION_FIELD:
@@ -381,7 +381,7 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
 
 bool selector_matches(const struct selector *selector, const struct record *record)
 {
-    struct evaluation ev = {.record = record};
+    struct evaluation ev = {.record = record, .converts_strings = selector->converts_strings};
     struct value result = as_boolean(evaluate(&ev, selector->root));
     json_decref(ev.json);
     bytes_close(&ev.message_id);

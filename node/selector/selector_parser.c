@@ -17,6 +17,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* ActiveMQ's prefix for a JMS selector that compares a string property with a number or a boolean. */
+#define CONVERTING_PREFIX "convert_string_expressions:"
+
 enum { QUOTED_TOKEN_MAX = 32 };
 
 enum dialect {
@@ -529,7 +532,14 @@ int selector_compile(const char *text, struct selector **selector, char *message
 
 int selector_compile_jms(const char *text, struct selector **selector, char *message, size_t message_size)
 {
-    return compile(text, DIALECT_JMS, selector, message, message_size);
+    /* The limit on the length includes the prefix. */
+    bool converts = strncmp(text, CONVERTING_PREFIX, strlen(CONVERTING_PREFIX)) == 0 &&
+                    strnlen(text, SELECTOR_TEXT_MAX + 1) <= SELECTOR_TEXT_MAX;
+    int status = compile(text + (converts ? strlen(CONVERTING_PREFIX) : 0), DIALECT_JMS, selector, message,
+                         message_size);
+    if (status == 0)
+        (*selector)->converts_strings = converts;
+    return status;
 }
 
 static bool has_only_words(const struct expression *e)

@@ -90,6 +90,7 @@ struct selector {
     struct arena arena; /* Holds the tree. */
     const struct expression *root;
     struct selector_weights weights;
+    bool converts_strings; /* A string property is a VALUE_TEXT. */
 };
 
 /* The types that an expression may have, as a set. */
