@@ -13,6 +13,7 @@
 #include "node/frontend/native/native_connection.h"
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/frontend/pulsar/pulsar_frontend.h"
+#include "node/frontend/stomp/stomp_frontend.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -28,7 +29,7 @@ enum { MANAGEMENT_CONNECTIONS_MIN = 32 };
 static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
     [LISTENER_NATIVE] = &native_protocol, [LISTENER_KAFKA] = &kafka_protocol,
     [LISTENER_AMQP] = &amqp_protocol,     [LISTENER_NATS] = &nats_protocol,
-    [LISTENER_PULSAR] = &pulsar_protocol,
+    [LISTENER_PULSAR] = &pulsar_protocol, [LISTENER_STOMP] = &stomp_protocol,
 };
 
 /* ---- opening ---- */

@@ -17,6 +17,10 @@ bool amqp_clients_step(struct amqp_clients *c, bool has_started);
 struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas);
 bool nats_client_step(struct nats_client *c, bool has_started); /* Returns true once both exist. */
 
+/* Uses a queue and a durable subscription through STOMP. It is NULL in half of the runs. */
+struct stomp_client *stomp_client_create(struct message_history *h, struct env *env);
+void stomp_client_step(struct stomp_client *c);
+
 /* Needs strict order from a consumer, and reads the advisories of the messages that it terminates. */
 struct ordering_client *ordering_client_create(struct message_history *h, struct env *env, unsigned replicas);
 bool ordering_client_step(struct ordering_client *c, bool has_started); /* Returns true once it is set up. */

@@ -18,6 +18,8 @@ static const char *const names[DESTINATIONS] = {"the work queue",
                                                 "the JetStream pull consumer",
                                                 "the JetStream push consumer",
                                                 "the Pulsar subscription",
+                                                "the queue of STOMP",
+                                                "the durable subscription of STOMP",
                                                 "the raw subscription of SNS",
                                                 "the filtered subscription of SNS"};
 

@@ -8,6 +8,7 @@ struct protocol_workload {
     struct cluster_observer next_observer;
     struct amqp_clients *amqp;
     struct nats_client *nats;
+    struct stomp_client *stomp;
     struct ordering_client *ordering;
     struct key_value_clients *key_value;
     struct http_clients *http;
@@ -45,6 +46,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->history.history = workload->history;
     w->amqp = amqp_clients_create(&w->history, env);
     w->nats = nats_client_create(&w->history, env, workload->replicas);
+    w->stomp = stomp_client_create(&w->history, env);
     w->ordering = ordering_client_create(&w->history, env, workload->replicas);
     w->key_value = key_value_clients_create(&w->history, env, workload->replicas);
     w->http = http_clients_create(&w->history);
@@ -72,6 +74,7 @@ void protocol_workload_step(struct protocol_workload *w)
         return;
     amqp_clients_step(w->amqp, true);
     nats_client_step(w->nats, true);
+    stomp_client_step(w->stomp);
     ordering_client_step(w->ordering, true);
     key_value_clients_step(w->key_value, true);
     http_clients_step(w->http, true);

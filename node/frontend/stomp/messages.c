@@ -1,0 +1,375 @@
+/* Handles SEND, and converts between frames and records (docs/reference/stomp.md). */
+#include "node/frontend/stomp/stomp_connection.h"
+#include "proto/amqp/header_types.h"
+#include "proto/amqp/table.h"
+#include "proto/queue/expiry.h"
+#include "proto/util/memory.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define HEADER_DELIVERY_MODE "delivery-mode"
+/* "text" or "bytes", if the content type suggests the other. A frame without content-length is text. */
+#define HEADER_BODY_KIND "flotilla-stomp-body"
+#define DEAD_PREFIX      "flotilla-dead-"
+
+enum { ALIASES_MAX = 1024, DEFAULT_PRIORITY = 4, NUMBER_SIZE = 32 };
+
+/* ---- addresses ---- */
+
+struct alias {
+    struct list node;
+    char name[QUEUE_NAME_MAX + 1];
+    struct destination destination; /* Its name is empty during the creation. */
+};
+
+static void on_temporary_created(struct destination_req *req, int status)
+{
+    struct stomp_connection *c = req->data;
+    if (status == 0)
+        LIST_ITEM(list_last(&c->aliases), struct alias, node)->destination = req->destination;
+    stomp_on_destination(req, status);
+}
+
+static bool resolve_alias(struct stomp_connection *c, struct destination *d)
+{
+    LIST_FOR_EACH (node, &c->aliases) {
+        const struct alias *a = LIST_ITEM(node, struct alias, node);
+        if (a->destination.kind == d->kind && strcmp(a->name, d->name) == 0) {
+            *d = a->destination;
+            return true;
+        }
+    }
+    if (c->alias_count == ALIASES_MAX)
+        return stomp_reject(c, "a connection can have at most %d temporary destinations; reuse one",
+                            ALIASES_MAX);
+    struct alias *a = memory_zalloc(sizeof *a);
+    strcpy(a->name, d->name);
+    list_push(&c->aliases, &a->node);
+    c->alias_count++;
+    destination_create_temporary(c->destinations, stomp_destination_req(c), d->kind, on_temporary_created);
+    return stomp_suspend(c, c->stage);
+}
+
+bool stomp_resolve(struct stomp_connection *c, const char *address, const char *routing_type,
+                   struct destination *d)
+{
+    char message[400];
+    if (address == NULL)
+        return stomp_reject(c, "the header destination is missing");
+    bool is_topic = routing_type != NULL && strcasecmp(routing_type, "MULTICAST") == 0;
+    if (destination_parse(address, strlen(address), is_topic ? DESTINATION_TOPIC : DESTINATION_QUEUE, d,
+                          message, sizeof message) != 0)
+        return stomp_reject(c, "%s", message);
+    return strncmp(address, "/temp-", strlen("/temp-")) != 0 || resolve_alias(c, d);
+}
+
+void stomp_aliases_close(struct stomp_connection *c)
+{
+    while (!list_empty(&c->aliases)) {
+        struct alias *a = LIST_ITEM(list_first(&c->aliases), struct alias, node);
+        list_remove(&a->node);
+        free(a);
+    }
+}
+
+static void put_address(struct stomp_connection *c, const char *header, const struct destination *d)
+{
+    static const char *const prefixes[] = {[DESTINATION_QUEUE] = "/queue/",
+                                           [DESTINATION_TOPIC] = "/topic/",
+                                           [DESTINATION_TEMPORARY_QUEUE] = "/remote-temp-queue/",
+                                           [DESTINATION_TEMPORARY_TOPIC] = "/remote-temp-topic/"};
+    char text[DESTINATION_TEXT_SIZE];
+    destination_format(d, text);
+    if (text[0] != '/') /* Otherwise only RabbitMQ's form can express it. */
+        strcpy(stpcpy(text, prefixes[d->kind]), d->name);
+    bool is_temporary = d->kind == DESTINATION_TEMPORARY_QUEUE || d->kind == DESTINATION_TEMPORARY_TOPIC;
+    for (struct list *node = c->aliases.next; is_temporary && node != &c->aliases; node = node->next) {
+        const struct alias *a = LIST_ITEM(node, struct alias, node);
+        if (strcmp(a->destination.name, d->name) == 0)
+            snprintf(text, sizeof text, "/%s%s", prefixes[d->kind] + strlen("/remote-"), a->name);
+    }
+    stomp_put(c, header, text);
+}
+
+void stomp_put_destination(struct stomp_connection *c, const struct destination *d)
+{
+    put_address(c, "destination", d);
+}
+
+/* ---- the headers with a meaning ---- */
+
+enum treatment {
+    IS_DROPPED, /* It describes the frame or a delivery, or has its own code below. */
+    IS_RENAMED,
+    IS_NUMBER,
+    IS_TIME, /* A number, of which 0 means none. */
+    IS_DELAY,
+    IS_REJECTED,
+};
+
+/* No header of a record is delivered under one of these names, so a sender cannot forge them. */
+static const struct known_header {
+    const char *name;
+    enum treatment treatment;
+    const char *stored;
+} known_headers[] = {
+    {"destination", .treatment = IS_DROPPED},
+    {"destination-type", .treatment = IS_DROPPED},
+    {"receipt", .treatment = IS_DROPPED},
+    {"transaction", .treatment = IS_DROPPED},
+    {"content-length", .treatment = IS_DROPPED},
+    {"amq-msg-type", .treatment = IS_DROPPED},
+    {"subscription", .treatment = IS_DROPPED},
+    {"ack", .treatment = IS_DROPPED},
+    {"browser", .treatment = IS_DROPPED},
+    {"redelivered", .treatment = IS_DROPPED},
+    {"persistent", .treatment = IS_DROPPED},
+    {HEADER_DELIVERY_MODE, .treatment = IS_DROPPED},
+    {HEADER_REPLY_TO, .treatment = IS_DROPPED},
+    {"JMSXGroupID", .treatment = IS_DROPPED},
+    {"JMSXUserID", .treatment = IS_DROPPED},
+    {HEADER_MESSAGE_ID, IS_RENAMED, HEADER_MESSAGE_ID},
+    {HEADER_KEY, IS_RENAMED, HEADER_KEY},
+    {HEADER_DEDUP_ID, IS_RENAMED, HEADER_DEDUP_ID},
+    {"_AMQ_DUPL_ID", IS_RENAMED, HEADER_DEDUP_ID},
+    {"priority", IS_NUMBER, HEADER_PRIORITY},
+    {"expiration", IS_NUMBER, HEADER_TTL},
+    {"expires", IS_TIME, HEADER_EXPIRES},
+    {"timestamp", IS_TIME, HEADER_CREATED},
+    {HEADER_DUE, IS_TIME, HEADER_DUE},
+    {"AMQ_SCHEDULED_TIME", IS_TIME, HEADER_DUE},
+    {"_AMQ_SCHED_DELIVERY", IS_TIME, HEADER_DUE},
+    {"AMQ_SCHEDULED_DELAY", .treatment = IS_DELAY},
+    {"x-delay", .treatment = IS_DELAY},
+    {"AMQ_SCHEDULED_REPEAT", .treatment = IS_REJECTED},
+    {"AMQ_SCHEDULED_CRON", .treatment = IS_REJECTED},
+    {"AMQ_SCHEDULER_ACTION", .treatment = IS_REJECTED},
+    {"_AMQ_LVQ_NAME", .treatment = IS_REJECTED},
+    {"transformation", .treatment = IS_REJECTED},
+};
+
+static const struct known_header *find_known(const struct record_header *h)
+{
+    for (size_t i = 0; i < sizeof known_headers / sizeof known_headers[0] && h->key_size > 0; i++)
+        if (known_headers[i].name[0] == h->key[0] && message_header_has_name(h, known_headers[i].name))
+            return &known_headers[i];
+    return NULL;
+}
+
+static bool starts_with(const void *data, size_t size, const char *prefix)
+{
+    return size >= strlen(prefix) && memcmp(data, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_text(const struct record *record)
+{
+    const struct record_header *kind = message_header(record, HEADER_BODY_KIND),
+                               *h = kind != NULL ? kind : message_header(record, HEADER_CONTENT_TYPE);
+    return h != NULL && starts_with(h->value, h->value_size, "text");
+}
+
+/* ---- from a frame to a record ---- */
+
+static struct record_header header_of(const char *name, const char *value)
+{
+    return (struct record_header){name, strlen(name), (const unsigned char *)value, strlen(value)};
+}
+
+static void add_header(struct stomp_connection *c, struct record *record, struct record_header h)
+{
+    bytes_append(&c->frontend->headers, &h, sizeof h);
+    record->headers = (const struct record_header *)c->frontend->headers.data;
+    record->header_count++;
+}
+
+/* Returns false if it has rejected the frame. */
+static bool import_header(struct stomp_connection *c, const struct stomp_header *given, struct publication *p)
+{
+    struct record_header h = header_of(given->name, given->value);
+    const struct known_header *known = find_known(&h);
+    int64_t number = 0;
+    if (known == NULL && !message_header_is_reserved(&h))
+        add_header(c, &p->record, h);
+    if (known == NULL || known->treatment == IS_DROPPED)
+        return true;
+    if (known->treatment == IS_REJECTED)
+        return stomp_reject(c, "the header %s is not supported; remove it", given->name);
+    if (known->treatment != IS_RENAMED && !message_header_number(&h, &number))
+        return stomp_reject(c, "the header %s must be a number that is not negative", given->name);
+    if (known->treatment == IS_DELAY) {
+        p->delay_ms = number;
+        p->has_delay = true;
+    } else if (known->treatment != IS_TIME || number > 0) {
+        add_header(c, &p->record, header_of(known->stored, given->value));
+    }
+    return true;
+}
+
+static void import_body(struct stomp_connection *c, const struct stomp_frame *f, struct record *record)
+{
+    const char *kind = stomp_header(f, "amq-msg-type");
+    bool wants_text =
+        kind != NULL ? strcasecmp(kind, "text") == 0 : stomp_header(f, "content-length") == NULL;
+    record->value = f->body;
+    record->value_size = f->body_size;
+    if (wants_text && stomp_header(f, HEADER_CONTENT_TYPE) == NULL)
+        add_header(c, record, header_of(HEADER_CONTENT_TYPE, "text/plain; charset=utf-8"));
+    if (is_text(record) != wants_text)
+        add_header(c, record, header_of(HEADER_BODY_KIND, wants_text ? "text" : "bytes"));
+}
+
+static void on_writable(void *data)
+{
+    stomp_set_wait(data, STOMP_WAIT_PUBLISHER, false);
+}
+
+static void publish(struct stomp_connection *c, const struct publication *p)
+{
+    if (c->publisher == NULL)
+        c->publisher = publisher_create(
+            &c->base.session,
+            &(struct publisher_options){c->vhost, .waits_for_disk = true, .stops_at_error = true, .data = c,
+                                        .completed = stomp_on_published, .writable = on_writable});
+    c->sent = publisher_send(c->publisher, p);
+    if (publisher_is_full(c->publisher))
+        stomp_set_wait(c, STOMP_WAIT_PUBLISHER, true);
+}
+
+bool stomp_handle_send(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    enum { IS_NEW, IS_PREPARED };
+    const char *reply_to = stomp_header(f, HEADER_REPLY_TO), *group = stomp_header(f, "JMSXGroupID");
+    char reply_address[DESTINATION_TEXT_SIZE];
+    struct destination d, reply;
+    struct stomp_transaction *t;
+    struct publication p = {
+        .record = {.key = (const unsigned char *)group, .key_size = group != NULL ? strlen(group) : 0}};
+    if (!stomp_transaction_of(c, f, &t) ||
+        !stomp_resolve(c, stomp_header(f, "destination"), stomp_header(f, "destination-type"), &d) ||
+        (reply_to != NULL && !stomp_resolve(c, reply_to, NULL, &reply)))
+        return false;
+    bytes_clear(&c->frontend->headers);
+    for (size_t i = 0; i < f->header_count; i++)
+        if (!import_header(c, &f->headers[i], &p))
+            return false;
+    if (c->stage == IS_NEW && !destination_is_ready(c->destinations, &d)) {
+        destination_prepare(c->destinations, stomp_destination_req(c), &d, stomp_on_destination);
+        return stomp_suspend(c, IS_PREPARED);
+    }
+    if (reply_to != NULL) {
+        destination_format(&reply, reply_address);
+        add_header(c, &p.record, header_of(HEADER_REPLY_TO, reply_address));
+    }
+    add_header(c, &p.record,
+               header_of(HEADER_DELIVERY_MODE, stomp_is_true(stomp_header(f, "persistent")) ? "2" : "1"));
+    if (destination_origin(c->destinations, &d) != NULL)
+        add_header(c, &p.record, *destination_origin(c->destinations, &d));
+    import_body(c, f, &p.record);
+    destination_route(&d, &p);
+    if (t == NULL)
+        publish(c, &p);
+    else if (queue_transaction_send(t->queued, &p) != 0)
+        return stomp_reject(
+            c, "the transaction needs more memory than it may have; commit fewer messages at a time");
+    c->frontend->publishes++;
+    return true;
+}
+
+/* ---- from a record to a frame ---- */
+
+static void put_number(struct stomp_connection *c, const char *name, int64_t number)
+{
+    char text[NUMBER_SIZE];
+    snprintf(text, sizeof text, "%" PRId64, number);
+    stomp_put(c, name, text);
+}
+
+static int64_t number_of(const struct record *record, const char *name, int64_t fallback)
+{
+    int64_t number;
+    return message_header_number(message_header(record, name), &number) ? number : fallback;
+}
+
+/* Returns false if the header is not text in this version of STOMP. `type` is an enum amqp_type. */
+static bool put_header(struct stomp_connection *c, struct record_header h, int type)
+{
+    char text[NUMBER_SIZE];
+    float single;
+    double real;
+    if (type == AMQP_FLOAT && h.value_size == sizeof single) {
+        memcpy(&single, &(uint32_t){load_be32(h.value)}, sizeof single);
+        h.value_size = (size_t)snprintf(text, sizeof text, "%.9g", (double)single);
+        h.value = (const unsigned char *)text;
+    } else if (type == AMQP_DOUBLE && h.value_size == sizeof real) {
+        memcpy(&real, &(uint64_t){load_be64(h.value)}, sizeof real);
+        h.value_size = (size_t)snprintf(text, sizeof text, "%.17g", real);
+        h.value = (const unsigned char *)text;
+    }
+    return type != AMQP_DECIMAL && type != AMQP_ARRAY && type != AMQP_TABLE && h.value != NULL &&
+           stomp_put_header(&c->frontend->output, c->version, h.key, h.key_size, h.value, h.value_size);
+}
+
+static void put_renamed(struct stomp_connection *c, const char *name, const unsigned char *value, size_t size)
+{
+    (void)put_header(c, (struct record_header){name, strlen(name), value, size}, AMQP_STRING);
+}
+
+static void put_own_headers(struct stomp_connection *c, const struct record *record)
+{
+    const struct amqp_text types = amqp_header_types(record);
+    int64_t omitted = 0;
+    for (size_t i = 0, typed = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        bool is_reserved = message_header_is_reserved(h);
+        int type = !is_reserved && types.data != NULL ? types.data[typed++] : AMQP_STRING;
+        if (is_reserved ? starts_with(h->key, h->key_size, DEAD_PREFIX) : find_known(h) == NULL)
+            omitted += !put_header(c, *h, type);
+    }
+    if (omitted > 0)
+        put_number(c, "flotilla-omitted-headers", omitted);
+}
+
+static void put_reply_to(struct stomp_connection *c, const struct record_header *h)
+{
+    struct destination d;
+    if (h == NULL || h->value == NULL)
+        return;
+    if (destination_parse((const char *)h->value, h->value_size, DESTINATION_QUEUE, &d, NULL, 0) == 0)
+        put_address(c, HEADER_REPLY_TO, &d);
+    else
+        put_renamed(c, HEADER_REPLY_TO, h->value, h->value_size);
+}
+
+static int64_t expiry_of(const struct record *record)
+{
+    int64_t expires_ms = number_of(record, HEADER_EXPIRES, 0), ttl_ms = number_of(record, HEADER_TTL, -1),
+            end_ms;
+    if (ttl_ms < 0 ||
+        __builtin_add_overflow(number_of(record, HEADER_DUE, record->timestamp_ms), ttl_ms, &end_ms))
+        return expires_ms;
+    return expires_ms > 0 && expires_ms < end_ms ? expires_ms : end_ms;
+}
+
+void stomp_put_message(struct stomp_connection *c, const char *queue, const struct delivery *delivery)
+{
+    const struct record *record = &delivery->record;
+    const struct record_header *user = message_header(record, HEADER_USER);
+    struct destination d;
+    destination_of_message(record, queue, &d);
+    stomp_put_destination(c, &d);
+    if (!is_text(record) || (record->value_size > 0 && memchr(record->value, 0, record->value_size) != NULL))
+        put_number(c, "content-length", (int64_t)record->value_size);
+    put_number(c, "priority", number_of(record, HEADER_PRIORITY, DEFAULT_PRIORITY));
+    put_number(c, "timestamp", number_of(record, HEADER_CREATED, record->timestamp_ms));
+    put_number(c, "expires", expiry_of(record));
+    stomp_put(c, "persistent", number_of(record, HEADER_DELIVERY_MODE, 2) != 1 ? "true" : NULL);
+    stomp_put(c, "redelivered", delivery->ref.delivery > 1 ? "true" : NULL);
+    put_reply_to(c, message_header(record, HEADER_REPLY_TO));
+    put_renamed(c, "JMSXGroupID", record->key, record->key_size);
+    if (user != NULL)
+        put_renamed(c, "JMSXUserID", user->value, user->value_size);
+    put_own_headers(c, record);
+    stomp_end_frame(
+        c, (struct slice){delivery->owner, (unsigned char *)(uintptr_t)record->value, record->value_size});
+}

@@ -1,0 +1,9 @@
+/* The STOMP frontend (docs/reference/stomp.md), on service/destinations. */
+#ifndef FRONTEND_STOMP_STOMP_FRONTEND_H
+#define FRONTEND_STOMP_STOMP_FRONTEND_H
+
+#include "node/frontend/common/connection.h"
+
+extern const struct connection_protocol stomp_protocol;
+
+#endif

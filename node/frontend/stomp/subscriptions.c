@@ -1,0 +1,470 @@
+/* Handles SUBSCRIBE, UNSUBSCRIBE, ACK and NACK, and keeps the deliveries that await one of the last two. */
+#include "node/base/hash.h"
+#include "node/frontend/stomp/stomp_connection.h"
+#include "node/service/destinations/browser.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/utf8.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    SUBSCRIPTIONS_MAX = 4096,
+    UNACKED_MAX = 4 * PREFETCH_MAX, /* Of a connection. */
+    DEFAULT_PREFETCH = 1000,        /* As in ActiveMQ. */
+    BROWSED_PAGE = 64,
+};
+/* Makes a selector compare a header, which is always text in STOMP, with a number or a boolean. */
+#define CONVERTING_SELECTOR "convert_string_expressions:"
+
+enum ack_mode { ACK_AUTO, ACK_CUMULATIVE, ACK_INDIVIDUAL };
+
+struct stomp_subscription {
+    struct list node, unflushed_node;
+    struct stomp_connection *connection;
+    struct fair_hold memory;
+    struct subscription *source;
+    struct receiver *receiver; /* Only one of these two is set. */
+    struct browser *browser;
+    enum ack_mode mode;
+    struct list unacked; /* In the order of delivery. */
+    size_t planned_count;
+    bool is_open;
+    bool is_retired; /* The client has unsubscribed, but a transaction still settles some deliveries. */
+    char id[STOMP_ID_MAX + 1];
+};
+
+struct stomp_delivery {
+    UT_hash_handle hh;
+    struct list node, planned_node;
+    struct stomp_subscription *subscription;
+    struct message_ref ref;
+    char id[];
+};
+
+/* ---- flow control ---- */
+
+static void apply_flow(struct stomp_subscription *s)
+{
+    bool paused = s->connection->deliveries_paused;
+    if (s->browser != NULL)
+        browser_set_credit(s->browser, paused ? 0 : BROWSED_PAGE);
+    else if (!s->is_retired)
+        receiver_pause(s->receiver, paused);
+}
+
+void stomp_update_flow(struct connection *base)
+{
+    struct stomp_connection *c = stomp_connection_of(base);
+    bool paused = base->unsent_bytes > (c->deliveries_paused ? STOMP_PAUSE_BYTES / 4 : STOMP_PAUSE_BYTES) ||
+                  connection_output_full(base) || HASH_COUNT(c->unacked) >= UNACKED_MAX ||
+                  (c->waits & STOMP_WAIT_CLOSE) != 0 || connection_is_leaving(base);
+    if (paused == c->deliveries_paused)
+        return;
+    c->deliveries_paused = paused;
+    LIST_FOR_EACH (node, &c->subscriptions)
+        apply_flow(LIST_ITEM(node, struct stomp_subscription, node));
+}
+
+/* ---- deliveries ---- */
+
+static struct stomp_delivery *find_delivery(const struct stomp_connection *c, const char *id)
+{
+    struct stomp_delivery *d;
+    HASH_FIND_STR(c->unacked, id, d);
+    return d;
+}
+
+static void add_delivery(struct stomp_subscription *s, const char *id, struct message_ref ref)
+{
+    struct stomp_delivery *d = memory_zalloc(sizeof *d + strlen(id) + 1);
+    d->subscription = s;
+    d->ref = ref;
+    strcpy(d->id, id);
+    list_init(&d->planned_node);
+    list_push(&s->unacked, &d->node);
+    HASH_ADD_KEYPTR(hh, s->connection->unacked, d->id, strlen(id), d);
+}
+
+static void remove_delivery(struct stomp_delivery *d)
+{
+    HASH_DEL(d->subscription->connection->unacked, d);
+    list_remove(&d->node);
+    free(d);
+}
+
+/* Writes the sender's id if every version can return it unchanged, and else one that names the position. */
+static void write_message_id(const struct stomp_subscription *s, const struct delivery *delivery,
+                             char id[STOMP_ID_MAX + 1])
+{
+    const struct record_header *h = message_header(&delivery->record, HEADER_MESSAGE_ID);
+    if (h != NULL && h->value_size > 0 && h->value_size <= STOMP_ID_MAX) {
+        snprintf(id, STOMP_ID_MAX + 1, "%.*s", (int)h->value_size, h->value);
+        if (id[0] != ' ' && utf8_span(id, strcspn(id, "\r\n")) == h->value_size)
+            return;
+    }
+    snprintf(id, STOMP_ID_MAX + 1, "ID:flotilla-%" PRIu64 "-%" PRIu32 "-%" PRId64, s->source->queue_id,
+             delivery->ref.partition, delivery->ref.offset);
+}
+
+static void on_delivery(void *data, const struct delivery *delivery)
+{
+    struct stomp_subscription *s = data;
+    struct stomp_connection *c = s->connection;
+    char id[STOMP_ID_MAX + 1], ack[24];
+    write_message_id(s, delivery, id);
+    snprintf(ack, sizeof ack, "%" PRIu64, ++c->delivery_count);
+    /* Before version 1.2, the message id names the delivery, so it must be unique. */
+    for (unsigned i = 0; c->version < STOMP_1_2 && find_delivery(c, id) != NULL; i++)
+        snprintf(id, sizeof id, "ID:flotilla-delivery-%s-%u", ack, i);
+    if (s->mode != ACK_AUTO)
+        add_delivery(s, c->version < STOMP_1_2 ? id : ack, delivery->ref);
+    stomp_begin_frame(c, "MESSAGE");
+    stomp_put(c, "subscription", s->id);
+    stomp_put(c, "message-id", id);
+    stomp_put(c, "ack", s->mode != ACK_AUTO && c->version == STOMP_1_2 ? ack : NULL);
+    stomp_put_message(c, s->source->queue, delivery);
+    c->frontend->deliveries++;
+    stomp_update_flow(&c->base);
+    if (s->browser != NULL)
+        apply_flow(s);
+}
+
+/* ---- the life of a subscription ---- */
+
+static struct stomp_subscription *find_subscription(const struct stomp_connection *c, const char *id)
+{
+    LIST_FOR_EACH (node, &c->subscriptions) {
+        struct stomp_subscription *s = LIST_ITEM(node, struct stomp_subscription, node);
+        if (!s->is_retired && strcmp(s->id, id) == 0)
+            return s;
+    }
+    return NULL;
+}
+
+static void destroy(struct stomp_subscription *s, struct request *receipt)
+{
+    if (s->browser != NULL)
+        browser_close(s->browser);
+    else if (receipt != NULL)
+        receiver_close(s->receiver, stomp_receipt_wait(receipt), stomp_on_receiver_done);
+    else
+        receiver_close(s->receiver, NULL, NULL);
+    subscription_release(s->source);
+    while (!list_empty(&s->unacked))
+        remove_delivery(LIST_ITEM(list_first(&s->unacked), struct stomp_delivery, node));
+    s->connection->subscription_count--;
+    list_remove(&s->node);
+    list_remove(&s->unflushed_node);
+    fair_hold_close(&s->memory);
+    free(s);
+}
+
+void stomp_subscriptions_close(struct stomp_connection *c, struct request *receipt)
+{
+    while (!list_empty(&c->subscriptions))
+        destroy(LIST_ITEM(list_first(&c->subscriptions), struct stomp_subscription, node), receipt);
+    if (c->pool != NULL)
+        prefetch_pool_destroy(c->pool);
+    c->pool = NULL;
+}
+
+static void on_opened(void *data)
+{
+    struct stomp_subscription *s = data;
+    s->is_open = true;
+    stomp_resume(s->connection, 0, NULL);
+}
+
+static void on_ended(void *data, int status, const char *message)
+{
+    struct stomp_subscription *s = data;
+    struct stomp_connection *c = s->connection;
+    if (!s->is_open) {
+        stomp_resume(c, status, message);
+    } else if (status != 0) {
+        stomp_fail(c, NULL, message);
+    } else { /* ActiveMQ marks the end of a browser in this way. */
+        stomp_begin_frame(c, "MESSAGE");
+        stomp_put(c, "subscription", s->id);
+        stomp_put(c, "message-id", "0");
+        stomp_put_destination(c, &s->source->destination);
+        stomp_put(c, "browser", "end");
+        stomp_end_frame(c, slice_none());
+    }
+}
+
+static void on_lease_lost(void *data, struct message_ref ref, int cause)
+{
+    struct stomp_subscription *s = data;
+    (void)ref;
+    s->connection->has_lost_lease |= s->mode != ACK_AUTO;
+    if (cause == ERR_TIMED_OUT)
+        stomp_fail(s->connection, NULL,
+                   "a message was not acknowledged within the consumer-timeout of its queue");
+}
+
+/* ---- SUBSCRIBE ---- */
+
+struct subscribing {
+    const char *id;
+    enum ack_mode mode;
+    bool is_browser;
+    int64_t prefetch, priority;
+    struct destination destination;
+    struct subscription_options options;
+    char selector[2048];
+};
+
+/* Version 1.0 may identify a subscription by its destination. */
+static const char *id_of(const struct stomp_connection *c, const struct stomp_frame *f)
+{
+    return c->version == STOMP_1_0 ? stomp_any_header(f, "id", "destination") : stomp_header(f, "id");
+}
+
+/* RabbitMQ names a durable subscription by the id alone. */
+static void read_durable_name(const struct stomp_frame *f, struct subscription_options *o)
+{
+    o->name = stomp_any_header(f, "activemq.subscriptionName", "activemq.subcriptionName",
+                               "durable-subscription-name", "durable-subscriber-name");
+    o->is_global = o->name == NULL && stomp_is_true(stomp_any_header(f, "durable", "persistent"));
+    if (o->is_global)
+        o->name = stomp_header(f, "id");
+    o->is_durable = o->name != NULL;
+    o->is_shared = o->is_global;
+}
+
+static bool is_unsupported(const struct stomp_header *h)
+{
+    static const char *const prefixes[] = {"activemq.retroactive",
+                                           "activemq.maximumPendingMessageLimit",
+                                           "transformation",
+                                           "auto-delete",
+                                           "exclusive",
+                                           "x-queue-",
+                                           "x-message-ttl",
+                                           "x-expires",
+                                           "x-max-",
+                                           "x-dead-letter-",
+                                           "x-overflow",
+                                           "x-stream-"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (strncmp(h->name, prefixes[i], strlen(prefixes[i])) == 0)
+            return strcasecmp(h->value, "false") != 0;
+    return false;
+}
+
+/* Returns false if it has suspended or rejected the frame. */
+static bool read_subscribe(struct stomp_connection *c, const struct stomp_frame *f, struct subscribing *s)
+{
+    const char *ack = stomp_header(f, "ack"), *selector = stomp_header(f, "selector"),
+               *prefetch = stomp_any_header(f, "activemq.prefetchSize", "prefetch-count"),
+               *priority = stomp_any_header(f, "activemq.priority", "x-priority");
+    *s = (struct subscribing){id_of(c, f), .is_browser = stomp_is_true(stomp_header(f, "browser")),
+                              .prefetch = DEFAULT_PREFETCH};
+    if (s->id == NULL || strlen(s->id) > STOMP_ID_MAX || utf8_span(s->id, strlen(s->id)) < strlen(s->id) ||
+        find_subscription(c, s->id) != NULL)
+        return stomp_reject(c, "SUBSCRIBE needs the header id, with an unused text of at most %d bytes",
+                            STOMP_ID_MAX);
+    if (c->subscription_count == SUBSCRIPTIONS_MAX)
+        return stomp_reject(c, "a connection can have at most %d subscriptions", SUBSCRIPTIONS_MAX);
+    for (const struct stomp_header *h = f->headers; h < f->headers + f->header_count; h++)
+        if (is_unsupported(h))
+            return stomp_reject(
+                c, "the header %.100s is not supported; remove it, or configure the queue itself", h->name);
+    if (ack != NULL && strcmp(ack, "client") == 0)
+        s->mode = ACK_CUMULATIVE;
+    else if (ack != NULL && strcmp(ack, "client-individual") == 0)
+        s->mode = ACK_INDIVIDUAL;
+    else if (ack != NULL && strcmp(ack, "auto") != 0)
+        return stomp_reject(c, "the header ack must be auto, client or client-individual");
+    if (prefetch != NULL && (!stomp_parse_number(prefetch, &s->prefetch) || s->prefetch == 0))
+        return stomp_reject(c, "the prefetch size must be a positive number");
+    if (priority != NULL && (!stomp_parse_number(priority, &s->priority) || s->priority > INT32_MAX))
+        return stomp_reject(c, "a consumer's priority must be a number that is not negative");
+    if (selector != NULL && selector[strspn(selector, " ")] != '\0')
+        snprintf(s->selector, sizeof s->selector, CONVERTING_SELECTOR "%s", selector);
+    s->options = (struct subscription_options){
+        &s->destination, s->selector,
+        .is_no_local = stomp_is_true(stomp_any_header(f, "activemq.noLocal", "no-local"))};
+    read_durable_name(f, &s->options);
+    if (!stomp_resolve(c, stomp_header(f, "destination"), stomp_header(f, "subscription-type"),
+                       &s->destination))
+        return false;
+    bool is_queue =
+        s->destination.kind == DESTINATION_QUEUE || s->destination.kind == DESTINATION_TEMPORARY_QUEUE;
+    if (is_queue && (s->options.is_no_local || (s->options.is_durable && !s->options.is_global)))
+        return stomp_reject(c, "only a topic can have a subscription name or no-local");
+    return is_queue || !s->is_browser || stomp_reject(c, "only a queue can be browsed");
+}
+
+static void open_receiver(struct stomp_subscription *s, const struct stomp_frame *f,
+                          const struct subscribing *wanted)
+{
+    struct stomp_connection *c = s->connection;
+    if (c->pool == NULL)
+        c->pool = prefetch_pool_create(c->base.server->service, &c->last_attempts);
+    const struct receiver_options options = {
+        .queue_id = s->source->queue_id,
+        .is_consumer = true,
+        .is_exclusive = s->source->is_exclusive,
+        .is_failover = stomp_is_true(stomp_header(f, "activemq.exclusive")),
+        .affinity = KEY_AFFINITY_STICKY,
+        .selector = s->source->selector,
+        .selector_is_jms = true,
+        .priority = (int32_t)wanted->priority,
+        .prefetch = wanted->prefetch < PREFETCH_MAX ? (uint32_t)wanted->prefetch : PREFETCH_MAX,
+        .pool = s->mode != ACK_AUTO ? c->pool : NULL,
+        .settles_on_delivery = s->mode == ACK_AUTO,
+        .lease = LEASE_FIXED,
+        .data = s,
+        .opened = on_opened,
+        .deliver = on_delivery,
+        .lease_lost = on_lease_lost,
+        .ended = on_ended};
+    s->receiver = receiver_open(&c->base.session, &options);
+    receiver_set_name(s->receiver, s->id, strlen(s->id));
+}
+
+bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    enum { AWAITS_EARLIER, FINDS_QUEUE, OPENS, IS_OPEN };
+    struct subscribing wanted;
+    struct fair_hold memory = {0};
+    if (c->stage == AWAITS_EARLIER) {
+        stomp_await_earlier(c, FINDS_QUEUE);
+        return false;
+    }
+    if (c->stage == IS_OPEN || !read_subscribe(c, f, &wanted))
+        return c->stage == IS_OPEN;
+    if (c->stage == FINDS_QUEUE) {
+        subscription_open(c->destinations, stomp_destination_req(c), &wanted.options, stomp_on_destination);
+        return stomp_suspend(c, OPENS);
+    }
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES,
+                      sizeof(struct stomp_subscription) + sizeof(struct subscription), &memory))
+        return stomp_reject(c, "the memory for subscriptions is used up" POOL_ADVICE);
+    struct stomp_subscription *s = memory_alloc(sizeof *s);
+    *s = (struct stomp_subscription){
+        .connection = c, memory, c->req.subscription, .mode = wanted.mode, .is_open = wanted.is_browser};
+    strcpy(s->id, wanted.id);
+    list_init(&s->unacked);
+    list_init(&s->unflushed_node);
+    list_push(&c->subscriptions, &s->node);
+    c->subscription_count++;
+    if (wanted.is_browser)
+        s->browser =
+            browser_open(&c->base.session, &(struct browser_options){s->source->queue_id, s->source->selector,
+                                                                     s, on_delivery, on_ended});
+    else
+        open_receiver(s, f, &wanted);
+    apply_flow(s);
+    return wanted.is_browser || stomp_suspend(c, IS_OPEN);
+}
+
+/* ---- UNSUBSCRIBE ---- */
+
+bool stomp_handle_unsubscribe(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    enum { AWAITS_EARLIER, CLOSES, DELETES, IS_DELETED };
+    struct subscription_options durable;
+    struct stomp_subscription *s = id_of(c, f) != NULL ? find_subscription(c, id_of(c, f)) : NULL;
+    read_durable_name(f, &durable);
+    if (c->stage == AWAITS_EARLIER) {
+        stomp_await_earlier(c, CLOSES);
+    } else if (s != NULL && s->planned_count > 0) {
+        s->is_retired = true;
+        receiver_cancel(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, DELETES)),
+                        stomp_on_receiver_done);
+    } else if (s != NULL) {
+        destroy(s, stomp_await_earlier(c, DELETES));
+        stomp_update_flow(&c->base);
+    } else if (durable.is_durable && c->stage != IS_DELETED) {
+        subscription_delete(c->destinations, stomp_destination_req(c), durable.name, durable.is_global,
+                            stomp_on_destination);
+        stomp_suspend(c, IS_DELETED);
+    } else {
+        return c->stage != CLOSES ||
+               stomp_reject(c, "UNSUBSCRIBE needs the id of a subscription of this connection");
+    }
+    return false;
+}
+
+/* ---- ACK and NACK ---- */
+
+static bool is_planned(const struct stomp_delivery *d)
+{
+    return !list_empty(&d->planned_node);
+}
+
+static void settle(struct stomp_delivery *d, struct stomp_transaction *t, enum message_outcome outcome)
+{
+    struct stomp_subscription *s = d->subscription;
+    if (s->receiver != NULL && t != NULL) {
+        /* After an error, the commit fails too. */
+        (void)queue_transaction_settle(t->queued, s->receiver, d->ref, outcome);
+        list_push(&t->planned, &d->planned_node);
+        s->planned_count++;
+        return;
+    }
+    if (s->receiver != NULL) {
+        s->connection->has_lost_lease |= receiver_settle(s->receiver, d->ref, outcome, -1, NULL) != 0;
+        if (list_empty(&s->unflushed_node))
+            list_push(&s->connection->unflushed, &s->unflushed_node);
+    }
+    remove_delivery(d);
+}
+
+bool stomp_handle_settlement(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    const char *name = c->version == STOMP_1_2 ? "id" : "message-id", *id = stomp_header(f, name);
+    struct stomp_delivery *last = id != NULL ? find_delivery(c, id) : NULL;
+    struct stomp_transaction *t;
+    if (!stomp_transaction_of(c, f, &t))
+        return false;
+    if (last == NULL || is_planned(last))
+        return stomp_reject(
+            c,
+            "the header %s of %s must name an unacknowledged message of a subscription whose ack is not auto",
+            name, f->command);
+    enum message_outcome outcome = f->command[0] == 'A'                        ? OUTCOME_DONE
+                                   : stomp_is_true(stomp_header(f, "requeue")) ? OUTCOME_RETRY
+                                                                               : OUTCOME_DEAD;
+    struct stomp_subscription *s = last->subscription;
+    struct list *node = &last->node, *end = node->next;
+    while (s->mode == ACK_CUMULATIVE && node->prev != &s->unacked &&
+           !is_planned(LIST_ITEM(node->prev, struct stomp_delivery, node)))
+        node = node->prev;
+    while (node != end) {
+        node = node->next;
+        settle(LIST_ITEM(node->prev, struct stomp_delivery, node), t, outcome);
+    }
+    stomp_update_flow(&c->base);
+    return true;
+}
+
+void stomp_flush_settlements(struct stomp_connection *c, struct request *receipt)
+{
+    while (!list_empty(&c->unflushed)) {
+        struct stomp_subscription *s =
+            LIST_ITEM(list_first(&c->unflushed), struct stomp_subscription, unflushed_node);
+        list_remove(&s->unflushed_node);
+        receiver_flush(s->receiver, stomp_receipt_wait(receipt), stomp_on_receiver_done);
+    }
+}
+
+void stomp_end_planned(struct stomp_transaction *t, bool is_committed)
+{
+    while (!list_empty(&t->planned)) {
+        struct stomp_delivery *d = LIST_ITEM(list_first(&t->planned), struct stomp_delivery, planned_node);
+        struct stomp_subscription *s = d->subscription;
+        list_remove(&d->planned_node);
+        if (is_committed)
+            remove_delivery(d);
+        if (--s->planned_count == 0 && s->is_retired)
+            destroy(s, NULL);
+    }
+    if (is_committed)
+        stomp_update_flow(&t->connection->base);
+}

@@ -1,0 +1,106 @@
+/* Handles BEGIN, COMMIT and ABORT. */
+#include "node/frontend/stomp/stomp_connection.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { TRANSACTIONS_MAX = 64 };
+enum { AWAITS_EARLIER, COMMITS, IS_COMMITTED };
+
+static struct stomp_transaction *find(const struct stomp_connection *c, const char *id)
+{
+    LIST_FOR_EACH (node, &c->transactions) {
+        struct stomp_transaction *t = LIST_ITEM(node, struct stomp_transaction, node);
+        if (strcmp(t->id, id) == 0)
+            return t;
+    }
+    return NULL;
+}
+
+static void destroy(struct stomp_transaction *t, bool is_committed)
+{
+    queue_transaction_destroy(t->queued);
+    stomp_end_planned(t, is_committed);
+    t->connection->transaction_count--;
+    list_remove(&t->node);
+    free(t);
+}
+
+bool stomp_transaction_of(struct stomp_connection *c, const struct stomp_frame *f,
+                          struct stomp_transaction **t)
+{
+    const char *id = stomp_header(f, "transaction");
+    *t = id != NULL ? find(c, id) : NULL;
+    return id == NULL || *t != NULL || stomp_reject(c, "no transaction '%.255s'; send BEGIN first", id);
+}
+
+static void on_committed(void *data, int status, const char *message)
+{
+    struct stomp_transaction *t = data;
+    struct stomp_connection *c = t->connection;
+    char text[600];
+    snprintf(text, sizeof text, "the transaction %s: %s",
+             status == ERR_OUTCOME_UNKNOWN ? "may or may not have been committed" : "was rolled back",
+             message);
+    destroy(t, status == 0);
+    stomp_resume(c, status, text);
+}
+
+bool stomp_handle_begin(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    const char *id = stomp_header(f, "transaction");
+    if (id == NULL || strlen(id) > STOMP_ID_MAX || find(c, id) != NULL)
+        return stomp_reject(c, "BEGIN needs the header transaction, with an unused id of at most %d bytes",
+                            STOMP_ID_MAX);
+    if (c->transaction_count == TRANSACTIONS_MAX)
+        return stomp_reject(c, "a connection can have at most %d open transactions", TRANSACTIONS_MAX);
+    struct stomp_transaction *t = memory_zalloc(sizeof *t);
+    t->connection = c;
+    strcpy(t->id, id);
+    list_init(&t->planned);
+    t->queued = queue_transaction_create(
+        &c->base.session,
+        &(struct queue_transaction_options){c->vhost, .data = t, .committed = on_committed});
+    list_push(&c->transactions, &t->node);
+    c->transaction_count++;
+    return true;
+}
+
+/* Returns NULL if it has rejected the frame. */
+static struct stomp_transaction *require(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    struct stomp_transaction *t;
+    if (stomp_transaction_of(c, f, &t) && t == NULL)
+        stomp_reject(c, "%s needs the header transaction", f->command);
+    return t;
+}
+
+/* The transaction's messages must not overtake the connection's earlier ones. */
+bool stomp_handle_commit(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    struct stomp_transaction *t = c->stage != IS_COMMITTED ? require(c, f) : NULL;
+    if (t != NULL && c->stage == AWAITS_EARLIER) {
+        stomp_await_earlier(c, COMMITS);
+    } else if (t != NULL) {
+        queue_transaction_commit(t->queued);
+        return stomp_suspend(c, IS_COMMITTED);
+    }
+    return c->stage == IS_COMMITTED;
+}
+
+bool stomp_handle_abort(struct stomp_connection *c, const struct stomp_frame *f)
+{
+    struct stomp_transaction *t = require(c, f);
+    if (t == NULL)
+        return false;
+    queue_transaction_rollback(t->queued);
+    destroy(t, false);
+    return true;
+}
+
+void stomp_transactions_close(struct stomp_connection *c)
+{
+    while (!list_empty(&c->transactions))
+        destroy(LIST_ITEM(list_first(&c->transactions), struct stomp_transaction, node), false);
+}
