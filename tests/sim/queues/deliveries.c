@@ -2,6 +2,7 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
+#include "tests/sim/queues/transactors.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -150,4 +151,22 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
         return;
     replay_copy(q, offset_in_log(receipt))->is_acknowledged |= outcome == OUTCOME_DONE;
     replay_copy(q, offset_in_log(receipt))->is_rejected |= outcome == OUTCOME_DEAD;
+}
+
+/* A transient queue cannot take part, and a lease may have ended without the application's knowledge. */
+void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
+                        struct tracked_transaction *transaction)
+{
+    bool is_dropped;
+    struct queue_model *q = find_queue(v, receipt, &is_dropped);
+    if (q == NULL)
+        return;
+    struct copy *c = replay_copy(q, offset_in_log(receipt));
+    bool is_current = c->fate == MESSAGE_LEASED && c->deliveries == receipt->ref.delivery;
+    if (q->definition->storage == QUEUE_TRANSIENT)
+        c->is_acknowledged = true;
+    else if (is_current)
+        c->transaction = transaction;
+    else if (!q->definition->is_deleted && c->deliveries_before_seek == 0)
+        transactors_note_lost_lease(v, transaction, q->definition);
 }

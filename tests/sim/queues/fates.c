@@ -2,6 +2,7 @@
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
 #include "tests/sim/queues/replay.h"
+#include "tests/sim/queues/transactors.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -30,7 +31,7 @@ static void check_single_consumer(const struct queue_model *q, int64_t offset, c
 {
     const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
     const struct range *other = range_set_first(&s->open, RANGES_BY_HOLDER);
-    if (other != NULL && holder_id_compare(&other->holder, holder) != 0)
+    if (other != NULL && other->holder.node_id != 0 && holder_id_compare(&other->holder, holder) != 0)
         replay_fail(q, offset, "is leased while another consumer holds offset %" PRId64, other->first);
 }
 
@@ -184,7 +185,7 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
     count(q, "queue_leases_partitioned", q->log->is_private && q->log->partition > 0);
 }
 
-static void end_lease(struct queue_model *q, int64_t offset)
+static void check_lease_may_end(struct queue_model *q, int64_t offset)
 {
     const struct copy *c = replay_copy(q, offset);
     if (c->has_settlement)
@@ -196,6 +197,28 @@ static void end_lease(struct queue_model *q, int64_t offset)
     else
         replay_fail(q, offset, "loses its lease, although holder %" PRIu64 " of node %u is alive",
                     c->holder.number, c->holder.node_id);
+}
+
+static void end_lease(struct queue_model *q, int64_t offset)
+{
+    struct copy *c = replay_copy(q, offset);
+    check_lease_may_end(q, offset);
+    if (c->transaction != NULL)
+        transactors_note_lost_lease(q->log->verifier, c->transaction, q->definition);
+    c->transaction = NULL;
+}
+
+/* A prepared lease loses its holder wherever another one would end. */
+static void prepare(struct queue_model *q, int64_t offset, const struct range *range)
+{
+    struct copy *c = replay_copy(q, offset);
+    if (c->fate != MESSAGE_LEASED || c->deliveries != range->deliveries || c->transaction == NULL)
+        replay_fail(q, offset, "is prepared, but no transaction acknowledges that lease");
+    if (holder_id_compare(&range->holder, &c->holder) != 0) {
+        check_lease_may_end(q, offset);
+        c->has_settlement = true;
+    }
+    count(q, range->holder.node_id != 0 ? "queue_leases_prepared" : "queue_prepared_leases_disowned", true);
 }
 
 /* ---- dead letters ---- */
@@ -298,6 +321,8 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     bool was_leased = c->fate == MESSAGE_LEASED;
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
+    if (offset >= replay_stable_end(q->log))
+        replay_fail(q, offset, "is opened, but is in an open transaction or behind one");
     if (range->carried_by != c->carried_by)
         replay_fail(q, offset, "refers to the record of another message");
     if (c->is_being_carried) {
@@ -316,6 +341,8 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
         depart(q, offset, range);
     else if (range->state != MESSAGE_LEASED)
         put_back(q, offset, range);
+    else if (range->prepared_by != 0)
+        prepare(q, offset, range);
     else if (!was_leased || range->deliveries != c->deliveries ||
              holder_id_compare(&range->holder, &c->holder) != 0)
         begin_lease(q, offset, range);
@@ -358,6 +385,7 @@ void fates_seek(struct queue_model *q, int64_t offset)
         c->fate = FATE_BACKLOG;
         c->deliveries = c->failures = 0;
         c->received = 0;
+        c->transaction = NULL;
     }
     count(q, "queue_seeks_backward", offset < q->unsettled_from);
     q->unsettled_from = offset;
@@ -383,7 +411,9 @@ static bool has_cause(struct queue_model *q, int64_t offset, enum queue_total ca
     switch (cause) {
     case TOTAL_ACKNOWLEDGED:
         count(q, "queue_acks_late", c->fate != MESSAGE_LEASED);
-        return c->is_acknowledged;
+        if (c->transaction != NULL && !c->is_acknowledged)
+            transactors_note_effect(q->log->verifier, c->transaction);
+        return c->is_acknowledged || c->transaction != NULL;
     case TOTAL_DROPPED:
         if (c->fate == MESSAGE_LEASED)
             end_lease(q, offset);

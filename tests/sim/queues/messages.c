@@ -6,6 +6,7 @@
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/plan.h"
+#include "tests/sim/queues/transactors.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -177,6 +178,8 @@ static void on_published(struct queue_verifier *v, struct tracked_message *m, co
         check_duplicate(v, m, a);
     if (m->original != m)
         ++*tally(m->original, PUBLISHED, m->original->id, store_of(a->owner));
+    if (m->source->transaction != NULL)
+        transactors_note_effect(v, m->source->transaction);
     if (m->to.is_topic)
         check_topic_record(v, m, a->record->offset);
     check_order(v, m, a->log_id);

@@ -30,7 +30,8 @@ struct message_source {
     const struct sim_node *node; /* The node that routes the messages; NULL if it is unknown. */
     /* A counter that rises whenever the publisher sends messages again; NULL if it never does. */
     const uint64_t *repetitions;
-    struct bytes latest; /* Private: the last message that each log has stored. */
+    struct tracked_transaction *transaction; /* NULL unless the source is one queue transaction. */
+    struct bytes latest;                     /* Private: the last message that each log has stored. */
 };
 
 struct tracked_message {

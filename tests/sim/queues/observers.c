@@ -64,7 +64,7 @@ static void add_part(struct observer *o, struct queue_model *q)
     if (q == NULL)
         return;
     struct part *p = &o->parts[o->part_count++];
-    *p = (struct part){q, q->log->index, replay_end(q->log),
+    *p = (struct part){q, q->log->index, replay_stable_end(q->log),
                        .is_current = has_only_current_leader(o->verifier->cluster, q->log)};
     memset(bytes_extend(&p->shown, (size_t)p->end + 1), 0, (size_t)p->end + 1);
 }
@@ -261,7 +261,8 @@ static void check_event(struct observer *o, const json_t *message)
     for (; p->next < offset; p->next++) {
         if (must_be_shown(p->queue, p->next))
             replay_fail(p->queue, p->next, "is missed by a tail");
-        if (shows_settled && !replay_record(p->queue->log, p->next)->is_carried && --o->missed < 0)
+        const struct record_model *r = replay_record(p->queue->log, p->next);
+        if (shows_settled && !r->is_carried && !r->is_hole && --o->missed < 0)
             replay_fail(p->queue, p->next, "is settled, and a tail neither shows it nor counts it as missed");
     }
     p->next = offset + 1;

@@ -12,6 +12,7 @@
 #include "tests/sim/queues/publishers.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/taps.h"
+#include "tests/sim/queues/transactors.h"
 #include "tests/sim/queues/workers.h"
 #include <stdio.h>
 
@@ -32,8 +33,10 @@ struct queue_workload {
     struct publishing publishing;
     struct observers *observers;
     struct queue_machine machines[WORKLOAD_MACHINES];
-    struct sim_publisher *local[LOCAL_PUBLISHERS]; /* On the first nodes; NULL while there is none. */
-    uint64_t staffing_ns;                          /* When workers are next added. */
+    struct sim_publisher *local[LOCAL_PUBLISHERS];    /* On the first nodes; NULL while there is none. */
+    struct transactor *transactors[LOCAL_PUBLISHERS]; /* Likewise. */
+    bool has_transactions;
+    uint64_t staffing_ns; /* When workers are next added. */
     bool has_started;
 };
 
@@ -43,23 +46,31 @@ static void on_node_started(void *data, struct sim_node *n)
 {
     struct queue_workload *q = data;
     taps_install(&q->verifier, n);
-    if (n->id <= LOCAL_PUBLISHERS)
+    if (n->id <= LOCAL_PUBLISHERS) {
         q->local[n->id - 1] = NULL;
+        q->transactors[n->id - 1] = NULL;
+    }
 }
 
 static void on_node_stopping(void *data, struct sim_node *n)
 {
     struct queue_workload *q = data;
-    if (n->id > LOCAL_PUBLISHERS || q->local[n->id - 1] == NULL)
+    if (n->id > LOCAL_PUBLISHERS)
         return;
-    publishers_close_local(q->local[n->id - 1]);
+    if (q->local[n->id - 1] != NULL)
+        publishers_close_local(q->local[n->id - 1]);
+    if (q->transactors[n->id - 1] != NULL)
+        transactors_close(q->transactors[n->id - 1]);
     q->local[n->id - 1] = NULL;
+    q->transactors[n->id - 1] = NULL;
 }
 
-struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct workload *workload)
+struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                             bool has_transactions)
 {
     struct queue_workload *q = memory_zalloc(sizeof(*q));
     q->workload = workload;
+    q->has_transactions = has_transactions;
     q->verifier.cluster = q->verifier.catalog.cluster = cluster;
     q->verifier.history = workload->history;
     plan_draw(&q->plan, cluster->sim);
@@ -200,9 +211,12 @@ void queue_workload_step(struct queue_workload *q)
     observers_step(q->observers, q->publishing.has_ended);
     if (q->publishing.has_ended)
         return;
-    for (unsigned i = 0; i < LOCAL_PUBLISHERS && i < cluster->count; i++)
+    for (unsigned i = 0; i < LOCAL_PUBLISHERS && i < cluster->count; i++) {
         if (q->local[i] == NULL)
             q->local[i] = publishers_add_local(&q->publishing, &cluster->nodes[i]);
+        if (q->has_transactions && q->transactors[i] == NULL)
+            q->transactors[i] = transactors_add(&q->publishing, &cluster->nodes[i]);
+    }
     operator_step(&q->operator);
 }
 
@@ -223,7 +237,8 @@ static bool is_publishing(const struct queue_workload *q)
             return true;
     for (unsigned i = 0; i < LOCAL_PUBLISHERS; i++)
         if (q->local[i] != NULL && cluster_node_is_member(&q->verifier.cluster->nodes[i]) &&
-            publishers_pending(q->local[i]) > 0)
+            (publishers_pending(q->local[i]) > 0 ||
+             (q->transactors[i] != NULL && transactors_is_committing(q->transactors[i]))))
             return true;
     return false;
 }
@@ -242,6 +257,8 @@ bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_s
         if (!d->is_deleted && !progress_queue_is_drained(&q->verifier, d, why, why_size))
             return false;
     }
+    if (!q->verifier.is_stopped)
+        transactors_check_messages(&q->verifier);
     return true;
 }
 

@@ -10,7 +10,8 @@ struct queue_workload;
 
 /* Call it before the nodes have run. All other functions accept NULL, which stands for a run without queues.
  */
-struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct workload *workload);
+struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                             bool has_transactions);
 /* Continues to create the queues before the faults. Returns true once they exist. */
 bool queue_workload_set_up(struct queue_workload *q);
 /* Starts the clients. If the queues do not exist yet, the operator creates them as soon as it can. */

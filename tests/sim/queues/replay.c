@@ -1,6 +1,7 @@
 /* Replays the committed entries of a queue log. */
 #include "tests/sim/queues/replay.h"
 #include "node/queue/table/state_entry.h"
+#include "proto/marker.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -11,6 +12,12 @@
 
 enum {
     CURSOR_CHECK_INTERVAL = 16 /* In entries. A mistake stays in the table, so a later check finds it. */
+};
+
+struct undecided_batch {
+    struct batch_header header;
+    struct slice bytes;
+    struct arrival arrival;
 };
 
 static int compare_log(const void *key, const void *item)
@@ -55,6 +62,12 @@ int64_t replay_end(const struct log_model *log)
     return (int64_t)(log->records.size / sizeof(struct record_model));
 }
 
+int64_t replay_stable_end(const struct log_model *log)
+{
+    const struct undecided_batch *oldest = (const struct undecided_batch *)log->undecided.data;
+    return log->undecided.size > 0 ? oldest->header.base_offset : replay_end(log);
+}
+
 const struct record_model *replay_record(const struct log_model *log, int64_t offset)
 {
     return (const struct record_model *)log->records.data + offset;
@@ -73,7 +86,8 @@ bool replay_is_unsettled(struct queue_model *q, int64_t offset)
     const struct record_model *r = replay_record(q->log, offset);
     const struct definition *d = q->definition;
     bool belongs = q->log->is_private || d->color < 0 || d->color == r->color;
-    return offset >= q->unsettled_from && belongs && replay_copy(q, offset)->fate != FATE_SETTLED;
+    return offset >= q->unsettled_from && belongs && !r->is_hole &&
+           replay_copy(q, offset)->fate != FATE_SETTLED;
 }
 
 int64_t replay_oldest_record(struct queue_model *q)
@@ -283,7 +297,7 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
 
 /* ---- batches ---- */
 
-static void add_record(struct log_model *log, const struct record *record, struct arrival *arrival)
+static void add_record(struct log_model *log, const struct record *record)
 {
     struct record_model r = {.message = messages_identify(log->verifier, record->value, record->value_size)};
     int64_t color = -1;
@@ -294,9 +308,14 @@ static void add_record(struct log_model *log, const struct record *record, struc
     r.has_searched_key = record->key_size >= strlen(SEARCHED_KEY) &&
                          memcmp(record->key, SEARCHED_KEY, strlen(SEARCHED_KEY)) == 0;
     r.version = message_version(record);
-    bool is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
-    r.is_carried = is_carried;
+    r.is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
     bytes_append(&log->records, &r, sizeof(r));
+}
+
+/* Follows a record that belongs to no transaction, or whose transaction has committed. */
+static void accept_record(struct log_model *log, const struct record *record, struct arrival *arrival)
+{
+    const struct record_model r = *replay_record(log, record->offset);
     arrival->record = record;
     bool is_inbox = arrival->owner != NULL && arrival->owner->inbox_log_id == log->id;
     if (r.message != NULL)
@@ -305,10 +324,39 @@ static void add_record(struct log_model *log, const struct record *record, struc
         r.facts.due_ms == 0)
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " lacks the delay of its queue", log->name,
                       record->offset);
-    if (is_carried && log->queues.count > 0)
+    if (r.is_carried && log->queues.count > 0)
         fates_carry(log->queues.items[0], record->offset);
-    else if (!is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))
+    else if (!r.is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))
         messages_arrived(log->verifier, r.message, arrival);
+}
+
+static void decide_batch(struct log_model *log, struct undecided_batch *b, bool commits)
+{
+    struct batch_reader reader;
+    batch_reader_init(&reader, b->bytes.data, b->bytes.size, BATCH_MAX_SIZE);
+    for (struct record record; batch_reader_next(&reader, &record) == 1;) {
+        if (commits)
+            accept_record(log, &record, &b->arrival);
+        else
+            ((struct record_model *)log->records.data)[record.offset].is_hole = true;
+    }
+    verifier_count(log->verifier, "queue_batches_aborted", !commits);
+    batch_reader_close(&reader);
+    slice_unref(&b->bytes);
+}
+
+static void apply_marker(struct log_model *log, const struct marker *marker)
+{
+    struct undecided_batch *batches = (struct undecided_batch *)log->undecided.data;
+    size_t kept = 0;
+    for (size_t i = 0; i < log->undecided.size / sizeof *batches; i++) {
+        if (batches[i].header.producer_id == marker->producer_id)
+            decide_batch(log, &batches[i], marker->commits);
+        else
+            batches[kept++] = batches[i];
+    }
+    log->undecided.size = kept * sizeof *batches;
+    bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
 }
 
 static const struct definition *owner_of(const struct log_model *log)
@@ -336,8 +384,20 @@ void replay_apply_batch(struct log_model *log, uint64_t index, const struct slic
                               .owner = owner_of(log),
                               .is_move = log->tied.size > 0,
                               .latest_ms = log->latest_ms};
-    while (batch_reader_next(&reader, &record) == 1)
-        add_record(log, &record, &arrival);
+    struct marker marker;
+    bool is_marker = batch_is_marker(&reader.header) && marker_decode(batch->data, batch->size, &marker) == 0;
+    bool is_undecided = !is_marker && batch_is_transactional(&reader.header);
+    if (is_marker)
+        apply_marker(log, &marker);
+    while (!is_marker && batch_reader_next(&reader, &record) == 1) {
+        add_record(log, &record);
+        if (!is_undecided)
+            accept_record(log, &record, &arrival);
+    }
+    if (is_undecided) {
+        const struct undecided_batch b = {reader.header, slice_copy(batch->data, batch->size), arrival};
+        bytes_append(&log->undecided, &b, sizeof b);
+    }
     batch_reader_close(&reader);
     if (log->tied.size > 0 && state_entry_decode(log->tied.data, log->tied.size, &tied) == 0)
         execute_entry(log, &tied);

@@ -29,6 +29,7 @@ struct record_model {
     int color;
     bool is_dead_letter;
     bool is_carried; /* True for the copy that a carry has appended. */
+    bool is_hole;    /* A marker, or a record of an aborted transaction. */
     bool has_searched_key;
     uint64_t version; /* See message_version. */
 };
@@ -47,12 +48,13 @@ struct copy {
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
     uint64_t received; /* A bit for each of the first delivery numbers that an application has seen. */
-    bool is_acknowledged, is_rejected; /* By an application. */
-    bool has_settlement;               /* A router has sent one during the current lease. */
-    uint32_t deliveries_before_seek;   /* The highest such number. An application may still receive them. */
-    const char *client_id;             /* Of the application that has received the current lease, or NULL. */
-    uint32_t edit_rounds;              /* How often the editors have chosen it. */
-    uint32_t edited_sizes;             /* A bit for the body size of each edit with which it has departed. */
+    bool is_acknowledged, is_rejected;       /* By an application. */
+    struct tracked_transaction *transaction; /* It plans to acknowledge the current lease. May be NULL. */
+    bool has_settlement;                     /* A router has sent one during the current lease. */
+    uint32_t deliveries_before_seek; /* The highest such number. An application may still receive them. */
+    const char *client_id;           /* Of the application that has received the current lease, or NULL. */
+    uint32_t edit_rounds;            /* How often the editors have chosen it. */
+    uint32_t edited_sizes;           /* A bit for the body size of each edit with which it has departed. */
 };
 
 struct queue_model {
@@ -78,7 +80,8 @@ struct log_model {
 
     uint64_t index; /* Of the last entry that was replayed. */
     struct bytes tied;
-    struct bytes records; /* An array of struct record_model, indexed by offset. */
+    struct bytes records;   /* An array of struct record_model, indexed by offset. */
+    struct bytes undecided; /* For replay.c: the batches of open transactions. */
     struct queue_table table;
     struct sorted_set queues; /* struct queue_model, by queue id. */
     struct holder_models holders;
@@ -104,6 +107,8 @@ void replay_check_start(struct log_model *log, int64_t offset);
 void replay_check_cursors(struct queue_model *q);
 
 int64_t replay_end(const struct log_model *log);
+/* Returns the first offset of the oldest open transaction, or replay_end. */
+int64_t replay_stable_end(const struct log_model *log);
 const struct record_model *replay_record(const struct log_model *log, int64_t offset);
 struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id); /* NULL if it is unknown. */
 /* Returns the part of the queue that has a position as clients see it, or NULL. */
@@ -154,6 +159,10 @@ void deliveries_received(struct queue_verifier *v, const struct receipt *receipt
 /* Records the application's decision, before it passes that to its client. */
 void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
                         enum message_outcome outcome);
+
+/* Records that the application acknowledges the message in a transaction. */
+void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
+                        struct tracked_transaction *transaction);
 
 /* ---- progress.c ---- */
 

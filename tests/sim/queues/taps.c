@@ -78,7 +78,8 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
 {
     struct queue_model *q = replay_queue(t->model, served->id);
     int64_t end = limits_counted_end(served);
-    if (q == NULL || !served->settings.counts_backlog || t->log->has_holes || end > replay_end(t->model))
+    if (q == NULL || !served->settings.counts_backlog || (t->log->has_holes && !t->log->is_private) ||
+        end > replay_end(t->model))
         return;
     uint64_t ready = served->state->open.messages_in[MESSAGE_READY];
     for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end; offset++)

@@ -6,6 +6,7 @@
  *   holders.h   the credit of each holder, and the reasons for which it may lose its leases (4, 9)
  *   observers.h searches, tails and lists of consumers, compared with the replayed fates (10, 11)
  *   policies.h  the values that each node derives from the policies (13)
+ *   transactors.h  the atomicity of queue transactions
  *   taps.h      the connection to the engines, which also compares the replicas (8)
  *
  * The checkers keep their state outside the nodes, and report violations to the history. */
@@ -19,11 +20,12 @@ struct queue_verifier {
     struct sim_cluster *cluster;
     struct history *history;
     struct catalog catalog;
-    struct tracked_message *messages;            /* Hash table, keyed by id. */
-    struct sorted_set logs;                      /* struct log_model, by log id. */
-    struct bytes purged;                         /* The names of the queues whose purge was requested. */
-    uint64_t policy_versions[CLUSTER_MAX_NODES]; /* The metadata_queues_version that was last checked. */
-    bool is_stopped;                             /* If true, the taps only forward. */
+    struct tracked_message *messages;             /* Hash table, keyed by id. */
+    struct sorted_set logs;                       /* struct log_model, by log id. */
+    struct bytes purged;                          /* The names of the queues whose purge was requested. */
+    uint64_t policy_versions[CLUSTER_MAX_NODES];  /* The metadata_queues_version that was last checked. */
+    struct tracked_transaction *last_transaction; /* The start of a list of all, or NULL. */
+    bool is_stopped;                              /* If true, the taps only forward. */
 };
 
 #define VERIFIER_FAIL(v, ...) history_fail((v)->history, __VA_ARGS__)

@@ -115,6 +115,7 @@ bool run_has_queues(const struct run_options *o)
         return o->queues == RUN_QUEUES_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_PUBLISH_REPEATED) ||
+               is_between(o->sabotage, SABOTAGE_QUEUE_TXN_SENDS_EARLY, SABOTAGE_QUEUE_TXN_ACKS_LOST) ||
                is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_POLICY_ONLY_FOR_NEW) ||
                is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
                is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED) ||
@@ -181,6 +182,7 @@ bool run_has_transactions(const struct run_options *o)
         return o->transactions == RUN_TRANSACTIONS_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_BATCH_UNVERIFIED, SABOTAGE_PENDING_OFFSET_VISIBLE) ||
+               is_between(o->sabotage, SABOTAGE_QUEUE_TXN_SENDS_EARLY, SABOTAGE_QUEUE_TXN_ACKS_LOST) ||
                o->sabotage == SABOTAGE_ABORTED_QUEUED || o->sabotage == SABOTAGE_REMOTE_ABORTS_LOST;
     return o->seed / 8 % 2 == 0 && takes_part(o, TRANSACTIONS);
 }

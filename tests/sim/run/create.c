@@ -134,7 +134,7 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
     r->workload.verbose = r->options->verbose;
     members_set_up(&r->members, &r->workload, run_member_count(r->options));
     if (run_has_queues(r->options))
-        r->queues = queue_workload_create(&r->cluster, &r->workload);
+        r->queues = queue_workload_create(&r->cluster, &r->workload, run_has_transactions(r->options));
     if (run_has_transactions(r->options))
         r->transactions = txn_workload_create(&r->cluster, &r->workload, r->queues == NULL);
     if (run_has_compaction(r->options))
