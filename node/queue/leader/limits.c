@@ -417,10 +417,10 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
     }
     bool is_dead_lettering =
         q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
-    /* A record cannot depart before it is stable. */
-    if (batch_is_transactional(header) || served_queue_end(q) < leader_log_end(q->leader))
+    if (!is_dead_lettering || batch_is_transactional(header) || !can_dead_letter(q, overflow))
         return ERR_QUEUE_FULL;
-    return is_dead_lettering && can_dead_letter(q, overflow) ? 0 : ERR_QUEUE_FULL;
+    /* A record cannot depart before it is stable. */
+    return served_queue_end(q) < leader_log_end(q->leader) ? ERR_QUEUE_LOADING : 0;
 }
 
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,

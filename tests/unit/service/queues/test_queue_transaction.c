@@ -4,6 +4,7 @@
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -227,6 +228,82 @@ static void test_transient_queue_follows_the_decision(void **state)
     assert_true(commit() == 0 && ready(transient) == 1 && ready(f.queue_id) == 2);
 }
 
+static void test_attached_queue_takes_part_with_its_topic_and_its_inbox(void **state)
+{
+    (void)state;
+    struct client admin;
+    uint8_t topic_id[16];
+    local_nodes_connect(cluster, 0, &admin);
+    create_topic(&admin, "t", 1, 3, topic_id);
+    uint64_t id = visitor_declare(client, "attached", "topic=t");
+    test_publish_to_topic(p, "t", 1);
+    test_consume(r, client, id, 10);
+    test_receiver_expect(r, 1);
+    acknowledge(0);
+    send("attached", 1);
+    assert_int_equal(commit(), 0);
+    test_publish_to_topic(p, "t", 1);
+    test_receiver_expect(r, 3);
+    assert_int_equal(visitor_describe(client, id).acknowledged, 1);
+    client_close(&admin);
+}
+
+/* Sends to a new queue, and stops the node that has its only replica. */
+static void lose_queue(const char *name)
+{
+    for (unsigned i = 0;; i++) {
+        char other[16];
+        snprintf(other, sizeof other, "%s%u", name, i);
+        unsigned node = visitor_find_leader(client, visitor_declare(client, other, "replicas=1"));
+        if (node == f.follower)
+            continue;
+        send(other, 0);
+        local_nodes_stop_node(cluster, node, false);
+        return;
+    }
+}
+
+static void test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(client, "a", "lease=4s");
+    send("q", 0);
+    send("q", 1);
+    assert_int_equal(commit(), 0);
+    test_publish(p, "a", 1);
+    test_consume(r, client, id, 1);
+    test_receiver_expect(r, 1);
+    acknowledge(0);
+    lose_queue("lost");
+    start_commit();
+    router_fixture_run(&f, 6000);
+    assert_true(result == PENDING && r->lost == 0 && visitor_describe(client, id).in_flight == 1);
+    AWAIT(result != PENDING);
+    assert_int_equal(result, ERR_TRANSACTION_FAILED);
+    acknowledge(0);
+    assert_true(commit() == 0 && visitor_describe(client, id).acknowledged == 1);
+}
+
+static void test_open_commit_holds_its_place_and_delays_a_dead_letter(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(client, "a", "max-length=1 overflow=reject-publish-dlx");
+    send("a", 0);
+    send("q", 0);
+    assert_int_equal(commit(), 0);
+    test_consume(r, client, id, 1);
+    test_receiver_expect(r, 1);
+    send("a", 1);
+    lose_queue("lost");
+    start_commit();
+    router_fixture_run(&f, 4000);
+    test_publish(p, "a", 1);
+    router_fixture_run(&f, 1000);
+    assert_true(result == PENDING && p->completed == 0);
+    test_publisher_confirm(p); /* The abort frees the place. */
+    assert_int_equal(ready(id), 1);
+}
+
 static void on_initialized(struct transaction_req *req, int status)
 {
     (void)req;
@@ -295,6 +372,9 @@ int main(void)
         TEST(test_lost_lease_fails_the_commit),
         TEST(test_aborted_id_is_not_a_duplicate),
         TEST(test_transient_queue_follows_the_decision),
+        TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
+        TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
+        TEST(test_open_commit_holds_its_place_and_delays_a_dead_letter),
         TEST(test_client_cannot_fence_the_nodes_ids),
         cmocka_unit_test(test_killed_node_leaves_all_or_nothing),
     };
