@@ -377,6 +377,10 @@ static void end_log(struct part *p)
         append_one(p, (struct log_entry){1, 1, LOG_CHANGE, configuration_of(p)});
     for (size_t i = 0; i < p->replay.transactions.count; i++)
         append_marker(p, p->replay.transactions.items[i]);
+    const struct commit *commits = (const struct commit *)(const void *)p->builder->commits.data;
+    for (size_t i = 0; p->source != NULL && i < p->builder->commits.size / sizeof *commits; i++)
+        if (commits[i].source_group == p->source->id)
+            replay_commit_prepared(&p->replay, commits[i].producer_id);
     append_gap(p);
     p->index = log_last_index(p->log) + 1;
     p->term = log_last_term(p->log) + 1;

@@ -198,14 +198,14 @@ static int define_topic(struct definition *d, const struct topic_meta *source)
     const struct topic_meta *coordinators = metadata_topic(d->archived, TRANSACTIONS_TOPIC);
     job->source_groups = allocate(d, (source->partition_count + 1) * sizeof *job->source_groups);
     job->topic = define_partitions(d, source);
-    if (source->queue_id != 0)
-        return 0;
-    job->topic->name = copy_text(d, d->query->name);
-    job->topic->owner = copy_text(d, source->owner);
     job->n_transaction_groups = coordinators != NULL ? coordinators->partition_count : 0;
     job->transaction_groups = allocate(d, job->n_transaction_groups * sizeof *job->transaction_groups);
     for (size_t i = 0; i < job->n_transaction_groups; i++)
         job->transaction_groups[i] = coordinators->partitions[i].raft_group_id;
+    if (source->queue_id != 0)
+        return 0;
+    job->topic->name = copy_text(d, d->query->name);
+    job->topic->owner = copy_text(d, source->owner);
     return define_topic_settings(d, source);
 }
 

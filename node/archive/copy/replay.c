@@ -73,6 +73,19 @@ static int restore_queues(struct replay *r, ProtobufCBinaryData state)
     return queue_table_apply(&r->queues, s.table, s.table_size, NULL, NULL);
 }
 
+void replay_commit_prepared(struct replay *r, int64_t producer_id)
+{
+    const struct queue_state *q = queue_table_find(&r->queues, r->queue_id);
+    const struct range *range;
+    for (int64_t offset = 0; q != NULL && (range = range_set_from(&q->open, offset)) != NULL;) {
+        const struct operation op = {OPERATION_SETTLE, q->id,
+                                     .settle = {range->first, range->end, TOTAL_ACKNOWLEDGED}};
+        offset = range->end;
+        if (range->prepared_by == (uint64_t)producer_id + 1)
+            (void)queue_table_execute(&r->queues, &op);
+    }
+}
+
 /* A message that was being redriven continues the wait that the redrive interrupted. */
 static void release(struct range *r)
 {

@@ -43,6 +43,9 @@ void replay_close(struct replay *r);
 int replay_snapshot(struct replay *r, struct slice record);
 int replay_entries(struct replay *r, const struct log_entry *entries, unsigned count);
 
+/* Settles the wanted queue's leases whose acknowledgements the producer has prepared. */
+void replay_commit_prepared(struct replay *r, int64_t producer_id);
+
 /* Appends the packed PartitionState of a copy. It has no producers, and no queue other than the wanted one,
  * whose id becomes `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is
  * that of the archived leader's log. */

@@ -6,6 +6,7 @@
 #include "node/partition/removal/removal.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/admin/copy.h"
+#include "node/service/queues/queue_transaction.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
@@ -413,6 +414,48 @@ static void test_attached_and_dead_letter_queues_are_restored(void **state)
     test_receiver_close(&receiver);
 }
 
+static void on_committed(void *data, int status, const char *text)
+{
+    (void)text;
+    *(struct call_outcome *)data = (struct call_outcome){true, status};
+}
+
+static void test_queue_transaction_without_its_markers_is_restored_as_decided(void **state)
+{
+    (void)state;
+    static struct test_receiver receivers[NODES];
+    static const char *const names[NODES] = {"a", "b", "c"}, *const copies[NODES] = {"x", "y", "z"};
+    struct call_outcome outcome = {0};
+    struct queue_transaction *t = queue_transaction_create(
+        &visitor.session,
+        &(struct queue_transaction_options){VHOST_DEFAULT, &outcome, .committed = on_committed});
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    for (unsigned i = 0; i < NODES; i++) {
+        uint64_t id = visitor_declare(&visitor, names[i], "");
+        test_publish(&publisher, names[i], 1);
+        test_consume(&receivers[i], &visitor, id, 1);
+        test_receiver_expect(&receivers[i], 1);
+        queue_transaction_settle(t, receivers[i].receiver, receivers[i].messages[0].ref, OUTCOME_DONE);
+        const struct record record = {.value = (const unsigned char *)"\0\0\0\11", .value_size = 4};
+        queue_transaction_send(t, &(struct publication){"", names[i], .record = record});
+        rpc_set_request_handler(cluster->nodes[i]->rpc, RPC_REQUEST_WRITE_MARKERS, NULL, NULL);
+    }
+    queue_transaction_commit(t);
+    sim_run_for(cluster->sim, 1000 * MS);
+    queue_transaction_destroy(t); /* The router must not acknowledge the messages itself. */
+    int64_t at_ms = await_moment();
+    uint64_t acknowledged = 0;
+    for (unsigned i = 0; i < NODES; i++) {
+        acknowledged += visitor_describe(&visitor, queue_id(names[i])).acknowledged;
+        test_receiver_close(&receivers[i]);
+        restore(VHOST_DEFAULT, names[i], copies[i], at_ms);
+        expect_messages(copies[i], (unsigned[]){9}, 1);
+        test_receiver_close(&receiver);
+    }
+    assert_in_range(acknowledged, 1, NODES - 1);
+    publisher_destroy(publisher.publisher);
+}
+
 /* ---- failures ---- */
 
 static void slow_down_bucket(void)
@@ -564,6 +607,7 @@ int main(void)
         TEST(test_topic_with_reclaimed_segments_keeps_its_offsets),
         TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica),
         TEST(test_attached_and_dead_letter_queues_are_restored),
+        TEST(test_queue_transaction_without_its_markers_is_restored_as_decided),
         TEST(test_job_resumes_after_power_failures),
         TEST(test_job_that_ends_early_leaves_nothing),
     };
