@@ -2,7 +2,8 @@
  * queues and through any failure (decision 156). It serves JMS, STOMP and the class `tx` of AMQP 0-9-1.
  *
  * It only collects them until the commit, so a slow client holds up no queue. The commit then runs one
- * transaction of the transaction coordinator (docs/internals/transactions.md).
+ * transaction of the transaction coordinator (docs/internals/transactions.md). The parts for transient queues
+ * follow its decision, and the result is ERR_OUTCOME_UNKNOWN if one of them fails.
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service. */
 #ifndef SERVICE_QUEUES_QUEUE_TRANSACTION_H
@@ -21,7 +22,8 @@ struct queue_transaction_options {
      *   0                     Everything has taken effect, and no failure can undo it.
      *   ERR_OUTCOME_UNKNOWN   Everything or nothing takes effect. The frontend must not report a rollback.
      *   any other error       Nothing has taken effect, as after queue_transaction_rollback. The errors are
-     *                         those of struct publish_result, and ERR_LEASE_LOST.
+     *                         those of struct publish_result, ERR_LEASE_LOST, and
+     *                         ERR_TRANSACTION_FAILED after a timeout.
      * `message` explains an error, is never NULL, and is valid during the call. */
     void (*committed)(void *data, int status, const char *message);
     /* Reports, before a successful `committed`, each mandatory message that has no route. If it is NULL, such
