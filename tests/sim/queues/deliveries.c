@@ -2,7 +2,7 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
-#include "tests/sim/queues/transactors.h"
+#include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
 #include "tests/sim/queues/replay.h"
-#include "tests/sim/queues/transactors.h"
+#include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <string.h>
 

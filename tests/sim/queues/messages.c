@@ -6,7 +6,7 @@
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/plan.h"
-#include "tests/sim/queues/transactors.h"
+#include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

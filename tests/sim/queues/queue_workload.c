@@ -12,8 +12,8 @@
 #include "tests/sim/queues/publishers.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/taps.h"
-#include "tests/sim/queues/transactors.h"
 #include "tests/sim/queues/workers.h"
+#include "tests/sim/transactions/transactors.h"
 #include <stdio.h>
 
 enum { LOCAL_PUBLISHERS = 2, REMOTE_PUBLISHERS = 2, WORKERS_PER_MACHINE = 2, STAFFING_MS = 100 };

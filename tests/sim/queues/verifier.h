@@ -6,7 +6,7 @@
  *   holders.h   the credit of each holder, and the reasons for which it may lose its leases (4, 9)
  *   observers.h searches, tails and lists of consumers, compared with the replayed fates (10, 11)
  *   policies.h  the values that each node derives from the policies (13)
- *   transactors.h  the atomicity of queue transactions (14)
+ *   ../transactions/transactors.h   the atomicity of queue transactions (14)
  *   taps.h      the connection to the engines, which also compares the replicas (8)
  *
  * The checkers keep their state outside the nodes, and report violations to the history. */

@@ -1,4 +1,4 @@
-#include "tests/sim/queues/transactors.h"
+#include "tests/sim/transactions/transactors.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_transaction.h"
 #include "proto/util/memory.h"

@@ -3,8 +3,8 @@
  * - A transaction that was rolled back or has failed stores no message and acknowledges none.
  * - Once any part of a transaction has taken effect, none of its leases ends without its acknowledgement, and
  *   all of its messages reach their queues. */
-#ifndef SIM_QUEUES_TRANSACTORS_H
-#define SIM_QUEUES_TRANSACTORS_H
+#ifndef SIM_TRANSACTIONS_TRANSACTORS_H
+#define SIM_TRANSACTIONS_TRANSACTORS_H
 
 #include "tests/sim/queues/messages.h"
 #include "tests/sim/queues/publishers.h"
