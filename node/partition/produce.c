@@ -6,7 +6,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
-#include "node/partition/chain.h"
+#include "node/partition/producers/chain.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>

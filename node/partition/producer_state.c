@@ -4,7 +4,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
-#include "node/partition/chain.h"
+#include "node/partition/producers/chain.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

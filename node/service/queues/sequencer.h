@@ -2,8 +2,8 @@
  * atomically, at consecutive offsets, and once, even if the client sends it again through another node
  * (decision 160). Messages are checked and charged like those of a publisher (publisher.h).
  *
- * The partition remembers the last group of each name (node/partition/chain.h). What a duplicate is depends
- * on the topic:
+ * The partition remembers the last group of each name (node/partition/producers/chain.h). What a duplicate is
+ * depends on the topic:
  *
  *   with dedup.window.ms   any group whose id is not above the last one; such a sequencer is *strict*
  *   otherwise              after a reconnect, the groups up to the one with the last id and fingerprint

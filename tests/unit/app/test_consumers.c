@@ -7,9 +7,9 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/amqp_client.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_clients.h"
-#include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -9,8 +9,8 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/amqp_client.h"
 #include "tests/unit/support/kafka_client.h"
-#include "tests/unit/support/nats_client.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
 #include <stdarg.h>

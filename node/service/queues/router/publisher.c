@@ -13,8 +13,8 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
 #include "node/service/pools.h"
-#include "node/service/queues/router/diversion.h"
 #include "node/service/queues/router/publish_check.h"
+#include "node/service/queues/router/topics/diversion.h"
 #include "node/service/sns/fifo_claim.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

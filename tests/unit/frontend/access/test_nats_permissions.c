@@ -2,8 +2,8 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "proto/nats/operation.h"
-#include "tests/unit/support/nats_client.h"
 #include "tests/unit/support/permissions/rights.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

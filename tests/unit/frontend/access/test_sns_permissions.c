@@ -2,7 +2,7 @@
 #include "node/frontend/sqs/service.h"
 #include "node/service/sns/topics.h"
 #include "tests/unit/support/permissions/rights.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

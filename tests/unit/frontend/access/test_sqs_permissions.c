@@ -1,7 +1,7 @@
 /* Tests the rights of every action of SQS; see support/permissions/rights.h. */
 #include "node/frontend/sqs/service.h"
 #include "tests/unit/support/permissions/rights.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #include "tests/unit/support/amqp_node.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <errno.h>
 #include <netinet/in.h>
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_FRONTEND_NATS_HELPER_CONSUMERS_H
 #define TESTS_FRONTEND_NATS_HELPER_CONSUMERS_H
 
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"

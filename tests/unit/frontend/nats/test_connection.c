@@ -2,7 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
 #include "node/app/node_internal.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/keys/secure_config.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Tests push consumers on three simulated nodes, with one subscriber at each. */
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"

@@ -2,7 +2,7 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>

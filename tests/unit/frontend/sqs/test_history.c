@@ -4,7 +4,7 @@
 #include "node/env/env_ops.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Sends, receives and settles messages on three simulated nodes. Each request goes to the next node. */
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 
 #include "node/frontend/sqs/messages/message.h"
 #include "node/frontend/sqs/messages/text.h"

@@ -2,8 +2,8 @@
  * protocols. */
 #include "node/security/access_policy.h"
 #include "proto/error.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_fixture.h"
-#include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 #include "node/service/access/access_admin.h"
 #include "proto/queue/death.h"
 #include "tests/unit/support/access_node.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_fixture.h"
-#include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Tests what all SQS actions share: the checks of a request, errors, names and limits. */
 #include "node/frontend/sqs/call.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -7,7 +7,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Builds the rules with which the tests of permissions run; see rights.h. */
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
-#include "node/service/queues/router/diversion.h"
 #include "node/service/queues/router/receiver_internal.h"
+#include "node/service/queues/router/topics/diversion.h"
 #include "node/service/queues/router/transactions/commit.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "node/base/assert.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <jansson.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

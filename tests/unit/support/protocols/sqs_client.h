@@ -5,8 +5,8 @@
  *     assert_string_equal(sqs_client_call(&c, "CreateQueue", "{'QueueName': '%s'}", name), "");
  *     ... c.output ...
  *     sqs_client_close(&c); */
-#ifndef UNIT_SUPPORT_SQS_CLIENT_H
-#define UNIT_SUPPORT_SQS_CLIENT_H
+#ifndef UNIT_SUPPORT_PROTOCOLS_SQS_CLIENT_H
+#define UNIT_SUPPORT_PROTOCOLS_SQS_CLIENT_H
 
 #include "node/frontend/common/http/http.h"
 #include "tests/unit/support/local_nodes.h"

@@ -5,8 +5,8 @@
  * The batch header holds both. The epoch and the last sequence number are the mark, so the producer table
  * replicates, limits and expires it like any other producer's state. The base offset, until the leader
  * replaces it, is that of the previous record, or -1. Only nodes append such batches. */
-#ifndef PARTITION_CHAIN_H
-#define PARTITION_CHAIN_H
+#ifndef PARTITION_PRODUCERS_CHAIN_H
+#define PARTITION_PRODUCERS_CHAIN_H
 
 #include "node/partition/produce_req.h"
 #include <inttypes.h>

@@ -3,7 +3,7 @@
  * Every request must get a well-formed response, and the node must still work afterwards. */
 #include "node/base/assert.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

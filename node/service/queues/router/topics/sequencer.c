@@ -4,8 +4,8 @@
 #include "node/service/queues/sequencer.h"
 
 #include "node/env/sabotage.h"
-#include "node/partition/chain.h"
-#include "node/service/queues/router/diversion.h"
+#include "node/partition/producers/chain.h"
+#include "node/service/queues/router/topics/diversion.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <sodium.h>

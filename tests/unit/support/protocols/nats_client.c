@@ -1,5 +1,5 @@
 /* Implements the NATS test client. */
-#include "tests/unit/support/nats_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include <setjmp.h>

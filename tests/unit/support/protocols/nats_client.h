@@ -1,7 +1,7 @@
 /* A minimal NATS client for tests. It sends text unchanged, valid or not. Calls that wait run the event loop,
  * and fail the test on an unexpected result. */
-#ifndef UNIT_SUPPORT_NATS_CLIENT_H
-#define UNIT_SUPPORT_NATS_CLIENT_H
+#ifndef UNIT_SUPPORT_PROTOCOLS_NATS_CLIENT_H
+#define UNIT_SUPPORT_PROTOCOLS_NATS_CLIENT_H
 
 #include "proto/bytes.h"
 #include "tests/unit/support/local_nodes.h"

@@ -1,5 +1,5 @@
 /* Plays the part of the HTTP server for the SQS frontend; see sqs_client.h. */
-#include "tests/unit/support/sqs_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
