@@ -6,13 +6,16 @@ import asyncio
 import base64
 import collections
 import json
+import queue as queues
 import subprocess
+import urllib.parse
 import urllib.request
 
 import boto3
 import confluent_kafka
 import nats
 import pika
+import stomp
 
 from install import CACHE
 
@@ -223,6 +226,46 @@ class Http(Adapter):
             yield from_json(fields, "value")
 
 
+class StompError(Exception):
+    pass
+
+
+class Stomp(Adapter, stomp.ConnectionListener):
+    name = "STOMP"
+    added_headers = ("delivery-mode",)
+    FRAME_HEADERS = "subscription message-id destination content-length priority timestamp expires persistent".split()
+
+    def open(self):
+        self.attach(self.name)
+        self.messages, self.responses = queues.Queue(), queues.Queue()
+        self.on_message, self.on_receipt, self.on_error = self.messages.put, self.responses.put, self.responses.put
+        self.connect()
+        self.connection.subscribe("/queue/" + self.name, "1")
+
+    def connect(self):
+        url = urllib.parse.urlsplit(self.address("STOMP_URL"))
+        self.connection = stomp.Connection12([(url.hostname, url.port)], auto_decode=False)
+        self.connection.set_listener("", self)
+        self.connection.connect(wait=True)
+
+    def send(self, message, queue):
+        self.connection.send("/queues/" + queue, message.body, headers=headers_with_key(message), receipt="1")
+        if (frame := self.responses.get(timeout=TIMEOUT_S)).cmd == "ERROR":
+            self.connect()
+            raise StompError(frame.headers["receipt-id"], frame.headers["message"])
+
+    def receive(self):
+        try:
+            frame = self.messages.get(timeout=1)
+        except queues.Empty:
+            return []
+        headers = {name: value for name, value in frame.headers.items() if name not in self.FRAME_HEADERS}
+        return [Message(frame.body, headers.pop("JMSXGroupID", None), headers)]
+
+    def close(self):
+        self.connection.disconnect()
+
+
 class Sqs(Adapter):
     name = "SQS"
     added_headers = ("message-id",)
@@ -251,4 +294,4 @@ class Sqs(Adapter):
             yield Message(body, fields["Attributes"].get("MessageGroupId"), headers)
 
 
-ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Jms, Http, Sqs]  # The first creates the topic.
+ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Jms, Stomp, Http, Sqs]  # The first creates the topic.

@@ -9,7 +9,7 @@ import botocore.exceptions
 import nats.js.errors
 import pika.exceptions
 
-from adapters import TIMEOUT_S, TOPIC, Message
+from adapters import TIMEOUT_S, TOPIC, Message, StompError
 
 SUBJECT = TOPIC + "-value"
 FIELD = "quantity"
@@ -21,6 +21,7 @@ ERRORS = {
     "NATS": (nats.js.errors.BadRequestError, lambda e: (e.err_code, e.description), 10003),
     "native": (subprocess.CalledProcessError, lambda e: (e.returncode, e.stderr.decode()), 1),
     "AMQP": (pika.exceptions.ChannelClosedByBroker, lambda e: (e.reply_code, e.reply_text), 406),
+    "STOMP": (StompError, lambda e: e.args, "1"),
     "HTTP": (urllib.error.HTTPError, lambda e: (e.code, json.load(e)["detail"]), 422),
     "SQS": (botocore.exceptions.ClientError, lambda e: (e.response["Error"]["Code"], str(e)), "InvalidParameterValue"),
 }
