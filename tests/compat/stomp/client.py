@@ -342,6 +342,12 @@ def access_control():
     rejected(lambda: eve().send("/queue/q", "a"), "lacks the right")
     owner.subscribe("/topic/news", "s", headers=name)
     owner.expect("kept")
+    rejected(lambda: eve().subscribe("/topic/news", "s"), "lacks the right")
+    guest = user("guest", topic, "--operation create --prefix --queue amq.gen-", "--operation create --operation write --queue inbox")()
+    guest.subscribe("/topic/news", "s")
+    guest.send("/queue/inbox", "created", headers={"reply-to": "/temp-queue/replies"})
+    owner.send("/topic/news", "public")
+    guest.expect("public")
 
 
 COMMON = [versions, headers, acknowledgements, prefetch, topics, virtual_topic, durable_subscription, queue_selector, exclusive_consumer,
