@@ -106,7 +106,6 @@ struct amqp1_session {
     uint16_t channel;
     bool is_ending, has_remote_end;
     struct list links;
-    size_t charged_bytes;
 
     struct publisher *publisher; /* NULL before the first message. */
     struct list pending;         /* The messages that the publisher has not reported. */

@@ -1,5 +1,6 @@
 /* Links on which the client receives: from a receiver, a browser or a stream reader. */
 #include "node/frontend/amqp1/connection.h"
+#include "node/service/destinations/address.h"
 #include "node/service/destinations/browser.h"
 #include "node/service/queues/stream_reader.h"
 #include "proto/amqp/arguments.h"
@@ -38,6 +39,7 @@ struct amqp1_consumer {
     struct list deliveries;
     unsigned planned;   /* The deliveries that belong to transactions. */
     unsigned untracked; /* Pre-settled deliveries that Proton may still hold. */
+    unsigned abandoned; /* Deliveries of a stopped link, which Proton holds until the client detaches it. */
     uint64_t next_tag;
     size_t unwritten_bytes; /* The link's part of the connection's. */
     size_t fed_bytes;       /* The part of the link's buffer that Proton has got. */
@@ -432,11 +434,6 @@ static void open_receiver(struct amqp1_link *l)
     receiver_set_name(k->receiver, name, strnlen(name, QUEUE_NAME_MAX));
 }
 
-static bool is_queue(const struct destination *d)
-{
-    return d->kind == DESTINATION_QUEUE || d->kind == DESTINATION_TEMPORARY_QUEUE;
-}
-
 static void on_subscribed(struct destination_req *req, int status)
 {
     struct amqp1_link *l = amqp1_link_resume(req, status);
@@ -471,7 +468,7 @@ static void on_subscribed(struct destination_req *req, int status)
                                                                         .opened = on_opened,
                                                                         .deliver = on_stream_record,
                                                                         .ended = on_ended});
-    } else if (k->is_copy && k->options.destination != NULL && is_queue(&l->destination)) {
+    } else if (k->is_copy && k->options.destination != NULL && destination_is_queue(&l->destination)) {
         k->is_presettled = true;
         k->browser = browser_open(
             session, &(struct browser_options){s->queue_id, s->selector, l, on_delivery, on_ended});
@@ -484,7 +481,7 @@ static void on_subscribed(struct destination_req *req, int status)
 static void subscribe(struct amqp1_link *l)
 {
     struct subscription_options *o = &l->consumer->options;
-    if (o->destination != NULL && is_queue(o->destination)) {
+    if (o->destination != NULL && destination_is_queue(o->destination)) {
         o->is_durable = o->is_shared = false;
         if (o->is_no_local) {
             amqp1_link_fail(l, "amqp:not-implemented", "the no-local filter applies only to a topic");
@@ -618,14 +615,20 @@ void amqp1_outgoing_stop(struct amqp1_link *l)
     for (struct list *node = k->deliveries.next; node != &k->deliveries;) {
         struct amqp1_delivery *d = LIST_ITEM(node, struct amqp1_delivery, node);
         node = node->next;
-        bool was_sent = d->pn == NULL || (d->pn != partial && !pn_delivery_buffered(d->pn));
-        if (d->pn != NULL)
+        bool was_sent = d->pn == NULL || d->pn != partial;
+        bool was_written = d->pn == NULL || !pn_delivery_buffered(d->pn);
+        if (d->pn != NULL) {
             pn_delivery_set_context(d->pn, NULL);
+            k->abandoned++;
+            l->connection->deliveries++;
+        }
         d->pn = NULL;
         if (d->planned != 0)
             continue;
         if (!was_sent)
             settle(d, OUTCOME_UNSENT, NULL);
+        else if (!was_written) /* It may still precede the detach. */
+            settle(d, OUTCOME_RELEASE, NULL);
         else if (l->is_orderly && k->default_outcome != OUTCOME_RETRY)
             settle(d, k->default_outcome, NULL);
         else
@@ -680,14 +683,12 @@ void amqp1_outgoing_detach(struct amqp1_link *l)
 {
     struct amqp1_consumer *k = l->consumer;
     amqp1_write(l->connection);
-    /* Proton keeps a message that it could not send, and its link, until the session ends. */
+    /* Proton keeps a message that it could not send, and its link, until the connection closes. */
     if (!has_written_all(l)) {
         size_t bytes = l->charged_bytes + (size_t)pn_link_queued(l->pn) * l->connection->slot_bytes;
         fair_hold_set(&l->connection->memory, l->connection->memory.amount + bytes);
-        l->session->charged_bytes += bytes;
     }
-    l->connection->deliveries -= k->untracked;
-    k->untracked = 0;
+    l->connection->deliveries -= k->untracked + k->abandoned;
     set_unwritten(l, 0);
     list_remove(&l->busy_node);
 }

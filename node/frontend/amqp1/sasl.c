@@ -79,7 +79,7 @@ static void admit(struct amqp1_connection *c)
     if (login_admit(&c->base.login) == 0)
         conclude(c, SASL_OK, (struct sasl_text){0});
     else
-        reject(c, "the client must log in with a password, a token or a certificate");
+        reject(c, "the client must log in over TLS, with a password, a token or a certificate");
 }
 
 static void check_plain(struct amqp1_connection *c, struct sasl_text response)

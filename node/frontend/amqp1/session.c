@@ -13,6 +13,7 @@ enum {
     OPEN_HOSTNAME = 1,
     OPEN_DESIRED = 8,
     FLOW_HANDLE = 4,
+    SESSION_BYTES = sizeof(struct amqp1_session) + AMQP1_ENDPOINT_BYTES,
     CONNECTION_BYTES = 48 * 1024, /* Proton's transport and its first buffers. */
 };
 
@@ -125,13 +126,12 @@ static struct amqp1_session *find_session(struct amqp1_connection *c, uint16_t c
 
 static void handle_begin(struct amqp1_connection *c, const struct amqp1_frame *frame)
 {
-    size_t bytes = sizeof(struct amqp1_session) + AMQP1_ENDPOINT_BYTES;
     if (frame->fields[0].code != 0) {
         amqp1_fail(c, "amqp:not-allowed", "begin responds to a session that the node has not begun");
     } else if (c->session_count > pn_transport_get_channel_max(c->driver.transport)) {
         amqp1_fail(c, "amqp:resource-limit-exceeded", "this connection has reached the limit of %u sessions",
                    c->session_count);
-    } else if (!amqp1_charge(c, bytes)) {
+    } else if (!amqp1_charge(c, SESSION_BYTES)) {
         amqp1_fail(c, "amqp:resource-limit-exceeded", "the memory for sessions is used up" POOL_ADVICE);
     } else if (amqp1_feed(c, frame->bytes.data, frame->bytes.size)) {
         pn_event_t *event = amqp1_next_event(c, PN_SESSION_REMOTE_OPEN);
@@ -140,10 +140,8 @@ static void handle_begin(struct amqp1_connection *c, const struct amqp1_frame *f
             return;
         }
         struct amqp1_session *s = memory_alloc(sizeof(*s));
-        *s = (struct amqp1_session){.connection = c,
-                                    .pn = pn_event_session(event),
-                                    .channel = frame->channel,
-                                    .charged_bytes = bytes};
+        *s =
+            (struct amqp1_session){.connection = c, .pn = pn_event_session(event), .channel = frame->channel};
         list_init(&s->links);
         list_init(&s->pending);
         list_push(&c->sessions, &s->node);
@@ -169,7 +167,7 @@ static void destroy_session(struct amqp1_session *s)
 {
     struct amqp1_connection *c = s->connection;
     amqp1_incoming_close(s);
-    amqp1_refund(c, s->charged_bytes);
+    amqp1_refund(c, SESSION_BYTES);
     c->session_count--;
     c->ending_sessions -= s->is_ending;
     list_remove(&s->node);

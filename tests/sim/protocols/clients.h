@@ -12,6 +12,10 @@ struct amqp_clients *amqp_clients_create(struct message_history *h, struct env *
 /* Returns true once the lasting queues exist. Messages are published only with `has_started`. */
 bool amqp_clients_step(struct amqp_clients *c, bool has_started);
 
+/* A producer, a transactional mover and a consumer of AMQP 1.0. The result is NULL in most runs. */
+struct amqp1_clients *amqp1_clients_create(struct message_history *h, struct env *env);
+void amqp1_clients_step(struct amqp1_clients *all);
+
 /* Creates the stream and its pull consumer, publishes to it, fetches batches, and reads it with push
  * consumers. */
 struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas);

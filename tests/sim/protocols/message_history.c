@@ -20,6 +20,7 @@ static const char *const names[DESTINATIONS] = {"the work queue",
                                                 "the Pulsar subscription",
                                                 "the queue of STOMP",
                                                 "the durable subscription of STOMP",
+                                                "the queue of AMQP 1.0",
                                                 "the raw subscription of SNS",
                                                 "the filtered subscription of SNS"};
 

@@ -28,9 +28,10 @@ enum destination {
     TO_SHIPPING,
     TO_PULL_CONSUMER,
     TO_PUSH_CONSUMER,
-    TO_PULSAR,           /* The subscription of a topic that only Pulsar's clients use. */
+    TO_PULSAR, /* The subscription of a topic that only Pulsar's clients use. */
     TO_STOMP_QUEUE,
     TO_STOMP_SUBSCRIPTION,
+    TO_JMS,              /* The second of two queues that only AMQP 1.0 clients use. */
     TO_RAW_SUBSCRIPTION, /* The queues of the SNS topic. */
     TO_FILTERED_SUBSCRIPTION,
     DESTINATIONS

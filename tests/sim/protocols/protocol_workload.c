@@ -7,6 +7,7 @@ struct protocol_workload {
     struct message_history history;
     struct cluster_observer next_observer;
     struct amqp_clients *amqp;
+    struct amqp1_clients *amqp1;
     struct nats_client *nats;
     struct stomp_client *stomp;
     struct ordering_client *ordering;
@@ -45,6 +46,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->history.cluster = cluster;
     w->history.history = workload->history;
     w->amqp = amqp_clients_create(&w->history, env);
+    w->amqp1 = amqp1_clients_create(&w->history, env);
     w->nats = nats_client_create(&w->history, env, workload->replicas);
     w->stomp = stomp_client_create(&w->history, env);
     w->ordering = ordering_client_create(&w->history, env, workload->replicas);
@@ -73,6 +75,7 @@ void protocol_workload_step(struct protocol_workload *w)
     if (w == NULL || !w->has_started)
         return;
     amqp_clients_step(w->amqp, true);
+    amqp1_clients_step(w->amqp1);
     nats_client_step(w->nats, true);
     stomp_client_step(w->stomp);
     ordering_client_step(w->ordering, true);

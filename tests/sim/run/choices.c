@@ -254,7 +254,7 @@ bool run_has_protocols(const struct run_options *o)
         return true;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_FIFO_DUPLICATE_ROUTED, SABOTAGE_SUBSCRIPTION_SKIPPED) ||
-               o->sabotage == SABOTAGE_STOMP_RECEIPT_EARLY ||
+               o->sabotage == SABOTAGE_STOMP_RECEIPT_EARLY || o->sabotage == SABOTAGE_AMQP1_ACCEPTED_EARLY ||
                (is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
                 !is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED));
     return !run_has_queues(o) && !run_has_subjects(o) && !run_is_secure(o) && o->seed / 3 % 3 != 0 &&

@@ -1,0 +1,401 @@
+/* Tests the connections, links, limits and logins of AMQP 1.0 on simulated nodes. */
+#include "node/app/node_internal.h"
+#include "node/frontend/amqp1/connection.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/amqp_node.h"
+#include "tests/unit/support/keys/secure_config.h"
+#include "tests/unit/support/protocols/amqp1_client.h"
+#include "tests/unit/support/sasl_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define SEND(kind, ...)    amqp1_wire_frame(out, AMQP1_##kind, NULL, __VA_ARGS__)
+#define EXPECT(kind, part) amqp1_client_expect(c, AMQP1_##kind, part)
+#define D(kind)            ((uint64_t)AMQP1_##kind)
+
+enum { SENDER, RECEIVER, COORDINATOR, OTHER };
+
+static struct amqp_node node;
+static struct access_node secured;
+static struct amqp1_client client, *const c = &client;
+static struct bytes *const out = &client.out;
+static uint32_t next_id;
+
+static void reconnect(void)
+{
+    amqp1_client_close(c);
+    amqp1_client_connect(c, node.cluster.env, amqp_node_port(&node), NULL);
+    next_id = 0;
+}
+
+/* Attaches SENDER and RECEIVER to the queue "q". */
+static void restart(uint32_t credit)
+{
+    reconnect();
+    amqp1_wire_start(out, "test", 0);
+    amqp1_wire_attach(out, SENDER, false, "q");
+    amqp1_wire_attach(out, RECEIVER, true, "q");
+    amqp1_wire_flow(out, RECEIVER, 0, credit, false);
+    EXPECT(ATTACH, "");
+    EXPECT(ATTACH, "");
+}
+
+static int set_up(void **state)
+{
+    amqp_node_open(&node, *state != NULL ? 3 : 1, NULL);
+    restart(0);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    amqp1_client_close(c);
+    if (node.cluster.nodes[0] != NULL) {
+        run_loop_for(node.cluster.env, 100);
+        assert_int_equal(local_nodes_metric(&node.cluster, 0, "flotilla_amqp1_links"), 0);
+        assert_int_equal(node.cluster.nodes[0]->server.requests_bytes, 0);
+    }
+    amqp_node_close(&node);
+    return 0;
+}
+
+static void send_message(const char *body)
+{
+    amqp1_wire_send(out, SENDER, next_id++, 0, amqp_text_of(body));
+    EXPECT(DISPOSITION, "@accepted");
+}
+
+static uint32_t ready_messages(void)
+{
+    return amqp_client_count(&node.client, "q");
+}
+
+static void test_transfer_without_quorum_is_not_accepted(void **state)
+{
+    (void)state;
+    send_message("first");
+    local_nodes_stop_node(&node.cluster, 1, false);
+    local_nodes_stop_node(&node.cluster, 2, false);
+    amqp1_wire_send(out, SENDER, next_id++, 0, amqp_text_of("second"));
+    SEND(DETACH, "[Io]", SENDER, true);
+    amqp1_client_expect_nothing(c, 300);
+    local_nodes_start_node(&node.cluster, 1);
+    EXPECT(DISPOSITION, "@accepted");
+    EXPECT(DETACH, "closed=true]");
+}
+
+static void test_close_waits_for_earlier_outcomes(void **state)
+{
+    (void)state;
+    send_message("first");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "first");
+    local_nodes_stop_node(&node.cluster, 1, false);
+    local_nodes_stop_node(&node.cluster, 2, false);
+    amqp1_wire_accept(out, 0, 0);
+    SEND(CLOSE, "[]");
+    amqp1_client_expect_nothing(c, 300);
+    local_nodes_start_node(&node.cluster, 1);
+    EXPECT(CLOSE, "[]");
+    assert_int_equal(ready_messages(), 0);
+}
+
+static void test_credit_limits_deliveries_and_drain_returns_the_rest(void **state)
+{
+    (void)state;
+    amqp_client_publish(&node.client, "", "q", "one");
+    amqp_client_publish(&node.client, "", "q", "two");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "one");
+    amqp1_client_expect_nothing(c, 200);
+    amqp1_wire_flow(out, RECEIVER, 1, 5, true);
+    EXPECT(TRANSFER, "two");
+    EXPECT(FLOW, "delivery-count=6, link-credit=0, drain=true");
+    send_message("three");
+    amqp1_client_expect_nothing(c, 200);
+    amqp_client_get(&node.client, "q", "three");
+}
+
+static void test_only_failures_and_lost_connections_use_attempts(void **state)
+{
+    (void)state;
+    send_message("m");
+    amqp1_wire_flow(out, RECEIVER, 0, 10, false);
+    EXPECT(TRANSFER, "first-acquirer=true");
+    SEND(DISPOSITION, "[oInoDL[]]", true, 0, true, D(RELEASED));
+    EXPECT(TRANSFER, "");
+    SEND(DISPOSITION, "[oInoDL[o]]", true, 1, true, D(MODIFIED), true);
+    EXPECT(TRANSFER, "delivery-count=1");
+    SEND(END, "[]");
+    EXPECT(END, "[]");
+    restart(1);
+    EXPECT(TRANSFER, "delivery-count=1");
+    restart(1);
+    EXPECT(TRANSFER, "delivery-count=2");
+    SEND(DISPOSITION, "[oInoDL[oo]]", true, 0, true, D(MODIFIED), true, true);
+    SEND(CLOSE, "[]");
+    EXPECT(CLOSE, "[]");
+    assert_int_equal(ready_messages(), 0);
+}
+
+static void test_parts_are_joined_unless_aborted_or_too_large(void **state)
+{
+    static char filler[100000];
+    (void)state;
+    SEND(TRANSFER, "[IIzIoo]", SENDER, 0, (size_t)1, "a", 0, false, true);
+    SEND(TRANSFER, "[Innnnnnnno]", SENDER, true);
+    amqp1_wire_frame(out, AMQP1_TRANSFER, &(struct bytes){(uint8_t[]){0, 0x53, 0x75}, 3, 3}, "[IIzIoo]",
+                     SENDER, 1, (size_t)1, "b", 0, false, true);
+    amqp1_wire_frame(out, AMQP1_TRANSFER, &(struct bytes){(uint8_t[]){0xa0, 2, 'o', 'k'}, 4, 4}, "[I]",
+                     SENDER);
+    EXPECT(DISPOSITION, "first=1, settled=true, state=@accepted");
+    amqp_client_get(&node.client, "q", "ok");
+    for (size_t size = 0; size <= AMQP1_MESSAGE_MAX; size += sizeof(filler))
+        amqp1_wire_frame(out, AMQP1_TRANSFER, &(struct bytes){(uint8_t *)filler, sizeof(filler), 0},
+                         "[IIzIoo]", SENDER, 2, (size_t)1, "c", 0, false, true);
+    EXPECT(DETACH, "message-size-exceeded");
+    assert_int_equal(ready_messages(), 0);
+}
+
+static void test_closed_session_window_holds_back_a_large_message(void **state)
+{
+    static char body[5 * AMQP1_CHUNK_BYTES];
+    (void)state;
+    memset(body, 'x', sizeof(body) - 1);
+    send_message(body);
+    send_message("next");
+    SEND(FLOW, "[IIIIIII]", 0, 2, 0, 100, RECEIVER, 0, 10);
+    EXPECT(TRANSFER, "more=true");
+    EXPECT(TRANSFER, "more=true");
+    amqp1_client_expect_nothing(c, 200);
+    SEND(FLOW, "[IIII]", 2, 100, 0, 100);
+    for (unsigned i = 2; i < 5; i++)
+        EXPECT(TRANSFER, "more=true");
+    EXPECT(TRANSFER, "delivery-id=0");
+    EXPECT(TRANSFER, "next");
+}
+
+static void test_detach_during_a_message_does_not_complete_it(void **state)
+{
+    static char body[5 * AMQP1_CHUNK_BYTES];
+    (void)state;
+    memset(body, 'x', sizeof(body) - 1);
+    send_message(body);
+    SEND(FLOW, "[IIIIIII]", 0, 1, 0, 100, RECEIVER, 0, 10);
+    EXPECT(TRANSFER, "more=true");
+    SEND(DETACH, "[Io]", RECEIVER, true);
+    EXPECT(DETACH, "");
+    SEND(FLOW, "[IIII]", 1, 100, 0, 100);
+    amqp1_client_expect_nothing(c, 200);
+    assert_int_equal(ready_messages(), 1);
+}
+
+static void test_transaction_outlives_its_consumer(void **state)
+{
+    (void)state;
+    send_message("in");
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_flow(out, RECEIVER, 0, 2, false);
+    for (uint64_t id = 1; id <= 2; id++) {
+        EXPECT(TRANSFER, id == 1 ? "in" : "delivery-count=1");
+        amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+        EXPECT(DISPOSITION, "@declared");
+        amqp1_wire_accept(out, (uint32_t)id - 1, id);
+        amqp1_wire_send(out, SENDER, next_id++, id, amqp_text_of(id == 1 ? "discarded" : "out"));
+        EXPECT(DISPOSITION, "outcome=@accepted");
+        if (id == 2) {
+            SEND(DETACH, "[Io]", RECEIVER, true);
+            EXPECT(DETACH, "closed=true]");
+        }
+        assert_int_equal(ready_messages(), 0);
+        amqp1_wire_control(out, COORDINATOR, next_id++, id, id == 1);
+        EXPECT(DISPOSITION, "state=@accepted");
+    }
+    amqp_client_get(&node.client, "q", "out");
+    assert_int_equal(ready_messages(), 0);
+}
+
+static void test_rejected_message_fails_its_transaction(void **state)
+{
+    struct bytes garbage = {0};
+    (void)state;
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+    amqp1_wire_send(out, SENDER, next_id++, 1, amqp_text_of("valid"));
+    EXPECT(DISPOSITION, "outcome=@accepted");
+    bytes_append(&garbage, "garbage", 7);
+    amqp1_wire_transfer(out, SENDER, next_id++, 1, &garbage);
+    EXPECT(DISPOSITION, "amqp:decode-error");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 1, false);
+    EXPECT(DISPOSITION, "amqp:transaction:rollback");
+    assert_int_equal(ready_messages(), 0);
+}
+
+static void attach_with_filter(const char *address, const char *descriptor, const char *value)
+{
+    SEND(ATTACH, "[SIonnDL[Snnnnnn{sDsS}]DL[]]", "filtered", OTHER, true, D(SOURCE), address, "f", descriptor,
+         value, D(TARGET));
+}
+
+static void test_unsupported_links_are_rejected(void **state)
+{
+    (void)state;
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:distributed-transactions");
+    EXPECT(DETACH, "XA");
+    attach_with_filter("q", "example:filter", "x");
+    EXPECT(ATTACH, "rcv-settle-mode=0, target=");
+    EXPECT(DETACH, "amqp:not-implemented");
+    amqp1_wire_attach(out, OTHER + 1, false, "/queues/missing");
+    EXPECT(DETACH, "amqp:not-found");
+    send_message("the other links still work");
+}
+
+static void test_stream_is_read_from_an_offset(void **state)
+{
+    (void)state;
+    amqp_client_declare(&node.client, "s", "x-queue-type=stream");
+    amqp_client_publish(&node.client, "", "s", "one");
+    amqp_client_publish(&node.client, "", "s", "two");
+    run_loop_for(node.cluster.env, 500);
+    attach_with_filter("s", "rabbitmq:stream-offset-spec", "first");
+    amqp1_wire_flow(out, OTHER, 0, 1, false);
+    EXPECT(TRANSFER, "one");
+    amqp1_client_expect_nothing(c, 200);
+    amqp1_wire_flow(out, OTHER, 1, 1, false);
+    EXPECT(TRANSFER, "two");
+}
+
+static void expect_close(const char *condition)
+{
+    EXPECT(CLOSE, condition);
+    restart(0);
+}
+
+static void test_frames_that_would_harm_proton_close_the_connection(void **state)
+{
+    static const char array[] = "\0\0\0\x18\2\0\0\0\0\x53\x18\xc0\x0b\1\xf0\0\0\0\5\x7f\xff\xff\xff\x40";
+    (void)state;
+    bytes_append(out, array, sizeof(array) - 1);
+    expect_close("framing-error");
+    SEND(BEGIN, "[nIIInnn[[[[[[[[[[[[[[[[[n]]]]]]]]]]]]]]]]]]", 0, 1, 1);
+    expect_close("framing-error");
+    bytes_put_u32(out, AMQP1_FRAME_MAX + 1);
+    expect_close("framing-error");
+    SEND(TRANSFER, "[Innnno]", SENDER, true);
+    expect_close("delivery id");
+    amqp1_wire_send(out, RECEIVER, 0, 0, amqp_text_of("m"));
+    expect_close("wrong link");
+    amqp1_wire_attach(out, SENDER, true, "q");
+    expect_close("handle-in-use");
+    SEND(BEGIN, "[nIII]", 0, 1, 1);
+    expect_close("illegal-state");
+    SEND(OPEN, "[S]", "again");
+    expect_close("illegal-state");
+}
+
+static void test_silent_client_is_closed(void **state)
+{
+    (void)state;
+    amqp1_client_expect_nothing(c, AMQP1_IDLE_TIMEOUT_MS - 1000);
+    run_loop_for(node.cluster.env, AMQP1_IDLE_TIMEOUT_MS / 2);
+    EXPECT(CLOSE, "idle timeout");
+}
+
+static void test_unknown_vhost_is_rejected(void **state)
+{
+    (void)state;
+    reconnect();
+    bytes_append(out, AMQP1_HEADER, AMQP1_HEADER_SIZE);
+    SEND(OPEN, "[SS]", "test", "vhost:missing");
+    EXPECT(OPEN, "connection-establishment-failed");
+    EXPECT(CLOSE, "amqp:not-found");
+}
+
+static void test_stopping_node_returns_messages_without_a_failure(void **state)
+{
+    (void)state;
+    send_message("m");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "");
+    local_nodes_stop_node(&node.cluster, 0, true);
+    EXPECT(CLOSE, "amqp:connection:forced");
+    local_nodes_start_node(&node.cluster, 0);
+    run_loop_for(node.cluster.env, 3000);
+    restart(1);
+    EXPECT(TRANSFER, "");
+    assert_null(strstr(c->text, "delivery-count=1"));
+}
+
+static void connect_secured(unsigned listener, const char *header)
+{
+    struct tls_context *tls = listener == TLS_LISTENER ? secure_client_context(secured.cluster.env) : NULL;
+    amqp1_client_close(c);
+    amqp1_client_connect(c, secured.cluster.env,
+                         secured.cluster.nodes[0]->listeners.items[listener].bind.port, tls);
+    tls_context_unref(tls);
+    bytes_append(out, header, AMQP1_HEADER_SIZE);
+}
+
+static void log_in(unsigned listener, const char *mechanism, const char *password, const char *outcome)
+{
+    char response[4096];
+    size_t size = (size_t)snprintf(response, sizeof(response), "%calice%c%s", 0, 0, password);
+    connect_secured(listener, AMQP1_SASL_HEADER);
+    EXPECT(SASL_MECHANISMS, listener == TLS_LISTENER ? "PLAIN" : "");
+    SEND(SASL_INIT, "[sz]", mechanism, size, response);
+    EXPECT(SASL_OUTCOME, outcome);
+}
+
+static void test_login_and_rights_are_required(void **state)
+{
+    (void)state;
+    secure_config_init(LISTENER_AMQP);
+    access_node_open(&secured, 0, secure_with_issuer);
+    connect_secured(TLS_LISTENER, AMQP1_HEADER);
+    amqp1_client_flush(c);
+    wire_wait_end(&c->wire);
+    log_in(TLS_LISTENER, "ANONYMOUS", "", "code=1");
+    log_in(TLS_LISTENER, "EXTERNAL", "", "code=1");
+    log_in(TLS_LISTENER, "PLAIN", "wrong", "code=1");
+    log_in(PLAINTEXT_LISTENER, "PLAIN", test_password("alice"), "code=1");
+    log_in(TLS_LISTENER, "PLAIN", secure_token(secured.cluster.env, "alice", 600), "code=0");
+    log_in(TLS_LISTENER, "PLAIN", test_password("alice"), "code=0");
+    amqp1_wire_start(out, "test", 0);
+    amqp1_wire_attach(out, SENDER, false, "q");
+    EXPECT(DETACH, "amqp:unauthorized-access");
+    amqp1_wire_attach(out, RECEIVER, true, "q");
+    EXPECT(DETACH, "amqp:unauthorized-access");
+    amqp1_client_close(c);
+    secure_config_close();
+    access_node_close(&secured);
+}
+
+#define ON_ONE_NODE(test)    cmocka_unit_test_setup_teardown(test, set_up, tear_down)
+#define ON_THREE_NODES(test) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, &node)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        ON_THREE_NODES(test_transfer_without_quorum_is_not_accepted),
+        ON_THREE_NODES(test_close_waits_for_earlier_outcomes),
+        ON_ONE_NODE(test_credit_limits_deliveries_and_drain_returns_the_rest),
+        ON_ONE_NODE(test_only_failures_and_lost_connections_use_attempts),
+        ON_ONE_NODE(test_parts_are_joined_unless_aborted_or_too_large),
+        ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
+        ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
+        ON_ONE_NODE(test_transaction_outlives_its_consumer),
+        ON_ONE_NODE(test_rejected_message_fails_its_transaction),
+        ON_ONE_NODE(test_unsupported_links_are_rejected),
+        ON_ONE_NODE(test_stream_is_read_from_an_offset),
+        ON_ONE_NODE(test_frames_that_would_harm_proton_close_the_connection),
+        ON_ONE_NODE(test_silent_client_is_closed),
+        ON_ONE_NODE(test_unknown_vhost_is_rejected),
+        ON_THREE_NODES(test_stopping_node_returns_messages_without_a_failure),
+        cmocka_unit_test(test_login_and_rights_are_required),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
