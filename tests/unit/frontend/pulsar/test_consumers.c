@@ -1,0 +1,512 @@
+/* Tests Pulsar's subscriptions and readers on three simulated nodes. */
+#include "proto/queue/message.h"
+#include "proto/queue/subscription_label.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/transaction_producer.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define TYPE(name)         PULSAR__COMMAND__TYPE__##name
+#define SUBSCRIPTION(name) subscription_of(PULSAR__SUBSCRIBE__TYPE__##name)
+#define EXPECT(c, ...)     expect_entries(c, (const int64_t[]){__VA_ARGS__, -1})
+
+static struct local_nodes nodes, *const cluster = &nodes;
+static struct client admin;
+static struct visitor visitor;
+static struct test_publisher publisher;
+static struct pulsar_client clients[2], *const a = &clients[0], *const b = &clients[1];
+static unsigned leader;
+
+static int set_up(void **state)
+{
+    uint8_t id[16];
+    (void)state;
+    local_nodes_open_simulated(cluster, 1, 3, pulsar_enable);
+    local_nodes_connect(cluster, 0, &admin);
+    create_topic(&admin, "t", 1, 3, id);
+    create_topic(&admin, "wide", 2, 3, id);
+    leader = find_leader(&admin, "t", 0, 0) - 1;
+    client_close(&admin);
+    visitor_init(&visitor, cluster, (leader + 1) % 3, NULL);
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    pulsar_client_open(a, cluster, (leader + 1) % 3);
+    pulsar_client_open(b, cluster, (leader + 2) % 3);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    pulsar_client_close(a);
+    pulsar_client_close(b);
+    publisher_destroy(publisher.publisher);
+    local_nodes_close(cluster);
+    return 0;
+}
+
+static void publish(unsigned count)
+{
+    test_publish_to_topic(&publisher, "t", count);
+    test_publisher_confirm(&publisher);
+}
+
+static void publish_delayed(int64_t delay_ms)
+{
+    char due[24];
+    int size = snprintf(due, sizeof due, "%lld", (long long)(env_wall_ms(cluster->env) + delay_ms));
+    struct record_header header = {HEADER_DUE, strlen(HEADER_DUE), (unsigned char *)due, (size_t)size};
+    test_publish_one(&publisher, (struct publication){.routing_key = "",
+                                                      .topic = {.name = "t"},
+                                                      .record = {.headers = &header, .header_count = 1}});
+    test_publisher_confirm(&publisher);
+}
+
+/* Skips the reports of a failover consumer's role. */
+static const Pulsar__Command *receive(struct pulsar_client *c)
+{
+    const Pulsar__Command *command;
+    do
+        assert_non_null(command = pulsar_client_receive(c));
+    while (command->active_change != NULL);
+    return command;
+}
+
+static const Pulsar__Command *call(struct pulsar_client *c, Pulsar__Command__Type type, const void *body)
+{
+    pulsar_client_send(c, type, body);
+    return receive(c);
+}
+
+static Pulsar__Subscribe subscription_of(Pulsar__Subscribe__Type type)
+{
+    Pulsar__Subscribe s = PULSAR__SUBSCRIBE__INIT;
+    s.topic = PULSAR_TEXT("t");
+    s.subscription = PULSAR_TEXT("s");
+    s.type = type;
+    s.has_starts_at_earliest = s.starts_at_earliest = s.has_epoch = true;
+    return s;
+}
+
+static Pulsar__Subscribe reader_at(Pulsar__MessageId *start)
+{
+    Pulsar__Subscribe s = SUBSCRIPTION(EXCLUSIVE);
+    s.has_is_durable = true;
+    s.is_durable = false;
+    s.start = start;
+    return s;
+}
+
+static Pulsar__MessageId id_of(int64_t entry)
+{
+    Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
+    id.entry = (uint64_t)entry;
+    return id;
+}
+
+static void flow(struct pulsar_client *c, uint32_t permits)
+{
+    Pulsar__Flow command = PULSAR__FLOW__INIT;
+    command.permits = permits;
+    pulsar_client_send(c, TYPE(FLOW), &command);
+}
+
+static void subscribe(struct pulsar_client *c, Pulsar__Subscribe s, uint32_t permits)
+{
+    assert_non_null(call(c, TYPE(SUBSCRIBE), &s)->success);
+    flow(c, permits);
+}
+
+static Pulsar__Code rejection_of(struct pulsar_client *c, Pulsar__Subscribe s)
+{
+    const Pulsar__Error *error = call(c, TYPE(SUBSCRIBE), &s)->error;
+    assert_non_null(error);
+    return error->code;
+}
+
+static const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t entry)
+{
+    const Pulsar__Delivery *delivery = receive(c)->delivery;
+    assert_non_null(delivery);
+    assert_int_equal(delivery->id->entry, entry);
+    return delivery;
+}
+
+static void expect_silence(struct pulsar_client *c)
+{
+    sim_run_for(cluster->sim, SETTLE_MS * NS_PER_MS);
+    assert_non_null(call(c, TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT)->pong);
+}
+
+/* Expects exactly these messages, without a count of redeliveries. */
+static void expect_entries(struct pulsar_client *c, const int64_t *entries)
+{
+    for (; *entries >= 0; entries++)
+        assert_int_equal(expect_delivery(c, *entries)->redelivery_count, 0);
+    expect_silence(c);
+}
+
+/* Returns true if the receipt reports no error. */
+static bool acknowledge_id(struct pulsar_client *c, Pulsar__MessageId id, bool is_cumulative)
+{
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    ack.is_cumulative = is_cumulative;
+    ack.has_request_id = true;
+    ack.n_ids = 1;
+    ack.ids = (Pulsar__MessageId *[]){&id};
+    const Pulsar__AckResponse *response = call(c, TYPE(ACK), &ack)->ack_response;
+    assert_non_null(response);
+    return !response->has_code;
+}
+
+static bool acknowledge(struct pulsar_client *c, int64_t entry, bool is_cumulative)
+{
+    return acknowledge_id(c, id_of(entry), is_cumulative);
+}
+
+/* A negative entry selects all messages. */
+static void redeliver(struct pulsar_client *c, int64_t entry, uint64_t epoch)
+{
+    Pulsar__Redeliver command = PULSAR__REDELIVER__INIT;
+    Pulsar__MessageId id = id_of(entry);
+    command.n_ids = entry >= 0;
+    command.ids = (Pulsar__MessageId *[]){&id};
+    command.has_epoch = true;
+    command.epoch = epoch;
+    pulsar_client_send(c, TYPE(REDELIVER), &command);
+}
+
+static void close_consumer(struct pulsar_client *c)
+{
+    assert_non_null(
+        call(c, TYPE(CLOSE_CONSUMER), &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT)->success);
+}
+
+static const Pulsar__LastIdResponse *last_id(struct pulsar_client *c)
+{
+    const Pulsar__Command *response =
+        call(c, TYPE(LAST_ID), &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT);
+    assert_non_null(response->last_id_response);
+    return response->last_id_response;
+}
+
+static void seek(struct pulsar_client *c, Pulsar__MessageId *id, int64_t time_ms)
+{
+    Pulsar__Seek command = PULSAR__SEEK__INIT;
+    command.id = id;
+    command.has_publish_time_ms = id == NULL;
+    command.publish_time_ms = (uint64_t)time_ms;
+    assert_non_null(call(c, TYPE(SEEK), &command)->close_consumer);
+    assert_non_null(receive(c)->success);
+}
+
+static const Pulsar__Command *unsubscribe(struct pulsar_client *c, uint64_t consumer_id)
+{
+    Pulsar__Unsubscribe command = PULSAR__UNSUBSCRIBE__INIT;
+    command.consumer_id = consumer_id;
+    return call(c, TYPE(UNSUBSCRIBE), &command);
+}
+
+static bool has_queue(const char *name)
+{
+    const struct queue_meta *q;
+    sim_run_for(cluster->sim, SETTLE_MS * NS_PER_MS);
+    return view_queue_by_name(&visitor.session, VHOST_DEFAULT, name, &q) && q != NULL;
+}
+
+/* ---- subscriptions ---- */
+
+static void test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest(void **state)
+{
+    (void)state;
+    publish(6);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 5);
+    EXPECT(a, 0, 1, 2, 3, 4);
+    assert_int_equal(rejection_of(b, SUBSCRIPTION(EXCLUSIVE)), PULSAR__CODE__CONSUMER_BUSY);
+    assert_true(acknowledge(a, 1, true) && acknowledge(a, 3, false));
+    assert_true(last_id(a)->acknowledged->entry == 1 && last_id(a)->last->entry == 5);
+    close_consumer(a);
+    subscribe(b, SUBSCRIPTION(SHARED), 10);
+    EXPECT(b, 2, 4, 5);
+    assert_false(acknowledge(b, 4, true));
+    assert_int_equal(rejection_of(a, SUBSCRIPTION(FAILOVER)), PULSAR__CODE__CONSUMER_BUSY);
+    assert_int_equal(rejection_of(a, SUBSCRIPTION(KEY_SHARED)), PULSAR__CODE__CONSUMER_BUSY);
+}
+
+static void test_standby_continues_in_order_after_an_election(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(FAILOVER), 3);
+    subscribe(b, SUBSCRIPTION(FAILOVER), 10);
+    publish(5);
+    EXPECT(a, 0, 1, 2);
+    local_nodes_kill_node(cluster, leader);
+    assert_true(acknowledge(a, 0, false));
+    expect_silence(b);
+    pulsar_client_close(a);
+    assert_true(pulsar_client_receive(b)->active_change->is_active ||
+                pulsar_client_receive(b)->active_change->is_active);
+    EXPECT(b, 1, 2, 3, 4);
+}
+
+static void test_redelivery_keeps_the_order_and_takes_the_new_epoch(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 100);
+    publish(3);
+    EXPECT(a, 0, 1, 2);
+    assert_true(acknowledge(a, 1, false));
+    for (unsigned epoch = 1; epoch < 12; epoch++) { /* The new message is at another stage each time. */
+        test_publish_to_topic(&publisher, "t", 1);
+        sim_run_for(cluster->sim, epoch * epoch * 50000);
+        redeliver(a, -1, epoch);
+        const Pulsar__Delivery *first;
+        while ((first = receive(a)->delivery)->epoch != epoch)
+            continue;
+        assert_int_equal(first->id->entry, 0);
+        for (unsigned entry = 2; entry < publisher.sent; entry++)
+            assert_int_equal(expect_delivery(a, entry)->epoch, epoch);
+        flow(a, 20);
+    }
+    expect_silence(a);
+}
+
+static void test_only_negative_acknowledgements_count_as_redeliveries(void **state)
+{
+    (void)state;
+    publish(2);
+    subscribe(a, SUBSCRIPTION(SHARED), 100);
+    EXPECT(a, 0, 1);
+    for (unsigned count = 1; count < 15; count++) {
+        redeliver(a, 1, 0);
+        assert_int_equal(expect_delivery(a, 1)->redelivery_count, count);
+    }
+    subscribe(b, SUBSCRIPTION(SHARED), 100);
+    pulsar_client_close(a);
+    assert_int_equal(expect_delivery(b, 0)->redelivery_count, 0);
+    assert_int_equal(expect_delivery(b, 1)->redelivery_count, 14);
+}
+
+static void test_acknowledgement_counts_from_any_consumer_unless_it_is_early(void **state)
+{
+    (void)state;
+    publish(7);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 6);
+    EXPECT(a, 0, 1, 2, 3, 4, 5);
+    close_consumer(a);
+    subscribe(b, SUBSCRIPTION(EXCLUSIVE), 0);
+    assert_true(acknowledge(b, 1, true));
+    assert_false(acknowledge(b, 6, false));
+    close_consumer(b);
+    subscribe(a, SUBSCRIPTION(SHARED), 4);
+    EXPECT(a, 2, 3, 4, 5);
+    subscribe(b, SUBSCRIPTION(SHARED), 0);
+    Pulsar__MessageId batch = id_of(2);
+    batch.n_ack_set = 1;
+    batch.has_batch_size = true;
+    batch.ack_set = (int64_t[]){2};
+    batch.batch_size = 3;
+    assert_true(acknowledge_id(b, batch, false));
+    close_consumer(a);
+    flow(b, 10);
+    EXPECT(b, 3, 5, 6);
+}
+
+static void on_altered(struct definition_req *req, int status)
+{
+    assert_int_equal(status, ERR_INVALID_CONFIG);
+    req->data = req;
+}
+
+static void test_delay_applies_only_to_shared_consumers(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    publish_delayed(3000);
+    publish(1);
+    EXPECT(a, 0, 1);
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(SHARED), 2);
+    EXPECT(a, 1);
+    EXPECT(a, 0);
+
+    struct definition_req req = {0};
+    queue_alter(&visitor.session, &req, VHOST_DEFAULT, "pulsar:t:s",
+                &(struct queue_setting){SUBSCRIPTION_LABEL, NULL}, 1, on_altered);
+    AWAIT(req.data != NULL);
+}
+
+static void test_cumulative_acknowledgement_skips_a_message_that_was_delayed(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(SHARED), 0);
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    publish_delayed(1000);
+    publish(1);
+    EXPECT(a, 1, 0);
+    assert_true(acknowledge(a, 1, true));
+    redeliver(a, -1, 0);
+    EXPECT(a, 0);
+}
+
+static void test_seek_disconnects_all_consumers(void **state)
+{
+    (void)state;
+    publish(2);
+    sim_run_for(cluster->sim, NS_PER_S);
+    int64_t between_ms = env_wall_ms(cluster->env);
+    sim_run_for(cluster->sim, NS_PER_S);
+    publish(2);
+    subscribe(b, SUBSCRIPTION(SHARED), 3);
+    EXPECT(b, 0, 1, 2);
+    assert_true(acknowledge(b, 2, false));
+    subscribe(a, SUBSCRIPTION(SHARED), 0);
+    seek(a, NULL, between_ms);
+    assert_non_null(receive(b)->close_consumer);
+    subscribe(b, SUBSCRIPTION(SHARED), 10);
+    EXPECT(b, 2, 3);
+    Pulsar__MessageId id = id_of(0);
+    id.n_ack_set = 1;
+    id.ack_set = (int64_t[]){6};
+    seek(b, &id, 0);
+    subscribe(b, SUBSCRIPTION(SHARED), 10);
+    EXPECT(b, 1, 2, 3);
+}
+
+static void test_unsubscribe_needs_all_partitions_and_no_other_consumer(void **state)
+{
+    (void)state;
+    Pulsar__Subscribe s[] = {SUBSCRIPTION(SHARED), SUBSCRIPTION(SHARED)};
+    s[0].topic = PULSAR_TEXT("wide-partition-0");
+    s[1].topic = PULSAR_TEXT("wide-partition-1");
+    s[1].consumer_id = 1;
+    subscribe(a, s[0], 0);
+    assert_int_equal(unsubscribe(a, 0)->error->code, PULSAR__CODE__NOT_ALLOWED);
+    subscribe(a, s[1], 0);
+    subscribe(b, s[0], 0);
+    assert_int_equal(unsubscribe(a, 0)->error->code, PULSAR__CODE__CONSUMER_BUSY);
+    close_consumer(b);
+    assert_non_null(unsubscribe(a, 0)->success);
+    assert_true(has_queue("pulsar:wide:s"));
+    assert_non_null(unsubscribe(a, 1)->success);
+    assert_false(has_queue("pulsar:wide:s"));
+    expect_silence(a);
+}
+
+static void test_option_that_cannot_be_honoured_is_rejected(void **state)
+{
+    (void)state;
+    Pulsar__Subscribe s[] = {SUBSCRIPTION(KEY_SHARED), SUBSCRIPTION(SHARED), reader_at(NULL),
+                             SUBSCRIPTION(SHARED), SUBSCRIPTION(SHARED)};
+    Pulsar__KeySharing sticky = PULSAR__KEY_SHARING__INIT;
+    sticky.has_fixed_ranges = true;
+    s[0].key_sharing = &sticky;
+    s[1].has_is_replicated = s[1].is_replicated = true;
+    s[2].type = PULSAR__SUBSCRIBE__TYPE__SHARED;
+    s[3].subscription = memset((char[300]){0}, 's', 299);
+    s[4].subscription = PULSAR_TEXT("taken");
+    visitor_declare(&visitor, "pulsar:t:taken", "topic=wide");
+    for (size_t i = 0; i < sizeof s / sizeof s[0]; i++)
+        assert_int_equal(rejection_of(a, s[i]), PULSAR__CODE__NOT_ALLOWED);
+}
+
+/* ---- readers ---- */
+
+static void test_reader_continues_across_an_election_and_redelivers(void **state)
+{
+    (void)state;
+    publish(3);
+    Pulsar__MessageId start = id_of(1);
+    subscribe(a, reader_at(&start), 100);
+    EXPECT(a, 1, 2);
+    local_nodes_kill_node(cluster, leader);
+    publish(2);
+    EXPECT(a, 3, 4);
+    assert_true(acknowledge(a, 1, true) && acknowledge(a, 3, false));
+    redeliver(a, -1, 0);
+    EXPECT(a, 2, 4);
+    assert_false(has_queue("pulsar:t:s"));
+}
+
+static void test_reader_keeps_its_seek_and_the_id_of_a_batch(void **state)
+{
+    (void)state;
+    publish(3);
+    Pulsar__MessageId latest = id_of(INT64_MAX), id = id_of(1);
+    subscribe(a, reader_at(&latest), 100);
+    assert_true(last_id(a)->last->entry == 2 && last_id(a)->acknowledged->entry == 2);
+    seek(a, NULL, 0);
+    subscribe(a, reader_at(&latest), 100);
+    EXPECT(a, 0, 1, 2);
+    seek(a, &id, 0);
+    id.has_batch_index = true;
+    id.batch_index = 1;
+    subscribe(a, reader_at(&id), 100);
+    assert_int_equal(expect_delivery(a, 1)->ack_set[0], 2);
+    assert_int_equal(a->frame.metadata->batch_size, 2);
+    assert_int_equal(load_be32((unsigned char *)a->frame.payload + a->frame.payload_size - 4), 2);
+    assert_int_equal(last_id(a)->last->batch_index, 1);
+}
+
+static void test_last_id_skips_markers_and_aborted_records(void **state)
+{
+    struct test_producer producer;
+    (void)state;
+    subscribe(a, reader_at(NULL), 0);
+    assert_int_equal(last_id(a)->last->entry, -1);
+    publish(1);
+    test_producer_open(&producer, cluster, "x", TRANSACTION_V1);
+    assert_int_equal(test_producer_init(&producer, 60000), 0);
+    assert_int_equal(test_producer_add(&producer, "t", 0), 0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    assert_int_equal(last_id(a)->last->entry, 0);
+    assert_int_equal(test_producer_end(&producer, false), 0);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == 3);
+    assert_int_equal(last_id(a)->last->entry, 0);
+    flow(a, 10);
+    EXPECT(a, 0);
+}
+
+/* The sanitizers check this one. */
+static void test_node_stops_with_pending_requests(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(SHARED), 1);
+    subscribe(b, reader_at(NULL), 1);
+    local_nodes_kill_node(cluster, leader);
+    Pulsar__Seek command = PULSAR__SEEK__INIT;
+    command.has_publish_time_ms = true;
+    for (unsigned i = 0; i < 2; i++) {
+        pulsar_client_send(&clients[i], TYPE(LAST_ID),
+                           &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT);
+        pulsar_client_send(&clients[i], TYPE(SEEK), &command);
+    }
+    sim_run_for(cluster->sim, NS_PER_MS);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest),
+        TEST(test_standby_continues_in_order_after_an_election),
+        TEST(test_redelivery_keeps_the_order_and_takes_the_new_epoch),
+        TEST(test_only_negative_acknowledgements_count_as_redeliveries),
+        TEST(test_acknowledgement_counts_from_any_consumer_unless_it_is_early),
+        TEST(test_delay_applies_only_to_shared_consumers),
+        TEST(test_cumulative_acknowledgement_skips_a_message_that_was_delayed),
+        TEST(test_seek_disconnects_all_consumers),
+        TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
+        TEST(test_option_that_cannot_be_honoured_is_rejected),
+        TEST(test_reader_continues_across_an_election_and_redelivers),
+        TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
+        TEST(test_last_id_skips_markers_and_aborted_records),
+        TEST(test_node_stops_with_pending_requests),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
