@@ -334,7 +334,9 @@ static void on_completed(void *data, const struct topic_call *call, int status, 
         complete_call(k, call);
     else
         fail_call(k, call, status, message);
-    if (status != 0 && (call->kind == TOPIC_SEEK || call->kind == TOPIC_FINISH)) {
+    /* After these, the consumer may get no more messages. */
+    if (status != 0 && (call->kind == TOPIC_SEEK || call->kind == TOPIC_FINISH ||
+                        (call->kind == TOPIC_UNSUBSCRIBE && status != ERR_QUEUE_DENIED))) {
         k->has_unsubscribed = false;
         disconnect(k);
     }
