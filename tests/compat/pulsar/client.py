@@ -186,6 +186,35 @@ class Features:
         consumer.seek(MessageId.earliest)
         same(values(receive(consumer, 10)), list(range(10)))
 
+    def batch_ids(self):
+        producer, ids = self.batching(), []
+        for number in range(4):
+            producer.send_async(b"%d" % number, lambda _, id: ids.append(MessageId.deserialize(id.serialize())))
+        producer.flush()
+        send(self.producer("-later"), [0])  # Waits for the callbacks.
+        for index, id in enumerate(ids):
+            same(self.read_all(id), list(range(index + 1, 4)))
+            same(self.read_all(id, start_message_id_inclusive=True), list(range(index, 4)))
+        reader = self.client.create_reader(self.topic, MessageId.latest, start_message_id_inclusive=True)
+        for position, first in (ids[2], 2), (0, 0):
+            reader.seek(position)
+            assert reader.has_message_available()
+            same(values(reader.read_next(TIMEOUT_S * 1000) for _ in range(first, 4)), list(range(first, 4)))
+        assert not reader.has_message_available()
+
+    def zero_queue(self):
+        consumers = [self.consumer(ConsumerType.Shared, receiver_queue_size=0) for _ in range(2)]
+        send(self.producer(), range(4))
+        same(values(consumer.receive() for consumer in consumers * 2), list(range(4)))
+
+    def unsubscribe_partitions(self):
+        consumer = self.consumer()
+        send(self.producer(), range(30))
+        for message in receive(consumer, 30):
+            consumer.acknowledge(message)
+        consumer.unsubscribe()
+        same(sorted(values(receive(self.consumer(), 30))), list(range(30)))
+
     def patterns(self):
         for number, suffix in enumerate(("-a", "-b", "_other")):
             send(self.producer(suffix), [number])

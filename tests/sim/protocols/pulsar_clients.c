@@ -1,5 +1,7 @@
 /* Like real clients, a producer repeats its unconfirmed batches after each reconnect. Every message must be
- * stored once, at the offset in its receipt. */
+ * stored once, at the offset in its receipt. The consumer has a random subscription type, and drops messages
+ * that it has not processed. It and the reader must get no message before an earlier one, unless it is
+ * shared. */
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
@@ -13,10 +15,11 @@ enum {
     BATCH_MAX = 3,
     PING_MS = 1000,
     SEND_MS = 400,
+    PROCESS_MS = 100,
     REQUEST_TIMEOUT_MS = 5000,
     PERMITS = 16
 };
-enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, ROLES };
+enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, READER, ROLES };
 
 struct pending {
     uint64_t sequence_id;
@@ -33,6 +36,15 @@ struct client {
     uint64_t epoch, next_sequence_id;
     struct pending pending[PENDING_MAX];
     unsigned pending_count;
+
+    Pulsar__Subscribe__Type type;
+    int64_t processed_end;
+    struct {
+        bool is_set;
+        unsigned number;
+        int64_t offset;
+        uint64_t until_ms;
+    } waiting; /* The last message, which is not processed yet. */
 };
 
 struct pulsar_clients {
@@ -53,7 +65,7 @@ static void send_command(struct client *c, Pulsar__Command__Type type, const voi
 static void disconnect(struct client *c)
 {
     client_socket_close(&c->socket);
-    c->has_greeted = c->is_ready = false;
+    c->has_greeted = c->is_ready = c->waiting.is_set = false;
 }
 
 static void note_offset(struct client *c, unsigned number, int64_t offset)
@@ -126,14 +138,20 @@ static void on_receipt(struct client *c, const Pulsar__SendReceipt *receipt)
         disconnect(c);
 }
 
-/* ---- the consumer ---- */
+/* ---- the consumer and the reader ---- */
 
 static void subscribe(struct client *c)
 {
     Pulsar__Subscribe request = PULSAR__SUBSCRIBE__INIT;
     request.topic = PULSAR_TEXT(OWN_TOPIC);
     request.subscription = PULSAR_TEXT("s");
-    request.type = PULSAR__SUBSCRIBE__TYPE__SHARED;
+    Pulsar__MessageId start = PULSAR__MESSAGE_ID__INIT;
+    start.entry = (uint64_t)c->processed_end;
+    request.type = c->type;
+    request.has_epoch = request.has_is_durable = true;
+    request.epoch = c->epoch;
+    request.is_durable = c->role == CONSUMER;
+    request.start = c->role == READER ? &start : NULL;
     request.has_starts_at_earliest = request.starts_at_earliest = true;
     send_command(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &request);
 }
@@ -145,18 +163,66 @@ static void grant(struct client *c, uint32_t permits)
     send_command(c, PULSAR__COMMAND__TYPE__FLOW, &flow);
 }
 
+static bool is_ordered(const struct client *c)
+{
+    return c->type == PULSAR__SUBSCRIBE__TYPE__EXCLUSIVE || c->type == PULSAR__SUBSCRIBE__TYPE__FAILOVER;
+}
+
+static void process_waiting(struct client *c)
+{
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
+    if (!c->waiting.is_set)
+        return;
+    c->waiting.is_set = false;
+    id.entry = (uint64_t)c->waiting.offset;
+    ack.n_ids = 1;
+    ack.ids = (Pulsar__MessageId *[]){&id};
+    ack.is_cumulative = is_ordered(c);
+    if (c->waiting.offset >= c->processed_end)
+        c->processed_end = c->waiting.offset + 1;
+    if (c->role == CONSUMER)
+        message_history_process(c->all->history, TO_PULSAR, c->waiting.number);
+    send_command(c, PULSAR__COMMAND__TYPE__ACK, &ack);
+}
+
+static void request_redelivery(struct client *c, Pulsar__MessageId *id)
+{
+    Pulsar__Redeliver request = PULSAR__REDELIVER__INIT;
+    request.n_ids = !is_ordered(c);
+    request.ids = &id;
+    request.has_epoch = is_ordered(c);
+    request.epoch = c->epoch += is_ordered(c);
+    send_command(c, PULSAR__COMMAND__TYPE__REDELIVER, &request);
+    message_history_count(c->all->history, "protocol_pulsar_redeliveries");
+}
+
 static void on_delivery(struct client *c, const struct pulsar_frame *frame)
 {
     struct message_history *h = c->all->history;
-    Pulsar__Ack ack = PULSAR__ACK__INIT;
-    ack.n_ids = 1;
-    ack.ids = &frame->command->delivery->id;
+    const Pulsar__Delivery *delivery = frame->command->delivery;
+    int64_t offset = (int64_t)delivery->id->entry;
     unsigned number = message_history_receive(h, TO_PULSAR, frame->payload, frame->payload_size, false);
-    note_offset(c, number, (int64_t)ack.ids[0]->entry);
-    message_history_process(h, TO_PULSAR, number);
+    note_offset(c, number, offset);
     message_history_count(h, "protocol_pulsar_deliveries");
-    send_command(c, PULSAR__COMMAND__TYPE__ACK, &ack);
     grant(c, 1);
+    if (delivery->epoch < c->epoch)
+        return;
+    process_waiting(c);
+    if (is_ordered(c) && offset > c->processed_end)
+        message_history_fail(h, "Pulsar's %s has got offset %" PRId64 " before %" PRId64,
+                             c->role == READER ? "reader" : "consumer", offset, c->processed_end);
+    uint64_t fate = h->has_ended || h->history->pauses != NULL ? UINT64_MAX : message_history_draw(h, 24);
+    if (fate == 0) {
+        disconnect(c);
+    } else if (fate < 4) {
+        request_redelivery(c, delivery->id);
+    } else {
+        c->waiting.is_set = true;
+        c->waiting.number = number;
+        c->waiting.offset = offset;
+        c->waiting.until_ms = message_history_now_ms(h) + PROCESS_MS;
+    }
 }
 
 /* ---- connections ---- */
@@ -173,7 +239,7 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
     case PULSAR__COMMAND__TYPE__PARTITIONS_RESPONSE:
         if (command->partitions_response->has_failed)
             disconnect(c);
-        else if (c->role == CONSUMER)
+        else if (c->role >= CONSUMER)
             subscribe(c);
         else
             open_producer(c);
@@ -231,8 +297,10 @@ static void step(struct client *c)
         send_command(c, PULSAR__COMMAND__TYPE__PING, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
         c->ping_ms = now_ms;
     }
-    if (c->is_ready && c->role != CONSUMER)
+    if (c->is_ready && c->role < CONSUMER)
         produce(c);
+    if (now_ms >= c->waiting.until_ms)
+        process_waiting(c);
 }
 
 struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct env *env)
@@ -243,6 +311,7 @@ struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct e
     for (enum role role = 0; role < ROLES; role++)
         all->clients[role] =
             (struct client){.socket = {h, env, CLUSTER_PULSAR_PORT}, .all = all, .role = role};
+    all->clients[CONSUMER].type = (Pulsar__Subscribe__Type)message_history_draw(h, 4);
     return all;
 }
 

@@ -76,6 +76,42 @@ static void test_password_needs_tls_and_each_message_needs_the_right(void **stat
     assert_non_null(pulsar_client_receive(c)->close_producer);
 }
 
+static void test_consumer_and_reader_need_their_rights_all_the_time(void **state)
+{
+    char secret[256];
+    uint8_t id[16];
+    (void)state;
+    access_node_open(&node, 0, secure);
+    create_topic(&node.admin, "t", 1, 1, id);
+    snprintf(secret, sizeof secret, "alice:%s", test_password("alice"));
+    assert_true(log_in(TLS_LISTENER, "basic", secret));
+    const struct acl rules[] = {alice_may(ACL_DESCRIBE, ACL_TOPIC, "t"), alice_may(ACL_READ, ACL_TOPIC, "t"),
+                                alice_may(ACL_CREATE, ACL_QUEUE, "pulsar:t:s"),
+                                alice_may(ACL_READ, ACL_QUEUE, "pulsar:t:s")};
+    Pulsar__Subscribe consumer = PULSAR__SUBSCRIBE__INIT;
+    consumer.topic = PULSAR_TEXT("t");
+    consumer.subscription = PULSAR_TEXT("s");
+    Pulsar__Subscribe reader = consumer;
+    reader.consumer_id = 1;
+    reader.has_is_durable = true;
+    reader.is_durable = false;
+    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+        assert_int_equal(pulsar_client_call(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &consumer)->error->code,
+                         PULSAR__CODE__AUTHORIZATION);
+        assert_int_equal(pulsar_client_call(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &reader)->success != NULL,
+                         i >= 2);
+        access_node_add_rule(&node, rules[i]);
+    }
+    assert_non_null(pulsar_client_call(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &consumer)->success);
+    assert_int_equal(pulsar_client_call(c, PULSAR__COMMAND__TYPE__UNSUBSCRIBE,
+                                        &(Pulsar__Unsubscribe)PULSAR__UNSUBSCRIBE__INIT)
+                         ->error->code,
+                     PULSAR__CODE__AUTHORIZATION);
+    access_node_delete_rules(&node, NULL);
+    assert_non_null(pulsar_client_receive(c)->close_consumer);
+    assert_non_null(pulsar_client_receive(c)->close_consumer);
+}
+
 static void test_token_logs_in_and_renews_only_for_its_user(void **state)
 {
     Pulsar__Credentials credentials = PULSAR__CREDENTIALS__INIT;
@@ -108,6 +144,8 @@ static void test_certificate_logs_in_without_credentials(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_consumer_and_reader_need_their_rights_all_the_time, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_password_needs_tls_and_each_message_needs_the_right, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_token_logs_in_and_renews_only_for_its_user, set_up, tear_down),
