@@ -26,9 +26,9 @@ struct request {
     uint64_t received_ns;
     struct scan *scan;
     int64_t seek_offset;
-    bool evicts;            /* Of a seek. */
-    bool includes_detached; /* Of a purge. */
-    bool lists_holders;     /* Of a describe. */
+    bool evicts, unsubscribes; /* Of a seek. */
+    bool includes_detached;    /* Of a purge. */
+    bool lists_holders;        /* Of a describe. */
 };
 
 static void destroy_request(struct served_queue *q, struct request *r)
@@ -73,6 +73,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
         r->seek_offset = frame->seek->offset;
         r->evicts = frame->seek->evicts;
+        r->unsubscribes = frame->seek->unsubscribes;
     }
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE)
         r->includes_detached = frame->purge->includes_detached;
@@ -106,6 +107,7 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
     stats_count_attempts(q, &stats);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof(stats));
+    o->result.count = (q->state->flags & QUEUE_UNSUBSCRIBED) != 0;
     if (r->lists_holders) {
         list_holders(&q->state->open, RANGES_BY_HOLDER, o);
         list_holders(&q->state->open, RANGES_MOVING, o);
@@ -171,7 +173,9 @@ static struct output *seek(struct served_queue *q, const struct request *r)
         holders_evict(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = check_seek(q);
-    if (o->result.error != 0)
+    if (o->result.error == 0 && r->unsubscribes)
+        served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, true);
+    if (o->result.error != 0 || r->unsubscribes)
         return o;
     int64_t offset = o->result.next_offset = leader_limit_offset(q->leader, &q->settings, r->seek_offset);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_SEEK_ONLY_FORWARD))

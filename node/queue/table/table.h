@@ -22,8 +22,9 @@ enum queue_flag {
     QUEUE_DOOMED = 8,  /* `auto-delete` or `expires` has come into effect, which is final. */
     /* The queue was restored from an archive. Messages from before its creation have no TTL of their own. */
     QUEUE_RESTORED = 16,
-    QUEUE_HAS_MARKERS = 32, /* The private log has had a transaction, so offsets do not count messages. */
-    QUEUE_FLAGS_ALL = 63,
+    QUEUE_HAS_MARKERS = 32,  /* The private log has had a transaction, so offsets do not count messages. */
+    QUEUE_UNSUBSCRIBED = 64, /* A client has given up this partition, and no consumer has come since. */
+    QUEUE_FLAGS_ALL = 127,
 };
 enum queue_total {
     TOTAL_ACKNOWLEDGED,

@@ -21,10 +21,13 @@ enum topic_call_kind {
     TOPIC_FINISH,   /* Ends the deliveries, commits the acknowledgements, and returns the other messages. */
     TOPIC_DESCRIBE, /* Sets the results of struct topic_call. */
     /* Finishes the consumer, and restarts the partition at `position`. The subscription's other consumers of
-     * that partition end with ERR_LEASE_LOST. Sets `offset`, at which the caller reopens a reader. */
+     * that partition end with ERR_LEASE_LOST. The position of a reader applies when that is opened again, on
+     * any node. */
     TOPIC_SEEK,
     TOPIC_CHECK_ALONE, /* Fails with ERR_IN_USE if the subscription has another consumer of the partition. */
-    TOPIC_UNSUBSCRIBE, /* Deletes the subscription in all partitions, whatever consumers it has. */
+    /* Ends the partition's consumers. Deletes the subscription if each partition has had this call since its
+       last consumer. */
+    TOPIC_UNSUBSCRIBE,
 };
 
 struct topic_call {
@@ -48,6 +51,11 @@ struct topic_consumer_options {
     /* A new subscription starts at the earliest record unless this is STREAM_START_NEXT. */
     enum stream_start start;
     int64_t start_at;
+    /* These identify a reader after its seek. It keeps its own start if the seek has named that, or
+     * `batch_offset`, which is the first offset of the start's batch or -1. */
+    const char *reader_name;
+    uint64_t reader_id;
+    int64_t batch_offset;
 
     void *data;
     void (*opened)(void *data); /* Precedes the first delivery. */

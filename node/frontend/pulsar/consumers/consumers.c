@@ -4,7 +4,6 @@
 
 #include "node/base/hash.h"
 #include "node/frontend/pulsar/message.h"
-#include "node/service/metadata_view.h"
 #include "node/service/pools.h"
 #include "node/service/queues/topic_consumer.h"
 #include "proto/error.h"
@@ -43,17 +42,11 @@ struct consumer {
         int64_t entry;
         int32_t index;
     } start;
-
-    /* Either of these keeps an ended consumer, because a later command needs it. */
-    bool has_sought, has_unsubscribed;
-    bool has_sought_time;
-    int64_t sought_offset;
 };
 
 struct pulsar_consumers {
     struct consumer *by_id;
     struct list paused;
-    bool has_unsubscriptions; /* True if a consumer may have `has_unsubscribed`. */
 };
 
 static const struct {
@@ -85,7 +78,7 @@ static void destroy(struct consumer *k)
 /* Frees an ended consumer once its requests have their responses. */
 static void tidy(struct consumer *k)
 {
-    if (k->state == ENDED && k->calls == 0 && !k->has_sought && !k->has_unsubscribed)
+    if (k->state == ENDED && k->calls == 0)
         destroy(k);
 }
 
@@ -178,6 +171,11 @@ static void fail_call(const struct consumer *k, const struct topic_call *call, i
         pulsar_send_error(k->connection, call->id, code, text);
 }
 
+static bool finishes(const struct topic_call *call)
+{
+    return call->kind == TOPIC_FINISH || call->kind == TOPIC_SEEK || call->kind == TOPIC_UNSUBSCRIBE;
+}
+
 /* `call.tag` is the type of the client's command. Returns false if it has sent an error instead. */
 static bool start_call(struct consumer *k, struct topic_call call)
 {
@@ -189,78 +187,15 @@ static bool start_call(struct consumer *k, struct topic_call call)
         return false;
     }
     k->calls++;
-    if (call.kind == TOPIC_FINISH || call.kind == TOPIC_SEEK)
+    if (finishes(&call))
         k->state = FINISHING;
     return true;
 }
 
-/* ---- unsubscribing ----
- *
- * A client unsubscribes from each partition, but one queue serves them all. The last request deletes it. */
-
-static bool is_sibling(const struct consumer *a, const struct consumer *b)
+static void unsubscribe(struct consumer *k, uint64_t request_id, bool is_forced)
 {
-    return b->is_durable && strcmp(a->topic.name, b->topic.name) == 0 &&
-           strcmp(a->subscription, b->subscription) == 0;
-}
-
-/* Returns true if each other partition has a consumer of this connection that has unsubscribed, or with
- * `counts_open` one that still can. */
-static bool covers_topic(const struct consumer *k, bool counts_open)
-{
-    const struct topic_meta *topic =
-        view_visible_topic(&k->connection->base.session, k->topic.name, strlen(k->topic.name));
-    if (topic == NULL)
-        return true;
-    bool *is_covered = memory_zalloc(topic->partition_count);
-    uint32_t count = 0;
-    for (const struct consumer *other = k->connection->consumers->by_id; other != NULL;
-         other = other->hh.next) {
-        uint32_t partition = other->topic.partition;
-        if ((other == k || other->has_unsubscribed || (counts_open && other->state == OPEN)) &&
-            is_sibling(k, other) && partition < topic->partition_count && !is_covered[partition]) {
-            is_covered[partition] = true;
-            count++;
-        }
-    }
-    free(is_covered);
-    return count == topic->partition_count;
-}
-
-static void forget_unsubscriptions(struct consumer *k, bool of_all_partitions)
-{
-    struct consumer *other, *next;
-    if (!k->is_durable || !k->connection->consumers->has_unsubscriptions)
-        return;
-    HASH_ITER (hh, k->connection->consumers->by_id, other, next) {
-        if (other != k && other->has_unsubscribed && is_sibling(k, other) &&
-            (of_all_partitions || other->topic.partition == k->topic.partition)) {
-            other->has_unsubscribed = false;
-            tidy(other);
-        }
-    }
-}
-
-static void leave_subscription(struct consumer *k, uint64_t request_id)
-{
-    bool is_last = k->is_durable && covers_topic(k, false);
-    if (start_call(k, (struct topic_call){is_last ? TOPIC_UNSUBSCRIBE : TOPIC_FINISH, request_id,
-                                          .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE}))
-        k->has_unsubscribed = k->is_durable && !is_last;
-    k->connection->consumers->has_unsubscriptions |= k->has_unsubscribed;
-}
-
-static void unsubscribe(struct consumer *k, const Pulsar__Unsubscribe *command)
-{
-    if (k->is_durable && !covers_topic(k, true))
-        pulsar_send_error(
-            k->connection, command->request_id, PULSAR__CODE__NOT_ALLOWED,
-            "a subscription covers all partitions of its topic; unsubscribe from the whole topic");
-    else if (k->is_durable && !command->force)
-        start_call(k, (struct topic_call){TOPIC_CHECK_ALONE, command->request_id,
-                                          .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE});
-    else
-        leave_subscription(k, command->request_id);
+    start_call(k, (struct topic_call){is_forced ? TOPIC_UNSUBSCRIBE : TOPIC_CHECK_ALONE, request_id,
+                                      .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE});
 }
 
 /* ---- the events of a topic consumer ---- */
@@ -269,7 +204,6 @@ static void on_opened(void *data)
 {
     struct consumer *k = data;
     k->state = OPEN;
-    forget_unsubscriptions(k, false);
     pulsar_send_success(k->connection, k->subscribe_request);
 }
 
@@ -307,20 +241,14 @@ static void complete_call(struct consumer *k, const struct topic_call *call)
     if (call->kind == TOPIC_FLUSH) {
         send_ack_response(k->connection, k->id, call->id, PULSAR__CODE__UNKNOWN, NULL);
     } else if (call->kind == TOPIC_CHECK_ALONE) {
-        leave_subscription(k, call->id);
+        unsubscribe(k, call->id, true);
     } else if (call->tag == PULSAR__COMMAND__TYPE__LAST_ID) {
         send_last_id(k, call);
     } else if (call->tag == PULSAR__COMMAND__TYPE__STATS) {
         send_stats(k, call);
     } else {
-        if (call->kind == TOPIC_UNSUBSCRIBE)
-            forget_unsubscriptions(k, true);
-        if (call->kind == TOPIC_SEEK) { /* Clients expect this order. */
-            k->has_sought = !k->is_durable;
-            k->has_sought_time = call->is_time;
-            k->sought_offset = call->offset;
+        if (call->kind == TOPIC_SEEK) /* Clients expect this order. */
             disconnect(k);
-        }
         pulsar_send_success(k->connection, call->id);
         k->state = ENDED;
     }
@@ -334,12 +262,8 @@ static void on_completed(void *data, const struct topic_call *call, int status, 
         complete_call(k, call);
     else
         fail_call(k, call, status, message);
-    /* After these, the consumer may get no more messages. */
-    if (status != 0 && (call->kind == TOPIC_SEEK || call->kind == TOPIC_FINISH ||
-                        (call->kind == TOPIC_UNSUBSCRIBE && status != ERR_QUEUE_DENIED))) {
-        k->has_unsubscribed = false;
+    if (status != 0 && finishes(call))
         disconnect(k);
-    }
     tidy(k);
 }
 
@@ -374,18 +298,13 @@ static const char *check_subscribe(const Pulsar__Subscribe *s)
     return NULL;
 }
 
-/* `before` is the reader's predecessor if that has sought, because the client repeats its former start. */
-static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, const struct consumer *before,
-                         struct topic_consumer_options *o)
+static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct topic_consumer_options *o)
 {
     const Pulsar__MessageId *id = s->is_durable ? NULL : s->start;
     int64_t offset = id != NULL ? pulsar_message_offset(id) : s->starts_at_earliest ? -1 : INT64_MAX;
     bool has_index = id != NULL && id->batch_index > 0 && offset >= 0 && offset < INT64_MAX;
-    if (before != NULL) { /* Some clients leave the batch index out of a seek. */
-        has_index = has_index && !before->has_sought_time &&
-                    ((int64_t)id->entry == before->sought_offset || offset == before->sought_offset);
-        offset = has_index ? offset : before->sought_offset;
-    } else if (!s->is_durable && s->rollback_s > 0) {
+    o->batch_offset = has_index ? (int64_t)id->entry : -1; /* Some clients leave the index out of a seek. */
+    if (!s->is_durable && s->rollback_s > 0) {
         o->start = STREAM_START_AGE;
         o->start_at = (int64_t)min_u64(s->rollback_s, UINT32_MAX) * 1000;
         return;
@@ -448,6 +367,8 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
     struct topic_consumer_options options = {.topic = topic->name,
                                              .subscription = s->is_durable ? k->subscription : NULL,
                                              .name = k->name,
+                                             .reader_name = s->subscription,
+                                             .reader_id = s->consumer_id,
                                              .partition = topic->partition,
                                              .sharing = types[s->type].sharing,
                                              .priority = s->priority_level > 0 ? -s->priority_level : 0,
@@ -457,7 +378,7 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                                              .active_changed = on_active_changed,
                                              .completed = on_completed,
                                              .ended = on_ended};
-    choose_start(k, s, is_same && before->has_sought ? before : NULL, &options);
+    choose_start(k, s, &options);
     if (before != NULL)
         destroy(before);
     HASH_ADD(hh, c->consumers->by_id, id, sizeof k->id, k);
@@ -572,7 +493,7 @@ static void close_consumer(struct pulsar_connection *c, const Pulsar__ConsumerRe
     }
     if (k != NULL && k->state == OPENING)
         pulsar_send_error(c, k->subscribe_request, PULSAR__CODE__NOT_READY, "the consumer has been closed");
-    if (k != NULL && !k->has_unsubscribed)
+    if (k != NULL)
         destroy(k);
     pulsar_send_success(c, request->request_id);
 }
@@ -608,7 +529,7 @@ void pulsar_consumers_execute(struct pulsar_connection *c, const Pulsar__Command
     case PULSAR__COMMAND__TYPE__UNSUBSCRIBE:
         if ((k = require_consumer(c, command->unsubscribe->consumer_id, command->unsubscribe->request_id)) !=
             NULL)
-            unsubscribe(k, command->unsubscribe);
+            unsubscribe(k, command->unsubscribe->request_id, command->unsubscribe->force);
         break;
     case PULSAR__COMMAND__TYPE__CLOSE_CONSUMER:
         close_consumer(c, command->close_consumer);

@@ -489,6 +489,7 @@ static void become_consumer(struct served_queue *q, struct holder *h, bool is_ex
 {
     h->is_consumer = true;
     q->holders->consumers++;
+    served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
     if (is_exclusive)
         q->holders->exclusive = h;
     if (q->settings.auto_delete || q->settings.expires_ms != QUEUE_NO_LIMIT)

@@ -41,7 +41,7 @@ struct inspect_op {
     uint64_t queue_id;
     enum acl_operation right;
     struct access_decision access;
-    bool counts_as_use, is_declaration, if_unused, if_empty, includes_detached, evicts;
+    bool counts_as_use, is_declaration, if_unused, if_empty, includes_detached, evicts, unsubscribes;
     void (*each_hold)(struct inspect_req *req, const struct queue_hold *hold); /* May be NULL. */
     size_t holds; /* The holders that were reported, or in a scan those of the result that were passed. */
     struct scan scan;
@@ -475,6 +475,7 @@ static void on_connected(struct log_client *c)
     } else if (op->kind == INSPECT_SEEK) {
         seek.offset = op->target.offset;
         seek.evicts = op->evicts;
+        seek.unsubscribes = op->unsubscribes;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SEEK;
         frame.seek = &seek;
     } else {
@@ -750,6 +751,17 @@ void queue_seek_evicting(const struct session *session, struct inspect_req *req,
 {
     struct inspect_op op = {
         .kind = INSPECT_SEEK, .right = ACL_READ, .target = {partition, .offset = offset}, .evicts = true};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_unsubscribe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                       uint32_t partition, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_SEEK,
+                            .right = ACL_DELETE,
+                            .target.partition = partition,
+                            .evicts = true,
+                            .unsubscribes = true};
     start(session, req, queue_id, &op, cb);
 }
 

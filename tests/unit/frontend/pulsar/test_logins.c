@@ -107,6 +107,8 @@ static void test_consumer_and_reader_need_their_rights_all_the_time(void **state
                                         &(Pulsar__Unsubscribe)PULSAR__UNSUBSCRIBE__INIT)
                          ->error->code,
                      PULSAR__CODE__AUTHORIZATION);
+    assert_non_null(pulsar_client_receive(c)->close_consumer);
+    assert_non_null(pulsar_client_call(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &consumer)->success);
     access_node_delete_rules(&node, NULL);
     assert_non_null(pulsar_client_receive(c)->close_consumer);
     assert_non_null(pulsar_client_receive(c)->close_consumer);

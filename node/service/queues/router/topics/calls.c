@@ -1,4 +1,4 @@
-/* Implements topic_consumer_call. A call is a chain of at most three operations, of which one is pending. It
+/* Implements topic_consumer_call. A call is a chain of operations, of which one is pending. It
  * keeps the consumer's memory, and with it the session, until it ends. */
 #include "node/service/data/partition_query.h"
 #include "node/service/pools.h"
@@ -21,6 +21,7 @@ struct call {
     struct receiver_req settling;
     struct partition_query query;
     struct inspect_req inspection;
+    struct bookmark bookmark;
 };
 
 static struct env *env_of(const struct call *call)
@@ -34,7 +35,6 @@ static void complete(struct call *call, int status, const char *message)
     struct topic_consumer *c = call->consumer;
     list_remove(&call->node);
     fair_hold_close(&call->memory);
-    c->deletions -= call->public.kind == TOPIC_UNSUBSCRIBE;
     if (!c->is_closed)
         c->options.completed(c->options.data, &call->public, status,
                              message != NULL || status == 0 ? message : error_text(status));
@@ -88,6 +88,11 @@ static void on_last_located(struct partition_query *query, int status)
         complete(call, status, NULL);
 }
 
+static void on_bookmarked(struct bookmark *b, int status)
+{
+    complete(container_of(b, struct call, bookmark), status, NULL);
+}
+
 static void on_target_located(struct partition_query *query, int status)
 {
     struct call *call = container_of(query, struct call, query);
@@ -97,6 +102,8 @@ static void on_target_located(struct partition_query *query, int status)
     if (status == 0 && c->options.subscription != NULL)
         queue_seek_evicting(&c->session, &call->inspection, c->queue_id, c->options.partition,
                             call->public.offset, on_inspected);
+    else if (status == 0)
+        bookmark_put(&call->bookmark, c, call->public.offset, call->public.is_time, on_bookmarked);
     else
         complete(call, status, NULL);
 }
@@ -106,17 +113,48 @@ static void seek(struct call *call)
     locate(call, call->public.is_time ? call->public.position : LOCATE_END, on_target_located);
 }
 
+/* The call for another partition may have deleted the queue. */
+static void on_unsubscribed(struct inspect_req *req, int status)
+{
+    complete(container_of(req, struct call, inspection), status == ERR_UNKNOWN_QUEUE ? 0 : status,
+             req->message);
+}
+
+static void on_unsubscriptions_counted(struct inspect_req *req, int status)
+{
+    const struct topic_consumer *c = container_of(req, struct call, inspection)->consumer;
+    if (status == 0 && req->count >= req->partition_count)
+        queue_delete_if(&c->session, req, c->queue_id, false, false, on_unsubscribed);
+    else
+        on_unsubscribed(req, status);
+}
+
+static void on_partition_unsubscribed(struct inspect_req *req, int status)
+{
+    const struct topic_consumer *c = container_of(req, struct call, inspection)->consumer;
+    if (status == 0)
+        queue_describe(&c->session, req, c->queue_id, false, on_unsubscriptions_counted);
+    else
+        on_unsubscribed(req, status);
+}
+
 static void on_settled(struct receiver_req *req, int status)
 {
     struct call *call = container_of(req, struct call, settling);
     struct topic_consumer *c = call->consumer;
-    if (status == 0 && call->public.kind == TOPIC_SEEK && !c->is_closed && !c->session.service->is_stopped) {
-        seek(call);
-    } else if (status == 0 && call->public.kind == TOPIC_FLUSH && c->has_undelivered_ack) {
+    enum topic_call_kind kind = call->public.kind;
+    if (status == 0 && kind == TOPIC_FLUSH && c->has_undelivered_ack) {
         c->has_undelivered_ack = false;
         complete(call, ERR_NOT_FOUND, "an acknowledged message has not been delivered yet; seek to skip it");
+    } else if (status != 0 || kind == TOPIC_FLUSH || kind == TOPIC_FINISH) {
+        complete(call, status, NULL);
+    } else if (c->is_closed || c->session.service->is_stopped) {
+        complete(call, ERR_SHUTTING_DOWN, NULL);
+    } else if (kind == TOPIC_SEEK) {
+        seek(call);
     } else {
-        complete(call, status == 0 && call->public.kind == TOPIC_SEEK ? ERR_SHUTTING_DOWN : status, NULL);
+        queue_unsubscribe(&c->session, &call->inspection, c->queue_id, c->options.partition,
+                          on_partition_unsubscribed);
     }
 }
 
@@ -128,6 +166,7 @@ static void start_for_subscription(struct topic_consumer *c, struct call *call)
         break;
     case TOPIC_FINISH:
     case TOPIC_SEEK:
+    case TOPIC_UNSUBSCRIBE:
         topic_consumer_finish(c, &call->settling, on_settled);
         break;
     case TOPIC_DESCRIBE:
@@ -136,9 +175,6 @@ static void start_for_subscription(struct topic_consumer *c, struct call *call)
     case TOPIC_CHECK_ALONE:
         queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
         break;
-    case TOPIC_UNSUBSCRIBE:
-        queue_delete_if(&c->session, &call->inspection, c->queue_id, false, false, on_inspected);
-        break;
     }
 }
 
@@ -146,7 +182,7 @@ static void start_for_reader(struct topic_consumer *c, struct call *call)
 {
     enum topic_call_kind kind = call->public.kind;
     call->public.offset = c->marked.size > 0 ? c->marked.ranges[0].first : stream_reader_offset(c->reader);
-    if (kind == TOPIC_FINISH || kind == TOPIC_SEEK)
+    if (kind == TOPIC_FINISH || kind == TOPIC_SEEK || kind == TOPIC_UNSUBSCRIBE)
         topic_consumer_finish(c, NULL, NULL);
     if (kind == TOPIC_SEEK)
         seek(call);
@@ -167,7 +203,6 @@ int topic_consumer_call(struct topic_consumer *c, const struct topic_call *publi
     *call = (struct call){*public, c, .memory = memory, .inspection.timeout_ms = TIMEOUT_MS};
     list_push(&c->calls, &call->node);
     c->references++;
-    c->deletions += public->kind == TOPIC_UNSUBSCRIBE;
     if (c->receiver != NULL)
         start_for_subscription(c, call);
     else

@@ -6,7 +6,7 @@
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
+#include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/queue/subscription_label.h"
 #include "proto/util/memory.h"
@@ -123,8 +123,6 @@ static void on_opened(void *data)
 static void on_ended(void *data, int status, const char *message)
 {
     struct topic_consumer *c = data;
-    if (status == ERR_UNKNOWN_QUEUE && c->deletions > 0)
-        return;
     topic_consumer_finish(c, NULL, NULL);
     c->options.ended(c->options.data, status, message);
 }
@@ -250,20 +248,32 @@ static void on_created(void *data, int status, const char *message)
     topic_consumer_unref(c);
 }
 
+static void on_bookmark_taken(struct bookmark *b, int status)
+{
+    struct topic_consumer *c = container_of(b, struct topic_consumer, bookmark);
+    const struct topic_consumer_options *o = &c->options;
+    bool keeps_start = b->offset < 0 || (!b->is_time && b->offset == o->batch_offset);
+    if (!c->is_finished && status != 0)
+        on_ended(c, status, b->req.message);
+    else if (!c->is_finished)
+        open_reader(c, keeps_start ? o->start : STREAM_START_OFFSET, keeps_start ? o->start_at : b->offset);
+    topic_consumer_unref(c);
+}
+
 struct topic_consumer *topic_consumer_open(const struct session *session,
                                            const struct topic_consumer_options *options)
 {
     struct topic_consumer *c = memory_alloc(sizeof *c);
-    *c = (struct topic_consumer){*session, *options, .references = 1};
+    *c = (struct topic_consumer){*session, *options, .references = 2};
     list_init(&c->calls);
     c->options.topic = memory_strdup(options->topic);
     c->options.name = memory_strdup(options->name);
     if (options->subscription == NULL) {
-        open_reader(c, options->start, options->start_at);
+        c->reader_key = crc32c(0, options->reader_name, strlen(options->reader_name));
+        bookmark_take(&c->bookmark, c, on_bookmark_taken);
         return c;
     }
     c->options.subscription = memory_strdup(options->subscription);
-    c->references++;
     create(&(struct creation){*session, .cb = on_created, .data = c, .queue_id = &c->queue_id}, options);
     return c;
 }

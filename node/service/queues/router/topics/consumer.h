@@ -1,17 +1,28 @@
-/* The state of a topic consumer, which consumer.c and calls.c share. */
+/* The state of a topic consumer, which the files of this folder share. */
 #ifndef SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
 #define SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
 
+#include "node/service/queues/definitions.h"
 #include "node/service/queues/receiver.h"
 #include "node/service/queues/router/lease_set.h"
 #include "node/service/queues/topic_consumer.h"
+
+struct bookmark {
+    int64_t offset; /* This field and the next are the results of bookmark_take. */
+    bool is_time;
+
+    void (*cb)(struct bookmark *b, int status);
+    struct session session;
+    struct definition_req req;
+    char name[32], value[72];
+    struct queue_setting settings[2];
+};
 
 struct topic_consumer {
     struct session session;
     struct topic_consumer_options options; /* It owns the strings. */
     unsigned references;                   /* One for the owner, and one for each pending operation. */
     struct list calls;
-    unsigned deletions; /* While one is pending, its result replaces `ended`. */
     bool is_opened, is_paused, is_closed;
     bool is_finished; /* It has neither a receiver nor a reader, and gets none. */
     uint32_t credit;
@@ -22,6 +33,8 @@ struct topic_consumer {
     bool has_undelivered_ack; /* Since the last flush. */
 
     struct stream_reader *reader;
+    uint32_t reader_key; /* A hash of `reader_name`, which is not kept. */
+    struct bookmark bookmark;
     int64_t delivered_end; /* Below it, a reader delivers only the marked offsets. */
 
     /* A reader's unacknowledged messages, or those of a receiver that a cumulative acknowledgement skips. */
@@ -33,5 +46,11 @@ void topic_consumer_unref(struct topic_consumer *c);
 void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb);
 /* Makes the pending calls end soon. */
 void topic_calls_cancel(struct topic_consumer *c);
+
+/* These two call back exactly once. Taking sets `offset` to -1 if the reader has no bookmark. */
+void bookmark_put(struct bookmark *b, const struct topic_consumer *c, int64_t offset, bool is_time,
+                  void (*cb)(struct bookmark *b, int status));
+void bookmark_take(struct bookmark *b, const struct topic_consumer *c,
+                   void (*cb)(struct bookmark *b, int status));
 
 #endif
