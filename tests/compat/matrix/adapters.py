@@ -15,12 +15,14 @@ import boto3
 import confluent_kafka
 import nats
 import pika
+import proton.utils
 import stomp
 
 from install import CACHE
 
 TOPIC = "matrix"
 KEY_HEADER = "flotilla-key"
+BINARY_HEADER = "flotilla-amqp1"
 TIMEOUT_S = 30
 
 # The body is bytes, the key is text or None, and the headers map text to text.
@@ -41,13 +43,13 @@ def from_headers(body, headers):
 
 def from_json(fields, body):
     return Message(fields[body].encode() if body in fields else base64.b64decode(fields[body + "_base64"]), fields.get("key"),
-                   {header["name"]: header["value"] for header in fields["headers"]})
+                   {header["name"]: header["value"] for header in fields["headers"] if header["name"] != BINARY_HEADER})
 
 
 def from_record(record):
     if record.error():
         raise confluent_kafka.KafkaException(record.error())
-    return Message(record.value(), record.key() and record.key().decode(), {name: value.decode() for name, value in record.headers()})
+    return Message(record.value(), record.key() and record.key().decode(), {name: value.decode() for name, value in record.headers() if name != BINARY_HEADER})
 
 
 class Adapter:
@@ -178,6 +180,37 @@ class Amqp(Adapter):
         self.channel.connection.close()
 
 
+class Amqp1(Adapter):
+    name = "AMQP1"
+    added_headers = ("delivery-mode",)
+
+    def open(self):
+        self.attach(self.name)
+        self.connection = proton.utils.BlockingConnection(self.address("AMQP_URL"), timeout=TIMEOUT_S)
+        self.sender = self.connection.create_sender(None)
+        self.receiver = self.connection.create_receiver(self.name, credit=0)
+
+    def send(self, message, queue):
+        headers = dict(message.headers)
+        fields = {name.replace("-", "_"): headers.pop(name) for name in ("correlation-id", "content-type") if name in headers}
+        sent = proton.Message(message.body, inferred=True, address=queue, group_id=message.key, properties=headers, **fields)
+        if error := self.sender.send(sent, error_states=[]).remote.condition:
+            raise proton.ProtonException(error.name, error.description)
+
+    def receive(self):
+        try:
+            message = self.receiver.receive(timeout=1)
+        except proton.Timeout:
+            return []
+        self.receiver.accept()
+        fields = {"correlation-id": message.correlation_id, "content-type": message.content_type}
+        headers = {**(message.properties or {}), **{name: value for name, value in fields.items() if value not in (None, "None")}}
+        return [Message(message.body.encode() if isinstance(message.body, str) else bytes(message.body), message.group_id, headers)]
+
+    def close(self):
+        self.connection.close()
+
+
 class Jms(Adapter):
     name = "JMS"
     added_headers = ("JMSCorrelationID", "JMSDeliveryMode", "JMSMessageID", "JMSPriority", "JMSTimestamp", "delivery-mode")
@@ -294,4 +327,4 @@ class Sqs(Adapter):
             yield Message(body, fields["Attributes"].get("MessageGroupId"), headers)
 
 
-ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Jms, Stomp, Http, Sqs]  # The first creates the topic.
+ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Amqp1, Jms, Stomp, Http, Sqs]  # The first creates the topic.

@@ -8,6 +8,7 @@ import urllib.request
 import botocore.exceptions
 import nats.js.errors
 import pika.exceptions
+import proton
 
 from adapters import TIMEOUT_S, TOPIC, Message, StompError
 
@@ -22,6 +23,7 @@ ERRORS = {
     "native": (subprocess.CalledProcessError, lambda e: (e.returncode, e.stderr.decode()), 1),
     "AMQP": (pika.exceptions.ChannelClosedByBroker, lambda e: (e.reply_code, e.reply_text), 406),
     "STOMP": (StompError, lambda e: e.args, "1"),
+    "AMQP1": (proton.ProtonException, lambda e: e.args, "amqp:precondition-failed"),
     "HTTP": (urllib.error.HTTPError, lambda e: (e.code, json.load(e)["detail"]), 422),
     "SQS": (botocore.exceptions.ClientError, lambda e: (e.response["Error"]["Code"], str(e)), "InvalidParameterValue"),
 }
