@@ -378,7 +378,7 @@ public class Jms extends Support {
         while (!missing.isEmpty()) missing.remove(text(next(consumer)));
     }
 
-    // The user has the grants of docs/how-to/jms.md.
+    // The user has the grants of secure_flotilla in ../run.
     void testAmqps() throws Exception {
         testQueue();
         testTopic();

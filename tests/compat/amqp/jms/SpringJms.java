@@ -1,4 +1,4 @@
-// A Spring Boot application that is configured as in docs/how-to/jms.md, and uses JmsTemplate and @JmsListener.
+// A Spring Boot application on rabbitmq-jms that uses JmsTemplate and @JmsListener.
 import com.rabbitmq.jms.admin.RMQConnectionFactory;
 import jakarta.jms.*;
 import java.util.*;
