@@ -353,6 +353,21 @@ static void test_cumulative_acknowledgement_skips_a_message_that_was_delayed(voi
     EXPECT(a, 0);
 }
 
+static void test_failover_successor_gets_what_a_connected_predecessor_holds(void **state)
+{
+    (void)state;
+    Pulsar__Subscribe s = SUBSCRIPTION(FAILOVER);
+    s.has_priority_level = true;
+    s.priority_level = 1;
+    subscribe(a, s, 10);
+    publish(3);
+    EXPECT(a, 0, 1, 2);
+    assert_true(acknowledge(a, 0, true));
+    subscribe(b, SUBSCRIPTION(FAILOVER), 10);
+    EXPECT(b, 1, 2);
+    expect_silence(a);
+}
+
 static void test_seek_disconnects_all_consumers(void **state)
 {
     (void)state;
@@ -503,6 +518,7 @@ int main(void)
         TEST(test_acknowledgement_counts_from_any_consumer_unless_it_is_early),
         TEST(test_delay_applies_only_to_shared_consumers),
         TEST(test_cumulative_acknowledgement_skips_a_message_that_was_delayed),
+        TEST(test_failover_successor_gets_what_a_connected_predecessor_holds),
         TEST(test_seek_disconnects_all_consumers),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_option_that_cannot_be_honoured_is_rejected),

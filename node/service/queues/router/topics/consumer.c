@@ -131,8 +131,13 @@ static void on_active_changed(void *data, uint32_t partition, bool is_active)
 {
     struct topic_consumer *c = data;
     (void)partition;
-    if (c->options.sharing == SHARING_FAILOVER)
-        c->options.active_changed(c->options.data, is_active);
+    if (c->options.sharing != SHARING_FAILOVER)
+        return;
+    /* The successor waits for these messages, which a client may acknowledge only together with later ones.
+     */
+    if (!is_active && receiver_unsettled(c->receiver) > 0)
+        topic_consumer_redeliver(c, 0, INT64_MAX);
+    c->options.active_changed(c->options.data, is_active);
 }
 
 /* The client knows no leases, so a lost one must not keep its place. A late acknowledgement still counts. */
@@ -208,6 +213,18 @@ static void open_reader(struct topic_consumer *c, enum stream_start start, int64
     stream_reader_pause(c->reader, c->is_paused);
 }
 
+/* Spreads the partitions over failover consumers of equal priority, by rendezvous hashing of their names. In
+ * partition 0, and so in a topic of one partition, the first consumer stays active. */
+static int32_t priority_of(const struct topic_consumer_options *o)
+{
+    if (o->sharing != SHARING_FAILOVER || o->partition == 0)
+        return o->priority;
+    uint64_t hash = (uint64_t)crc32c(0, o->name, strlen(o->name)) << 32 | o->partition;
+    for (int round = 0; round < 2; round++)
+        hash = (hash ^ hash >> 31) * UINT64_C(0x9e3779b97f4a7c15);
+    return (int32_t)(max_i64(min_i64(o->priority, INT16_MAX), INT16_MIN) * 65536 + (int64_t)(hash >> 48));
+}
+
 static void open_receiver(struct topic_consumer *c)
 {
     const struct topic_consumer_options *o = &c->options;
@@ -224,7 +241,7 @@ static void open_receiver(struct topic_consumer *c)
         .affinity = o->sharing == SHARING_BY_KEY ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_NONE,
         .is_topic_consumer = true,
         .has_credit = true,
-        .priority = o->priority,
+        .priority = priority_of(o),
         .lease = LEASE_FIXED,
         .data = c,
         .opened = on_opened,
