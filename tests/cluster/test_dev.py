@@ -102,6 +102,12 @@ def test_every_protocol_sees_the_definitions():
         with socket.create_connection(split(at["nats"]), timeout=60) as nats:
             # Behind a port mapping, a discovered address could be that of another server.
             assert json.loads(nats.makefile().readline().removeprefix("INFO "))["connect_urls"] == []
+        with socket.create_connection(split(at["stomp"]), timeout=60) as stomp:
+            stomp.sendall(b"CONNECT\naccept-version:1.2\n\n\0")
+            assert stomp.makefile().readline() == "CONNECTED\n"
+        with socket.create_connection(split(at["pulsar"]), timeout=60) as pulsar:
+            pulsar.sendall(b"GET /admin/v2/tenants HTTP/1.1\r\n\r\n")
+            assert "Pulsar's REST API" in pulsar.makefile().read()
         assert "<title>" in http(at["console"]) and json.loads(http(at["http"] + "/subjects")) == []
         dev.end(signal.SIGINT)
         assert not os.path.exists("ready")

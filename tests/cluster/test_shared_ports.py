@@ -83,6 +83,14 @@ def call(connection, method, path, body=None, headers=()):
     return response.status, json.loads(text) if text[:1] == b"{" else text, response.headers
 
 
+def connect_with(c, protocol, greeting):
+    """Returns a socket whose greeting has been accepted."""
+    connection = socket.create_connection(("127.0.0.1", c.node[protocol + "_port"]), 30)
+    connection.sendall(greeting)
+    assert b"flotilla" in connection.recv(4096).lower()
+    return connection
+
+
 class Nats:
     def __init__(self, c):
         self.socket = socket.create_connection(("127.0.0.1", c.node["nats_port"]), 30)
@@ -167,6 +175,21 @@ def check_amqp(c):
     assert caller.receive().body == b"reply"
 
 
+def check_stomp(c):
+    def call(connection, frame):
+        connection.sendall(frame.encode() + b"\0")
+        return b"".join(iter(lambda: connection.recv(1) or b"\0", b"\0")).strip()
+
+    sender, receiver, _ = one_per_core(c, lambda: connect_with(c, "stomp", b"CONNECT\naccept-version:1.2\n\n\0"), lambda client: client)
+    assert call(sender, "SEND\ndestination:/queue/letters\nreceipt:1\n\na").startswith(b"RECEIPT")
+    assert call(receiver, "SUBSCRIBE\ndestination:/queue/letters\nid:1\n\n").endswith(b"\n\na")
+
+
+def check_pulsar(c):
+    command = bytes([8, 2, 18, 5, 10, 1, ord("t"), 32, 21])  # CONNECT, with a client version and the protocol version 21
+    one_per_core(c, lambda: connect_with(c, "pulsar", struct.pack(">II", len(command) + 4, len(command)) + command), lambda client: client)
+
+
 def check_second_process(c):
     for setting in ("amqp", "http"):
         base = free_range(100)
@@ -180,7 +203,7 @@ def check_second_process(c):
 
 def test_state_is_the_same_on_every_connection():
     with node() as c:
-        for check in (check_http, check_sqs, check_nats, check_amqp, check_second_process):
+        for check in (check_http, check_sqs, check_nats, check_amqp, check_stomp, check_pulsar, check_second_process):
             print(" ", check.__name__, flush=True)
             check(c)
 

@@ -219,6 +219,9 @@ public class Client {
         String second = topic + "-partition-1";
         same(readAll(client.newReader(Schema.STRING).topic(second).startMessageId(MessageId.earliest).create()),
              values(messages.stream().filter(m -> m.getTopicName().endsWith(second)).toList()));
+        consumer.acknowledge(messages.stream().map(Message::getMessageId).toList());
+        consumer.unsubscribe();
+        same(sorted(receive(consumer(SubscriptionType.Exclusive).subscribe(), 300)), range(0, 300));
     }
 
     void compression() throws Exception {
@@ -470,10 +473,13 @@ public class Client {
         long between = System.currentTimeMillis();
         var batch = send(batching().create(), 5, 10);
         Consumer<String> consumer = consumer(SubscriptionType.Exclusive).startMessageIdInclusive().subscribe();
-        consumer.acknowledgeCumulative(receive(consumer, 10).get(9));
+        var messages = receive(consumer, 10);
+        consumer.acknowledgeCumulative(messages.get(9));
         consumer.seek(ids.get(2));
         same(values(receive(consumer, 8)), range(2, 10));
-        consumer.seek(batch.get(2));
+        consumer.seek(batch.get(0));
+        same(values(receive(consumer, 5)), range(5, 10));
+        consumer.seek(messages.get(7).getMessageId());
         same(values(receive(consumer, 3)), range(7, 10));
         consumer.seek(MessageId.earliest);
         same(next(consumer).getValue(), "0");
@@ -523,7 +529,7 @@ public class Client {
     // ---- only for Flotilla ----
 
     void rejections() throws Exception {
-        fails("(?i)transactions", () -> connect(null).enableTransaction(true).build().newTransaction().build().get());
+        fails("(?i)transaction", () -> connect(null).enableTransaction(true).build().newTransaction().build().get());
         fails("(?i)geo-replication", () -> producer().create().newMessage().replicationClusters(List.of("west")).value("v").send());
         fails("(?i)geo-replication", () -> consumer(SubscriptionType.Shared).replicateSubscriptionState(true).subscribe());
         fails("(?i)chunk", () -> producer().enableChunking(true).chunkMaxMessageSize(1000).create().send("v".repeat(5000)));
