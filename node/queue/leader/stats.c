@@ -1,6 +1,7 @@
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 
@@ -151,7 +152,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .delivered = stats_delivered(q),
         .redriven = redriven > undeliverable ? redriven - undeliverable : 0,
         .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, served_queue_end(q))},
-        .is_state_full = served_queue_capacity(q) == 0 || !backlog_may_skip(q),
+        .is_state_full = served_queue_capacity(q) == 0 || !backlog_may_skip(q) || searches_are_at_limit(q),
     };
     const struct queue_log *log = q->leader->log;
     stats->awaits_bucket = since_ms == INT64_MAX && stats->ready > 0 && log->ops->is_remote != NULL &&

@@ -1,7 +1,9 @@
 /* Consumers with selectors, key affinity and failover. */
 #include "node/base/prng.h"
 #include "node/queue/leader/served_queue.h"
+#include "proto/marker.h"
 #include "tests/unit/queue/helper_engine.h"
+#include <malloc.h>
 #include <stdio.h>
 
 #define RED  "color = 'red'"
@@ -33,6 +35,12 @@ static void publish_blue(struct rig *r, unsigned thousands, int64_t due_in_ms)
         rig_publish(r, 1000, MESSAGE(.color = "blue", .correlation_id = "other", .due_in_ms = due_in_ms));
         rig_await(r);
     }
+}
+
+static struct leader *leader_of(struct rig *r)
+{
+    const struct served_queue *q = queue_engine_probe(r->leader->engine).served->items[0];
+    return q->leader;
 }
 
 /* ---- selectors ---- */
@@ -170,6 +178,82 @@ static void test_selector_keeps_order_by_key(void **state)
     rig_stop(r);
 }
 
+static void test_match_beyond_the_reach_of_order_by_key_fills_the_state(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    publish_blue(r, 66, 0);
+    rig_publish(r, 1, MESSAGE(.key = "k", .color = "red"));
+    consume(r, 1, RED, 0, 10);
+    assert_received_after(r, 200, 1, "");
+    assert_true(rig_describe(r)->is_state_full);
+    rig_run(r, 61000);
+    assert_int_equal(r->detached_error, ERR_QUEUE_STATE_FULL);
+    consume(r, 1, RED, 0, 10);
+    consume(r, 2, BLUE, 0, 1000);
+    assert_received_after(r, 100, 1, "66000");
+    assert_false(rig_describe(r)->is_state_full);
+    rig_stop(r);
+}
+
+static void test_selector_that_unwanted_messages_stop_gets_an_error(void **state)
+{
+    (void)state;
+    enum { RED_MESSAGES = 34000 };
+    struct rig *r = rig_start("");
+    for (unsigned i = 1; i <= RED_MESSAGES; i++) {
+        rig_stage(r, MESSAGE(.color = "blue"));
+        rig_stage(r, MESSAGE(.color = "red"));
+        if (i % 1000 == 0) {
+            rig_publish_staged(r);
+            rig_await(r);
+        }
+    }
+    consume(r, 1, RED, 0, RED_MESSAGES);
+    consume(r, 2, "color = 'green'", 0, 1);
+    rig_run(r, 70000);
+    assert_in_range(r->deliveries.size / sizeof(struct rig_delivery), 30000, RED_MESSAGES - 1);
+    assert_int_equal(r->detached_error, 0); /* The error would cost its messages an attempt. */
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2 * RED_MESSAGES, 1);
+    rig_run(r, 100);
+    assert_int_equal(r->detached_error, ERR_QUEUE_STATE_FULL);
+    assert_int_equal(rig_describe(r)->consumers, 1);
+    rig_stop(r);
+}
+
+static size_t heap_bytes(void)
+{
+    struct mallinfo2 info = mallinfo2();
+    return info.uordblks + info.hblkhd;
+}
+
+static void test_selectors_share_one_limit_on_their_candidates(void **state)
+{
+    (void)state;
+    enum { RETURNED = 30000, LAST = RIG_HOLDERS - 1 };
+    struct rig *r = rig_start("backoff-min=0");
+    publish_blue(r, 2 * RETURNED / 1000, 0);
+    rig_publish(r, 1, MESSAGE(.color = "6"));
+    rig_consume(r, LAST, 2 * RETURNED + 1);
+    rig_run(r, 100);
+    for (int64_t i = 0; i <= RETURNED; i++)
+        rig_settle(r, LAST, OUTCOME_UNSENT, 2 * i, 1, 1);
+    rig_await(r);
+    rig_received(r, LAST);
+    for (unsigned holder = 1; holder < LAST; holder++) {
+        char selector[32];
+        snprintf(selector, sizeof selector, "color = '%u'", holder);
+        consume(r, holder, selector, 0, 0);
+    }
+    size_t before = heap_bytes();
+    for (unsigned holder = 1; holder < LAST; holder++)
+        rig_credit(r, holder, 1);
+    leader_plan(leader_of(r));
+    assert_true(heap_bytes() < before + 1024 * 1024);
+    assert_received_after(r, 200, 6, "60000");
+    rig_stop(r);
+}
+
 static void test_credit_of_a_selector_does_not_raise_the_length_limit(void **state)
 {
     (void)state;
@@ -277,6 +361,78 @@ static void test_takes_cannot_break_affinity(void **state)
     assert_received(r, 1, "2");
     rig_define(r, 1, "key-affinity=sticky");
     assert_int_equal(take(r)->error, ERR_UNSUPPORTED);
+    rig_stop(r);
+}
+
+static void test_take_passes_the_keys_of_an_idle_consumer(void **state)
+{
+    (void)state;
+    static const char *const queues[] = {"priorities=10", "order=key"};
+    for (size_t i = 0; i < 2; i++) {
+        struct rig *r = rig_start(queues[i]);
+        consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
+        publish(r, "x");
+        assert_received(r, 1, "0");
+        rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+        rig_publish(r, 6000, MESSAGE(.key = "x")); /* More than a pass reads. */
+        publish(r, "yxyz");
+        rig_await(r);
+        int64_t taken[2], count = 0;
+        for (const Flotilla__QueueResult *result; (result = take(r))->n_runs > 0;)
+            for (size_t k = 0; k < result->n_runs; k++) {
+                assert_true(count < 2 && result->runs[k]->count == 1);
+                taken[count++] = result->runs[k]->first;
+            }
+        assert_true(count == 2 && taken[0] == 6001 && taken[1] == 6004);
+        rig_credit(r, 1, 1);
+        assert_received(r, 1, "1");
+        rig_stop(r);
+    }
+}
+
+static void test_prepared_lease_keeps_its_key_until_the_marker(void **state)
+{
+    (void)state;
+    for (int commits = 0; commits < 2; commits++) {
+        struct rig *r = rig_start("");
+        consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
+        publish(r, "xx");
+        assert_received(r, 1, "0");
+        Flotilla__QueuePrepare prepare =
+            PROTOBUF(Flotilla__QueuePrepare, flotilla__queue_prepare__descriptor, .n_ranges = 1,
+                     .ranges = (Flotilla__LeaseRange *[]){&LEASES(0, 1, 1)}, .transactional_id = (char *)"t");
+        struct recipient from = {{RIG_ROUTER_NODE, RIG_ROUTER_BOOT}, r->term, r->queue_id, .holder = 1};
+        leader_prepare(leader_of(r), &from, &prepare);
+        rig_run(r, 5);
+        rig_detach(r, 1);
+        rig_await(r);
+        rig_elect(r, 1);
+        consume(r, 2, NULL, KEY_AFFINITY_STICKY, 5);
+        assert_received(r, 2, "");
+        assert_int_equal(
+            leader_before_marker(leader_of(r), &(struct marker){.producer_epoch = 1, .commits = commits}), 0);
+        assert_received(r, 2, commits ? "1" : "0#2 1");
+        rig_stop(r);
+    }
+}
+
+static void test_keys_that_wait_for_a_slow_consumer_fill_the_state(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
+    for (unsigned i = 0; i < 33; i++) {
+        rig_publish(r, 1000, MESSAGE(.key = "x"));
+        rig_await(r);
+    }
+    publish(r, "y");
+    assert_false(rig_describe(r)->is_state_full);
+    rig_consume(r, 2, 1);
+    assert_received_after(r, 100, 2, "");
+    assert_true(rig_describe(r)->is_state_full);
+    rig_credit(r, 1, 500);
+    assert_received_after(r, 100, 2, "33000");
+    assert_false(rig_describe(r)->is_state_full);
     rig_stop(r);
 }
 
@@ -506,12 +662,18 @@ int main(void)
         cmocka_unit_test(test_selector_respects_priorities_delays_and_expiry),
         cmocka_unit_test(test_selector_finds_a_due_message_beyond_the_window_of_the_timer),
         cmocka_unit_test(test_selector_keeps_order_by_key),
+        cmocka_unit_test(test_match_beyond_the_reach_of_order_by_key_fills_the_state),
+        cmocka_unit_test(test_selector_that_unwanted_messages_stop_gets_an_error),
+        cmocka_unit_test(test_selectors_share_one_limit_on_their_candidates),
         cmocka_unit_test(test_credit_of_a_selector_does_not_raise_the_length_limit),
         cmocka_unit_test(test_sticky_keys_survive_new_consumers_and_elections),
         cmocka_unit_test(test_back_off_holds_back_only_its_key),
         cmocka_unit_test(test_messages_without_a_key_cost_no_state),
         cmocka_unit_test(test_balanced_key_moves_only_after_its_leases),
         cmocka_unit_test(test_takes_cannot_break_affinity),
+        cmocka_unit_test(test_take_passes_the_keys_of_an_idle_consumer),
+        cmocka_unit_test(test_prepared_lease_keeps_its_key_until_the_marker),
+        cmocka_unit_test(test_keys_that_wait_for_a_slow_consumer_fill_the_state),
         cmocka_unit_test(test_failover_has_one_active_consumer_also_after_an_election),
         cmocka_unit_test(test_random_histories_agree_with_the_model),
     };

@@ -186,8 +186,8 @@ static bool ends_instead(struct served_queue *q, const struct run *run)
 
 bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
-    return may_lease(q) && find_run(q, after, is_visibility, run) && affinity_allows_take(q, run) &&
-           may_lease_run(q, run);
+    return may_lease(q) && find_run(q, after, is_visibility, run) &&
+           (affinity_allows_take(q, run) || search_find_for_take(q, run)) && may_lease_run(q, run);
 }
 
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
@@ -380,6 +380,8 @@ void dispatch_messages(struct served_queue *q)
     lease_messages(q);
     announce_messages(q);
     takes_announce(q);
+    if (searches_find_stalled(q, may_lease(q)))
+        holders_end_stalled(q);
 }
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)

@@ -392,6 +392,20 @@ void holders_evict(struct served_queue *q)
     }
 }
 
+void holders_end_stalled(struct served_queue *q)
+{
+    for (size_t i = q->holders->all.count; i-- > 0;) {
+        struct holder *h = q->holders->all.items[i];
+        if (!h->is_attached || !search_is_stalled(h->search) || leases_of(q, &h->id, 0) != NULL ||
+            (!holder_is_eligible(q, h) && list_empty(&h->awaiting)))
+            continue;
+        struct recipient to = holder_recipient(q, h);
+        send_detached(q, &to, ERR_QUEUE_STATE_FULL);
+        leader_wake_in(q->leader, 0); /* Another consumer may become the active one. */
+        remove_holder(q, h);
+    }
+}
+
 /* ---- the breaker ---- */
 
 static bool is_tripped(const struct served_queue *q)

@@ -15,12 +15,15 @@
 #include "node/queue/leader/retention.h"
 #include "node/selector/selector.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
     PARKED_MAX = 32768, /* For all searches of a queue. Each may also park PARKED_ASSURED. */
     PARKED_ASSURED = 16,
-    OFFERED_RUNS_MAX = 4096, /* Of a lane. Further due records wait in the side index. */
+    OFFERED_RUNS_MAX = 4096, /* For a level, divided among the searches. */
+    OFFERED_RUNS_ASSURED = 16,
+    STALL_MS = 60000, /* A slower consumer of the unwanted messages may free the state within this time. */
     DUE_ENTRIES_PER_PASS = 1024,
     READS_MIN = 64,
     INDEX_SKIP_INTERVAL = 32,
@@ -33,6 +36,7 @@ struct lane {
     /* The cursor should reach this offset. A cursor that stayed at an unwanted message would hold the log,
      * and leave a skipped range for each later message. */
     int64_t open_end;
+    int64_t awaited_end; /* A match before this offset has had to wait for the cursor. */
     struct offset_set offered;
     /* Ranges of one message, with its key hash. The first of a key is leased to the holder that it waits for.
      * It is ready if it waits for a lease or a back-off to end, as are the later ones. */
@@ -50,6 +54,11 @@ struct search {
     struct due_position due; /* The delayed records up to here have been offered. */
     int64_t indexed_end;     /* `due` stays until the side index has reached this offset. */
     const struct lane *full; /* The lane whose offers keep `due` from advancing, or NULL. */
+    struct {
+        uint64_t since_ns; /* 0 unless the search is at a limit, and has leased nothing since. */
+        int64_t cursor;    /* The one that it awaits, at that time. */
+        bool is_final;
+    } stall;
 
     uint64_t pass; /* The following fields apply to this pass. */
     unsigned reads_left;
@@ -69,6 +78,7 @@ struct searches {
     unsigned reads;   /* What each selective search may read in this pass. */
     unsigned waiting; /* The number of those that have to wait. */
     bool has_moved_cursors, is_opening;
+    bool has_refused_parking; /* In this pass. */
 };
 
 /* A call of search_find. */
@@ -107,6 +117,31 @@ static struct lane *lane_of(const struct served_queue *q, struct search *s, unsi
     return s->lanes[level];
 }
 
+/* Beyond this number, due records wait in the side index. At four times as many, the runs become one. */
+static uint64_t offered_runs_limit(const struct served_queue *q)
+{
+    return max_u64(OFFERED_RUNS_MAX / max_u64(q->searches->selective.count, 1), OFFERED_RUNS_ASSURED);
+}
+
+static void offer_ready_ranges(struct served_queue *q, struct search *s)
+{
+    const struct range_set *open = &q->state->open;
+    uint64_t left = 4 * offered_runs_limit(q);
+    const struct range *r = range_set_first(open, RANGES_READY);
+    for (; r != NULL && left > 0; r = range_set_next(open, RANGES_READY, r), left--) {
+        pace_charge(q->leader->log->env, STEP_COST);
+        offset_set_add(&lane_of(q, s, r->level)->offered, r->first, r->end);
+    }
+    /* The remaining levels examine all open ranges. */
+    for (; r != NULL;
+         r = range_set_next(open, RANGES_READY,
+                            &(struct range){.first = INT64_MAX, .level = r->level, .time_ms = INT64_MAX})) {
+        struct lane *lane = lane_of(q, s, r->level);
+        offset_set_add(&lane->offered, range_set_from(open, 0)->first,
+                       range_set_previous(open, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX})->end);
+    }
+}
+
 static void start(struct served_queue *q, struct search *s)
 {
     const struct queue_state *state = q->state;
@@ -115,10 +150,7 @@ static void start(struct served_queue *q, struct search *s)
     s->due = state->span_count > 0 ? state->timer : (struct due_position){q->leader->now_ms, 0};
     s->indexed_end = state->span_count > 0 ? queue_state_highest_cursor(state) : 0;
     s->pass = 0;
-    pace_charge(q->leader->log->env, STEP_COST * state->open.count);
-    for (const struct range *r = range_set_first(&state->open, RANGES_READY); r != NULL;
-         r = range_set_next(&state->open, RANGES_READY, r))
-        offset_set_add(&lane_of(q, s, r->level)->offered, r->first, r->end);
+    offer_ready_ranges(q, s);
 }
 
 static void stop(struct served_queue *q, struct search *s)
@@ -133,7 +165,8 @@ static void stop(struct served_queue *q, struct search *s)
     free(s->lanes);
     s->lanes = NULL;
     q->searches->parked -= s->parked;
-    s->parked = 0;
+    s->parked = s->stall.since_ns = 0;
+    s->stall.is_final = false;
     list_remove(&s->node);
 }
 
@@ -240,7 +273,7 @@ static void offer(struct served_queue *q, struct search *s, unsigned level, int6
         return;
     struct offset_set *offered = &lane_of(q, s, level)->offered;
     offset_set_add(offered, first, end);
-    if (offered->runs > 4 * OFFERED_RUNS_MAX) /* Its holders may not ask for a long time. */
+    if (offered->runs > 4 * offered_runs_limit(q)) /* Its holders may not ask for a long time. */
         offset_set_add(offered, offset_set_from(offered, 0).first, offset_set_end(offered));
     if (s->is_exhausted) /* A holder may have missed it in this pass. */
         return_soon(q, s);
@@ -281,8 +314,10 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
     struct range_set *parked = &lane_of(u->q, u->s, u->level)->parked;
     if (range_set_at(parked, offset) == NULL) {
         size_t limit = env_limit(u->q->leader->log->env, SCALED_LIMIT_OPEN_MESSAGES, PARKED_MAX, 0);
-        if (all->parked >= limit && u->s->parked >= PARKED_ASSURED)
+        if (all->parked >= limit && u->s->parked >= PARKED_ASSURED) {
+            all->has_refused_parking = true;
             return STOPPED;
+        }
         u->s->parked++;
         all->parked++;
     }
@@ -412,7 +447,7 @@ static void offer_due(struct served_queue *q, struct search *s)
         pace_charge(q->leader->log->env, STEP_COST);
         unsigned level = served_queue_level(q, entry.priority);
         struct lane *lane = lane_of(q, s, level);
-        if (lane->offered.runs >= OFFERED_RUNS_MAX) {
+        if (lane->offered.runs >= offered_runs_limit(q)) {
             s->full = lane;
             return;
         }
@@ -438,12 +473,16 @@ static bool accepts(const struct quest *u, const struct holder *target)
            (target != NULL && u->may_redirect && target->search == u->s && holder_is_eligible(u->q, target));
 }
 
+/* Order by key can lease only the open messages. */
+static uint64_t unwanted_limit(const struct served_queue *q)
+{
+    return open_messages_limit(q->leader->log->env) / (q->settings.ordered_by_key ? 4 : 32);
+}
+
 static void open_passed(struct served_queue *q, struct lane *lane, unsigned level)
 {
-    /* Order by key can lease only the open messages. */
-    uint64_t open_max = open_messages_limit(q->leader->log->env) / (q->settings.ordered_by_key ? 4 : 32);
     q->searches->is_opening = true;
-    backlog_open_until(q, level, lane->open_end, open_max);
+    backlog_open_until(q, level, lane->open_end, unwanted_limit(q));
     q->searches->is_opening = false;
 }
 
@@ -456,6 +495,7 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
     if (open == NULL && q->settings.ordered_by_key && record->facts.key_hash != 0) {
         lane->open_end =
             max_i64(lane->open_end, offset + 1); /* The cursor offers it, with those that block it. */
+        lane->awaited_end = max_i64(lane->awaited_end, offset + 1);
         return PASSED;
     }
     uint64_t key = affinity_key(q, record);
@@ -472,6 +512,7 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
                     q->state->open.messages <= open_messages_limit(q->leader->log->env);
     if (open == NULL && !unblocks && !backlog_may_open(q, u->level, offset)) {
         lane->open_end = max_i64(lane->open_end, offset);
+        lane->awaited_end = backlog_may_skip(q) ? lane->awaited_end : max_i64(lane->awaited_end, offset);
         return STOPPED;
     }
     backlog_start_run(q, open, u->run);
@@ -610,7 +651,7 @@ static struct holder *find_behind_head(struct quest *u)
         if (find_in_lane(u) == FOUND)
             return u->target;
     s->is_exhausted = true;
-    if (s->full != NULL && s->full->offered.runs < OFFERED_RUNS_MAX)
+    if (s->full != NULL && s->full->offered.runs < offered_runs_limit(q))
         return_soon(q, s);
     return NULL;
 }
@@ -626,18 +667,11 @@ static void swap_step(struct served_queue *q, struct search *s)
     s->is_waiting = is_waiting;
 }
 
-struct holder *search_find(struct served_queue *q, struct holder *h, bool may_redirect, struct run *run)
+static struct holder *continue_search(struct quest *u)
 {
+    struct served_queue *q = u->q;
     struct searches *all = q->searches;
-    struct search *s = h->search;
-    struct quest quest = {q, s, h, .may_redirect = may_redirect, .run = run};
-    if (search_is_at_head(s)) {
-        if (!backlog_find(q, NULL, run))
-            return NULL;
-        struct holder *target = affinity_target(q, h, affinity_key(q, &run->record), run->range.first);
-        if (accepts(&quest, target))
-            return target;
-    }
+    struct search *s = u->s;
     if (s->lanes == NULL)
         start(q, s);
     if (s->pass != all->pass) {
@@ -650,16 +684,40 @@ struct holder *search_find(struct served_queue *q, struct holder *h, bool may_re
     if (s->is_waiting || (s->is_exhausted && s->parked == 0))
         return NULL;
     swap_step(q, s);
-    struct holder *target = find_behind_head(&quest);
+    struct holder *target = find_behind_head(u);
     swap_step(q, s);
     all->waiting += s->is_waiting;
     return target;
 }
 
+struct holder *search_find(struct served_queue *q, struct holder *h, bool may_redirect, struct run *run)
+{
+    struct quest quest = {q, h->search, h, .may_redirect = may_redirect, .run = run};
+    if (search_is_at_head(h->search)) {
+        if (!backlog_find(q, NULL, run))
+            return NULL;
+        struct holder *target = affinity_target(q, h, affinity_key(q, &run->record), run->range.first);
+        if (accepts(&quest, target))
+            return target;
+    }
+    return continue_search(&quest);
+}
+
+bool search_find_for_take(struct served_queue *q, struct run *run)
+{
+    struct search *s = &q->searches->plain;
+    struct holder nobody = {.search = s}; /* It has neither keys nor leases. */
+    bool is_found = continue_search(&(struct quest){q, s, &nobody, .run = run}) != NULL;
+    q->is_waiting |= !is_found && s->is_waiting;
+    return is_found;
+}
+
 void search_note_lease(struct served_queue *q, struct search *s, const struct range *lease)
 {
+    s = s != NULL ? s : &q->searches->plain;
     if (s->lanes == NULL)
         return;
+    s->stall.since_ns = 0;
     struct lane *lane = lane_of(q, s, lease->level);
     lane->open_end = max_i64(lane->open_end, lease->end);
     drop(q, s, lease->level, lease->first, lease->end);
@@ -682,7 +740,53 @@ void searches_begin_pass(struct served_queue *q)
     all->pass++;
     all->reads = (unsigned)max_i64(q->reads_left / max_i64(all->waiting, 1), READS_MIN);
     all->waiting = 0;
-    all->has_moved_cursors = false;
+    all->has_moved_cursors = all->has_refused_parking = false;
     if (all->correlations.pages.count > 0)
         correlations_release_below(&all->correlations, queue_state_next_unsettled(q->state, 0));
+}
+
+/* ---- limits ---- */
+
+/* Returns the cursor that a match awaits while only other consumers can move it, or -1. */
+static int64_t awaited_cursor(const struct served_queue *q, const struct search *s)
+{
+    const struct queue_state *state = q->state;
+    bool is_at_limit = state->open.messages_in[MESSAGE_READY] >= unwanted_limit(q) &&
+                       (q->settings.ordered_by_key || !backlog_may_skip(q));
+    for (unsigned level = 0; is_at_limit && level < state->levels; level++)
+        if (s->lanes[level] != NULL && s->lanes[level]->awaited_end > state->next[level])
+            return state->next[level];
+    return -1;
+}
+
+bool searches_are_at_limit(const struct served_queue *q)
+{
+    LIST_FOR_EACH (node, &q->searches->started)
+        if (awaited_cursor(q, LIST_ITEM(node, struct search, node)) >= 0)
+            return true;
+    return q->searches->has_refused_parking;
+}
+
+bool searches_find_stalled(struct served_queue *q, bool may_lease)
+{
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    bool is_found = false;
+    LIST_FOR_EACH (node, &q->searches->started) {
+        struct search *s = LIST_ITEM(node, struct search, node);
+        int64_t cursor = may_lease && s->filter != NULL ? awaited_cursor(q, s) : -1;
+        if (s->stall.since_ns == 0 || cursor != s->stall.cursor)
+            s->stall.since_ns = cursor >= 0 ? now_ns : 0;
+        s->stall.cursor = cursor;
+        uint64_t deadline_ns = s->stall.since_ns + STALL_MS * NS_PER_MS;
+        s->stall.is_final = cursor >= 0 && now_ns >= deadline_ns && !search_is_waiting(q, s);
+        is_found |= s->stall.is_final;
+        if (cursor >= 0 && now_ns < deadline_ns)
+            leader_wake_in(q->leader, deadline_ns - now_ns);
+    }
+    return is_found;
+}
+
+bool search_is_stalled(const struct search *s)
+{
+    return s->stall.is_final;
 }

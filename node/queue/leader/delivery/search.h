@@ -27,6 +27,9 @@ void searches_begin_pass(struct served_queue *q);
 /* Finds the next message for the holder, without taking it. Returns the holder that must get it, or NULL if
  * there is none or the search must wait. Only with `may_redirect` can that be another, eligible holder. */
 struct holder *search_find(struct served_queue *q, struct holder *h, bool may_redirect, struct run *run);
+/* Finds a message whose key has neither a consumer nor a lease, when affinity keeps the head from takes. */
+bool search_find_for_take(struct served_queue *q, struct run *run);
+/* `s` is NULL for a take. */
 void search_note_lease(struct served_queue *q, struct search *s, const struct range *lease);
 /* Returns true if a later pass may find more. The queue's `is_waiting` can mean that too. */
 bool search_is_waiting(const struct served_queue *q, const struct search *s);
@@ -34,6 +37,13 @@ bool search_is_waiting(const struct served_queue *q, const struct search *s);
 bool search_is_at_head(const struct search *s);
 /* Returns true if that applies to all holders. */
 bool searches_are_alike(const struct served_queue *q);
+
+/* Returns true while messages that wait for some holders keep others from theirs. */
+bool searches_are_at_limit(const struct served_queue *q);
+/* Marks the selectors that unwanted messages have kept from a match for a minute in which the queue could
+ * lease. Returns true if there is one. Call it in each pass. */
+bool searches_find_stalled(struct served_queue *q, bool may_lease);
+bool search_is_stalled(const struct search *s);
 
 /* Must see each of the queue's operations before it takes effect. */
 void searches_note_operation(struct served_queue *q, const struct operation *op);

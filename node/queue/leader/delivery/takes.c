@@ -3,6 +3,7 @@
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
@@ -228,6 +229,7 @@ static bool serve(struct served_queue *q, struct take *t)
             break;
         lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, allowed);
         suspects_add_to_pull(q, &t->credit, &lease);
+        search_note_lease(q, NULL, &lease);
         t->leased += range_count(&lease);
         t->leased_first += lease.deliveries == 1 ? range_count(&lease) : 0;
         plan_checkpoint(&q->leader->plan);

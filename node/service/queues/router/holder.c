@@ -705,6 +705,10 @@ void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame,
             fail(h, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
         else if (frame->detached->error == ERR_LEASE_LOST)
             fail(h, ERR_LEASE_LOST, "a seek has restarted the queue");
+        else if (frame->detached->error == ERR_QUEUE_STATE_FULL)
+            fail(h, ERR_QUEUE_STATE_FULL,
+                 "the selector cannot reach its next message, because too many earlier messages do not match "
+                 "it; consume or purge those, and try again");
         else
             log_client_retry(&h->client);
         break;
