@@ -41,13 +41,15 @@ ssize_t stomp_frame_size(const unsigned char *data, size_t available, size_t sca
         return 0;
     struct reader rest = {.at = data, .end = zero}, line;
     int64_t length = -1;
+    /* Some clients copy all headers of a message into its acknowledgement, which cannot have a body. */
+    bool has_body = strncmp((const char *)data, "ACK", 3) != 0 && strncmp((const char *)data, "NACK", 4) != 0;
     do {
         if (!take_line(&rest, &line))
             return ERR_PROTOCOL;
         if (rest.at - data > MESSAGE_HEADER_BYTES_MAX)
             return ERR_TOO_LARGE;
         size_t size = (size_t)(line.end - line.at);
-        if (length >= 0 || size < skipped || memcmp(line.at, CONTENT_LENGTH, skipped) != 0)
+        if (!has_body || length >= 0 || size < skipped || memcmp(line.at, CONTENT_LENGTH, skipped) != 0)
             continue;
         for (line.at += skipped; line.at < line.end && *line.at == ' ';)
             line.at++;

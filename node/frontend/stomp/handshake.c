@@ -102,7 +102,20 @@ struct lookup {
     char vhost[QUEUE_NAME_MAX + 1]; /* A copy, because the request can outlive the connection. */
 };
 
-/* Most clients send the name of the server, which selects the default. */
+/* Returns true for an address, a qualified name, or a part of this node's name. Most clients send the name
+ * of the server, which selects the default. Any other is probably a mistyped or deleted virtual host. */
+static bool names_server(const struct stomp_connection *c, const char *host)
+{
+    for (const char *at = c->base.listener->config->advertised.address.host; *at != '\0';) {
+        size_t size = strcspn(at, ".");
+        if (size == strlen(host) && strncasecmp(at, host, size) == 0)
+            return true;
+        at += size + (at[size] == '.');
+    }
+    return host[0] == '\0' || strcasecmp(host, "localhost") == 0 ||
+           (strpbrk(host, ".:") != NULL && strchr(host, '/') == NULL);
+}
+
 static void on_vhost_found(struct definition_req *req, int status)
 {
     struct request *r = req->data;
@@ -112,8 +125,14 @@ static void on_vhost_found(struct definition_req *req, int status)
     }
     struct stomp_connection *c = stomp_connection_of(r->connection);
     r->cancel = NULL;
-    strcpy(c->vhost, status == 0 ? container_of(req, struct lookup, req)->vhost : VHOST_DEFAULT);
-    stomp_resume(c, status == ERR_UNKNOWN_VHOST ? 0 : status, req->message);
+    const char *host = container_of(req, struct lookup, req)->vhost;
+    strcpy(c->vhost, status == 0 ? host : VHOST_DEFAULT);
+    if (status == ERR_UNKNOWN_VHOST && names_server(c, host))
+        status = 0;
+    else if (status == ERR_UNKNOWN_VHOST)
+        snprintf(req->message, sizeof req->message,
+                 "no virtual host '%s'; create it, or set the header host to / for the default one", host);
+    stomp_resume(c, status, req->message);
 }
 
 static void cancel_lookup(struct request *r)
@@ -126,9 +145,11 @@ static bool find_vhost(struct stomp_connection *c, const char *host)
 {
     if (login_admit(&c->base.login) != 0)
         return stomp_reject(c, "this node requires a login; send the headers login and passcode");
+    if (host != NULL && strlen(host) > QUEUE_NAME_MAX)
+        return stomp_reject(c, "the header host can have at most %d bytes", QUEUE_NAME_MAX);
     stomp_suspend(c, CLAIMS_ID);
     struct lookup *l = request_state(c->suspended, sizeof *l);
-    strcpy(l->vhost, host != NULL && strlen(host) <= QUEUE_NAME_MAX ? host : VHOST_DEFAULT);
+    strcpy(l->vhost, host != NULL ? host : VHOST_DEFAULT);
     l->req.data = c->suspended;
     c->suspended->cancel = cancel_lookup;
     vhost_find(&c->base.session, &l->req, l->vhost, on_vhost_found);

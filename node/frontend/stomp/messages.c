@@ -1,9 +1,11 @@
 /* Handles SEND, and converts between frames and records (docs/reference/stomp.md). */
 #include "node/frontend/stomp/stomp_connection.h"
+#include "node/service/destinations/address.h"
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/table.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
+#include "proto/util/utf8.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +13,7 @@
 #define HEADER_DELIVERY_MODE "delivery-mode"
 /* "text" or "bytes", if the content type suggests the other. A frame without content-length is text. */
 #define HEADER_BODY_KIND "flotilla-stomp-body"
+#define HEADER_OMITTED   "flotilla-omitted-headers"
 #define DEAD_PREFIX      "flotilla-dead-"
 
 enum { ALIASES_MAX = 1024, DEFAULT_PRIORITY = 4, NUMBER_SIZE = 32 };
@@ -19,6 +22,7 @@ enum { ALIASES_MAX = 1024, DEFAULT_PRIORITY = 4, NUMBER_SIZE = 32 };
 
 struct alias {
     struct list node;
+    struct fair_hold memory;
     char name[QUEUE_NAME_MAX + 1];
     struct destination destination; /* Its name is empty during the creation. */
 };
@@ -43,7 +47,11 @@ static bool resolve_alias(struct stomp_connection *c, struct destination *d)
     if (c->alias_count == ALIASES_MAX)
         return stomp_reject(c, "a connection can have at most %d temporary destinations; reuse one",
                             ALIASES_MAX);
+    struct fair_hold memory = {0};
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, sizeof(struct alias), &memory))
+        return stomp_reject(c, "the memory for temporary destinations is used up" POOL_ADVICE);
     struct alias *a = memory_zalloc(sizeof *a);
+    a->memory = memory;
     strcpy(a->name, d->name);
     list_push(&c->aliases, &a->node);
     c->alias_count++;
@@ -61,6 +69,10 @@ bool stomp_resolve(struct stomp_connection *c, const char *address, const char *
     if (destination_parse(address, strlen(address), is_topic ? DESTINATION_TOPIC : DESTINATION_QUEUE, d,
                           message, sizeof message) != 0)
         return stomp_reject(c, "%s", message);
+    const char *fitting = destination_is_queue(d) ? "ANYCAST" : "MULTICAST";
+    /* In Artemis, a queue that is named together with its address can have either type. */
+    if (routing_type != NULL && strcasecmp(routing_type, fitting) != 0 && strstr(address, "::") == NULL)
+        return stomp_reject(c, "the routing type must be ANYCAST for a queue, and MULTICAST for a topic");
     return strncmp(address, "/temp-", strlen("/temp-")) != 0 || resolve_alias(c, d);
 }
 
@@ -69,6 +81,7 @@ void stomp_aliases_close(struct stomp_connection *c)
     while (!list_empty(&c->aliases)) {
         struct alias *a = LIST_ITEM(list_first(&c->aliases), struct alias, node);
         list_remove(&a->node);
+        fair_hold_close(&a->memory);
         free(a);
     }
 }
@@ -189,14 +202,23 @@ static bool import_header(struct stomp_connection *c, const struct stomp_header 
     struct record_header h = header_of(given->name, given->value);
     const struct known_header *known = find_known(&h);
     int64_t number = 0;
+    if (utf8_span(given->name, h.key_size) < h.key_size ||
+        utf8_span(given->value, h.value_size) < h.value_size)
+        return stomp_reject(c, "the names and values of headers must be UTF-8");
     if (known == NULL && !message_header_is_reserved(&h))
         add_header(c, &p->record, h);
+    else if (known == NULL &&
+             !starts_with(h.key, h.key_size, DEAD_PREFIX) && /* A client may forward these. */
+             !message_header_has_name(&h, HEADER_OMITTED))
+        return stomp_reject(c, "the header %.100s is reserved; remove it", given->name);
     if (known == NULL || known->treatment == IS_DROPPED)
         return true;
     if (known->treatment == IS_REJECTED)
         return stomp_reject(c, "the header %s is not supported; remove it", given->name);
     if (known->treatment != IS_RENAMED && !message_header_number(&h, &number))
         return stomp_reject(c, "the header %s must be a number that is not negative", given->name);
+    if (number > UINT8_MAX && strcmp(given->name, "priority") == 0)
+        return stomp_reject(c, "the header priority must be at most %d", UINT8_MAX);
     if (known->treatment == IS_DELAY) {
         p->delay_ms = number;
         p->has_delay = true;
@@ -327,7 +349,7 @@ static void put_own_headers(struct stomp_connection *c, const struct record *rec
             omitted += !put_header(c, *h, type);
     }
     if (omitted > 0)
-        put_number(c, "flotilla-omitted-headers", omitted);
+        put_number(c, HEADER_OMITTED, omitted);
 }
 
 static void put_reply_to(struct stomp_connection *c, const struct record_header *h)

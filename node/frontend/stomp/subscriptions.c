@@ -1,6 +1,7 @@
 /* Handles SUBSCRIBE, UNSUBSCRIBE, ACK and NACK, and keeps the deliveries that await one of the last two. */
 #include "node/base/hash.h"
 #include "node/frontend/stomp/stomp_connection.h"
+#include "node/service/destinations/address.h"
 #include "node/service/destinations/browser.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -31,6 +32,8 @@ struct stomp_subscription {
     struct list unacked; /* In the order of delivery. */
     size_t planned_count;
     bool is_open;
+    bool is_global;  /* It is the durable subscription that its id names. */
+    bool has_gap;    /* A transaction has been aborted, so unsettled deliveries may precede planned ones. */
     bool is_retired; /* The client has unsubscribed, but a transaction still settles some deliveries. */
     char id[STOMP_ID_MAX + 1];
 };
@@ -223,7 +226,8 @@ static const char *id_of(const struct stomp_connection *c, const struct stomp_fr
     return c->version == STOMP_1_0 ? stomp_any_header(f, "id", "destination") : stomp_header(f, "id");
 }
 
-/* RabbitMQ names a durable subscription by the id alone. */
+/* With RabbitMQ's header, the id alone names a durable subscription. Unrelated clients choose equal ids, so
+ * one must not replace the subscription of another. */
 static void read_durable_name(const struct stomp_frame *f, struct subscription_options *o)
 {
     o->name = stomp_any_header(f, "activemq.subscriptionName", "activemq.subcriptionName",
@@ -232,7 +236,7 @@ static void read_durable_name(const struct stomp_frame *f, struct subscription_o
     if (o->is_global)
         o->name = stomp_header(f, "id");
     o->is_durable = o->name != NULL;
-    o->is_shared = o->is_global;
+    o->is_shared = o->never_replaces = o->is_global;
 }
 
 static bool is_unsupported(const struct stomp_header *h)
@@ -292,8 +296,7 @@ static bool read_subscribe(struct stomp_connection *c, const struct stomp_frame 
     if (!stomp_resolve(c, stomp_header(f, "destination"), stomp_header(f, "subscription-type"),
                        &s->destination))
         return false;
-    bool is_queue =
-        s->destination.kind == DESTINATION_QUEUE || s->destination.kind == DESTINATION_TEMPORARY_QUEUE;
+    bool is_queue = destination_is_queue(&s->destination);
     if (is_queue && (s->options.is_no_local || (s->options.is_durable && !s->options.is_global)))
         return stomp_reject(c, "only a topic can have a subscription name or no-local");
     return is_queue || !s->is_browser || stomp_reject(c, "only a queue can be browsed");
@@ -348,6 +351,7 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
     struct stomp_subscription *s = memory_alloc(sizeof *s);
     *s = (struct stomp_subscription){
         .connection = c, memory, c->req.subscription, .mode = wanted.mode, .is_open = wanted.is_browser};
+    s->is_global = wanted.options.is_global && !destination_is_queue(&wanted.destination);
     strcpy(s->id, wanted.id);
     list_init(&s->unacked);
     list_init(&s->unflushed_node);
@@ -371,14 +375,15 @@ bool stomp_handle_unsubscribe(struct stomp_connection *c, const struct stomp_fra
     struct subscription_options durable;
     struct stomp_subscription *s = id_of(c, f) != NULL ? find_subscription(c, id_of(c, f)) : NULL;
     read_durable_name(f, &durable);
+    unsigned next = s != NULL && durable.is_global && !s->is_global ? IS_DELETED : DELETES;
     if (c->stage == AWAITS_EARLIER) {
         stomp_await_earlier(c, CLOSES);
     } else if (s != NULL && s->planned_count > 0) {
         s->is_retired = true;
-        receiver_cancel(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, DELETES)),
+        receiver_cancel(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, next)),
                         stomp_on_receiver_done);
     } else if (s != NULL) {
-        destroy(s, stomp_await_earlier(c, DELETES));
+        destroy(s, stomp_await_earlier(c, next));
         stomp_update_flow(&c->base);
     } else if (durable.is_durable && c->stage != IS_DELETED) {
         subscription_delete(c->destinations, stomp_destination_req(c), durable.name, durable.is_global,
@@ -433,12 +438,17 @@ bool stomp_handle_settlement(struct stomp_connection *c, const struct stomp_fram
                                                                                : OUTCOME_DEAD;
     struct stomp_subscription *s = last->subscription;
     struct list *node = &last->node, *end = node->next;
+    size_t planned = s->planned_count;
+    /* Without a gap, the search need not pass the planned deliveries, of which there can be many. */
     while (s->mode == ACK_CUMULATIVE && node->prev != &s->unacked &&
-           !is_planned(LIST_ITEM(node->prev, struct stomp_delivery, node)))
+           (s->has_gap || !is_planned(LIST_ITEM(node->prev, struct stomp_delivery, node))))
         node = node->prev;
     while (node != end) {
+        struct stomp_delivery *d = LIST_ITEM(node, struct stomp_delivery, node);
         node = node->next;
-        settle(LIST_ITEM(node->prev, struct stomp_delivery, node), t, outcome);
+        s->has_gap &= !is_planned(d) || --planned > 0;
+        if (!is_planned(d))
+            settle(d, t, outcome);
     }
     stomp_update_flow(&c->base);
     return true;
@@ -462,7 +472,8 @@ void stomp_end_planned(struct stomp_transaction *t, bool is_committed)
         list_remove(&d->planned_node);
         if (is_committed)
             remove_delivery(d);
-        if (--s->planned_count == 0 && s->is_retired)
+        s->has_gap = --s->planned_count > 0 && (s->has_gap || !is_committed);
+        if (s->planned_count == 0 && s->is_retired)
             destroy(s, NULL);
     }
     if (is_committed)

@@ -94,6 +94,11 @@ bool stomp_handle_abort(struct stomp_connection *c, const struct stomp_frame *f)
     struct stomp_transaction *t = require(c, f);
     if (t == NULL)
         return false;
+    /* This may close a subscription, whose pending settlements must still delay the next receipt. */
+    if (!list_empty(&t->planned) && !list_empty(&c->unflushed)) {
+        stomp_await_earlier(c, c->stage);
+        return false;
+    }
     queue_transaction_rollback(t->queued);
     destroy(t, false);
     return true;

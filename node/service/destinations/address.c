@@ -3,6 +3,7 @@
 #include "node/service/queues/queue_access.h"
 #include "node/service/requests/result_address.h"
 #include "proto/error.h"
+#include "proto/util/utf8.h"
 #include <ctype.h>
 #include <openssl/sha.h>
 #include <stdio.h>
@@ -115,6 +116,8 @@ static const char *interpret_name(struct destination *d)
         return "destination options are not supported; remove the part from ? on";
     if (d->kind == DESTINATION_TOPIC && starts_with(d->name, "ActiveMQ.Advisory."))
         return "advisory topics are not supported; read the topic of the cluster's events";
+    if (starts_with(d->name, "::"))
+        return "an address must precede ::";
     split_qualified_name(d);
     const char *rest = find_wildcard(d->kind == DESTINATION_TOPIC ? d->name : d->routing_key, ">");
     if (rest != NULL && rest[1] != '\0')
@@ -181,7 +184,8 @@ static char *encode(char *out, const char *name)
 static bool parses_as(const char *text, const struct destination *d)
 {
     struct destination parsed;
-    return destination_parse(text, strlen(text), DESTINATION_QUEUE, &parsed, NULL, 0) == 0 &&
+    return utf8_span(text, strcspn(text, "\r\n")) == strlen(text) && /* Otherwise no header can hold it. */
+           destination_parse(text, strlen(text), DESTINATION_QUEUE, &parsed, NULL, 0) == 0 &&
            parsed.kind == d->kind && strcmp(parsed.name, d->name) == 0;
 }
 

@@ -71,14 +71,14 @@ struct destination_op {
     unsigned lookups;
     bool is_consumer, is_temporary, reads_streams;
     bool owns_queue; /* The queue is exclusive, and must be deleted unless the caller gets it. */
-    bool is_named, has_destination, is_durable, is_shared, is_no_local;
+    bool is_named, has_destination, is_durable, is_shared, is_no_local, never_replaces;
     char selector[SELECTOR_TEXT_MAX + 1];
 
     /* The arguments of the pending step. */
     char address[DESTINATION_TEXT_SIZE], key[QUEUE_NAME_MAX + 1], origin[2 * ORIGIN_PART_SIZE + 1];
     char vhost[QUEUE_NAME_MAX + 1];
     struct queue_setting settings[10];
-    struct record_header arguments[2];
+    struct record_header arguments[5];
     struct binding_meta binding;
 };
 
@@ -265,6 +265,11 @@ static void bind_queue(struct destination_op *op, step_cb next)
     if (op->is_no_local) {
         memcpy(op->origin, op->all->origin, op->is_durable ? ORIGIN_PART_SIZE : 2 * ORIGIN_PART_SIZE);
         add_argument(op, BINDING_NO_LOCAL, op->origin);
+    }
+    if (op->is_named) { /* Another client may replace the queue before the binding reaches it. */
+        add_argument(op, BINDING_CONDITION_PREFIX LABEL_DESTINATION, op->address);
+        add_argument(op, BINDING_CONDITION_PREFIX LABEL_SELECTOR, op->selector);
+        add_argument(op, BINDING_CONDITION_PREFIX LABEL_NO_LOCAL, op->is_no_local ? "true" : "false");
     }
     op->next = next;
     binding_add(op->all->session, &op->definition, op->vhost, &op->binding, on_defined);
@@ -542,19 +547,14 @@ static void find_subscription(struct destination_op *op, int status)
         finish(op, status);
 }
 
-/* A binding names its queue, so it may have reached the queue of a client that has replaced the subscription
- * meanwhile. */
 static void on_subscription_bound(struct destination_op *op, int status)
 {
     const struct queue_meta *q = metadata_queue(metadata_of(op->all), op->vhost, op->queue);
-    if (status == 0 && q != NULL && !has_same_definition(op, q)) {
-        op->next = find_subscription;
-        binding_remove(op->all->session, &op->definition, op->vhost, &op->binding, on_defined);
-    } else if (status == ERR_UNKNOWN_QUEUE || (status == 0 && (q == NULL || q->id != op->queue_id))) {
+    if (status == ERR_UNKNOWN_QUEUE || status == ERR_DEFINITION_DIFFERS ||
+        (status == 0 && (q == NULL || q->id != op->queue_id)))
         find_subscription(op, 0);
-    } else {
+    else
         finish(op, status);
-    }
 }
 
 static void on_subscription_declared(struct destination_op *op, int status)
@@ -604,6 +604,9 @@ static void on_subscription_found(struct destination_op *op, int status)
     else if (label_of(q, LABEL_DESTINATION)[0] == '\0' || (!op->has_destination && !adopt_definition(op, q)))
         fail(op, ERR_DEFINITION_DIFFERS, "queue '%s' is not a subscription; delete it, or use another name",
              op->queue);
+    else if (!has_same_definition(op, q) && op->never_replaces)
+        fail(op, ERR_DEFINITION_DIFFERS,
+             "subscription '%s' has another topic or selector; use another name, or delete it", op->queue);
     else if (!has_same_definition(op, q))
         replace_subscription(op);
     else if (op->is_durable)
@@ -693,6 +696,7 @@ void subscription_open(struct destinations *all, struct destination_req *req,
     op->is_durable = options->is_durable || d == NULL;
     op->is_shared = options->is_shared;
     op->is_no_local = options->is_no_local;
+    op->never_replaces = options->never_replaces;
     bool is_temporary = d != NULL && d->kind == DESTINATION_TEMPORARY_TOPIC;
     if (is_temporary && find_temporary_topic(all, d->name) == NULL)
         fail(op, ERR_QUEUE_LOCKED,

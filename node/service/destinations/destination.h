@@ -93,6 +93,7 @@ struct subscription_options {
     bool is_durable, is_shared;
     bool is_global; /* The client id is not part of the name. */
     bool is_no_local;
+    bool never_replaces; /* Another topic or selector fails with ERR_DEFINITION_DIFFERS. */
 };
 
 /* Tells the frontend how to open its receiver. All fields are read-only. */

@@ -9,6 +9,8 @@
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "proto/error.h"
+#include "proto/label.h"
+#include "proto/queue/binding_filter.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -283,10 +285,32 @@ static int delete_exchange(struct queue_tables *t, const Flotilla__DeleteExchang
     return 0;
 }
 
+static bool meets_conditions(const struct queue_meta *q, const Flotilla__BindingRecord *record)
+{
+    static const char prefix[] = BINDING_CONDITION_PREFIX LABEL_PREFIX;
+    const size_t skipped = strlen(BINDING_CONDITION_PREFIX);
+    for (size_t i = 0; i < record->n_arguments; i++) {
+        const Flotilla__BindingArgument *a = record->arguments[i];
+        if (a->name.len < strlen(prefix) || memcmp(a->name.data, prefix, strlen(prefix)) != 0)
+            continue;
+        char *name = memory_checked(strndup((const char *)a->name.data + skipped, a->name.len - skipped));
+        const char *value = queue_setting_value(q->set, q->set_count, name);
+        free(name);
+        size_t size = value != NULL ? strlen(value) : 0;
+        if (size != a->value.len || (size > 0 && memcmp(value, a->value.data, size) != 0))
+            return false;
+    }
+    return true;
+}
+
 static int add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
 {
+    const struct queue_entry *q =
+        record->to_exchange ? NULL : tables_queue(tables_vhost(t, record->vhost), record->destination);
     if (tables_binding_of(t, record) != NULL)
         return 0;
+    if (q != NULL && !meets_conditions(&q->meta, record))
+        return ERR_DEFINITION_DIFFERS;
     if (t->binding_count >= BINDINGS_MAX || !has_space(t, &record->base))
         return ERR_TOO_LARGE;
     struct exchange_entry *source = tables_exchange(tables_vhost(t, record->vhost), record->source);

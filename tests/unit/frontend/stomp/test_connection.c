@@ -41,6 +41,7 @@ static void test_address_forms_have_one_stored_form(void **state)
                                            {"/queue/a", "a"},
                                            {"/amq/queue/a%2Fb", "a/b"},
                                            {"/queues/a%2Cb", "/queues/a%2Cb"},
+                                           {"/queue/a\xFF", "/queues/a%FF"},
                                            {"a::a", "a"},
                                            {"/exchanges//a", "a"},
                                            {"/topic/a.>", "topic://a.>"},
@@ -56,6 +57,7 @@ static void test_address_forms_have_one_stored_form(void **state)
                                            {"/topic/>.a", NULL},
                                            {"/queues/a%0", NULL},
                                            {"/queues/a%00", NULL},
+                                           {"/topic/::a", NULL},
                                            {"a::", NULL}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct destination d;
@@ -102,6 +104,95 @@ static void test_malformed_frames_end_the_connection(void **state)
         stomp_client_send(&a, "%s", cases[i][0]);
         expect_error(&a, cases[i][1]);
     }
+}
+
+static void test_headers_that_would_have_no_effect_are_rejected(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"SEND\ndestination:a\npriority:256", "priority"},
+        {"SEND\ndestination:a\nflotilla-ttl:5", "reserved"},
+        {"SEND\ndestination:a\nJMSXGroupID:\xFF", "UTF-8"},
+        {"SEND\ndestination:a\n\xFF:a", "UTF-8"},
+        {"SEND\ndestination:a\ndestination-type:topic", "MULTICAST"},
+        {"SEND\ndestination:/queue/a\ndestination-type:MULTICAST", "MULTICAST"},
+        {"SUBSCRIBE\nid:1\ndestination:/topic/a\nsubscription-type:ANYCAST", "ANYCAST"}};
+    call(&a, "SEND", "destination:forwarded\nflotilla-dead-error:x\nflotilla-omitted-headers:1\n\n");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        reconnect(&a, 0, "");
+        stomp_client_send(&a, "%s\nreceipt:r\n\n", cases[i][0]);
+        expect_error(&a, cases[i][1]);
+    }
+}
+
+static void test_unknown_virtual_host_is_rejected(void **state)
+{
+    (void)state;
+    static const char *const servers[] = {"host:/\n",        "host:\n",    "host:localhost\n",
+                                          "host:10.0.0.1\n", "host:::1\n", "host:mq.example.com\n"};
+    static const char *const others[] = {"host:shop\n", "host:/shop.eu\n"};
+    for (size_t i = 0; i < sizeof servers / sizeof servers[0]; i++)
+        reconnect(&a, 0, servers[i]);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        stomp_client_close(&a);
+        stomp_client_open(&a, &cluster, 0, others[i]);
+        expect_error(&a, "no virtual host");
+    }
+}
+
+/* PHP's client copies all headers of a message into its ACK. */
+static void test_ack_with_content_length_has_no_body(void **state)
+{
+    (void)state;
+    call(&a, "SUBSCRIBE", "id:1\ndestination:copied\nack:client\n\n");
+    call(&b, "SEND", "destination:copied\n\nx");
+    expect_body(&a, "x");
+    stomp_client_send(&a, "ACK\nid:%s\ncontent-length:1\n\n", header(&a, "ack"));
+    call(&a, "DISCONNECT", "\n");
+}
+
+static void test_cumulative_ack_covers_the_messages_of_an_aborted_transaction(void **state)
+{
+    (void)state;
+    call(&a, "SUBSCRIBE", "id:1\ndestination:gap\nack:client\n\n");
+    for (int i = 1; i <= 3; i++) {
+        call(&b, "SEND", "destination:gap\n\nold");
+        expect_body(&a, "old");
+    }
+    for (int i = 1; i <= 2; i++) {
+        call(&a, "BEGIN", "transaction:%d\n\n", i);
+        call(&a, "ACK", "id:%d\ntransaction:%d\n\n", i, i);
+    }
+    call(&a, "ABORT", "transaction:1\n\n");
+    call(&a, "ACK", "id:3\n\n");
+    call(&a, "COMMIT", "transaction:2\n\n");
+    call(&a, "DISCONNECT", "\n");
+    call(&b, "SEND", "destination:gap\n\nnew");
+    call(&b, "SUBSCRIBE", "id:1\ndestination:gap\n\n");
+    expect_body(&b, "new");
+}
+
+static void test_abort_after_unsubscribe_waits_for_earlier_acks(void **state)
+{
+    (void)state;
+    call(&a, "SUBSCRIBE", "id:1\ndestination:retired\nack:client-individual\n\n");
+    for (int i = 1; i <= 2; i++) {
+        call(&b, "SEND", "destination:retired\n\nx");
+        expect_body(&a, "x");
+    }
+    call(&a, "BEGIN", "transaction:t\n\n");
+    call(&a, "ACK", "id:1\ntransaction:t\n\n");
+    call(&a, "UNSUBSCRIBE", "id:1\n\n");
+    local_nodes_stop_node(&cluster, 1, false);
+    local_nodes_stop_node(&cluster, 2, false);
+    stomp_client_send(&a, "ACK\nid:2\n\n");
+    stomp_client_send(&a, "ABORT\ntransaction:t\nreceipt:r\n\n");
+    run_loop_for(cluster.env, 500);
+    size_t received = a.input.size;
+    local_nodes_start_node(&cluster, 1);
+    local_nodes_start_node(&cluster, 2);
+    run_loop_for(cluster.env, 5000);
+    assert_in_range(received, 0, 1); /* The line end after the last frame. */
 }
 
 static void test_error_follows_the_earlier_receipts(void **state)
@@ -178,13 +269,14 @@ static void on_defined(struct definition_req *req, int status)
 static void test_subscription_without_its_binding_is_completed(void **state)
 {
     (void)state;
-    static const struct queue_setting labels[] = {{"label.jms.destination", "topic://half"}};
+    static const struct queue_setting labels[] = {{"label.jms.destination", "topic://half"},
+                                                  {"label.jms.no-local", "false"}};
     struct session session;
     struct definition_req req = {0};
     session_init_internal(&session, cluster.nodes[0]->server.service);
     queue_declare(
         &session, &req,
-        &(struct queue_declaration){VHOST_DEFAULT, "jms-client:c:d:durable", labels, .setting_count = 1},
+        &(struct queue_declaration){VHOST_DEFAULT, "jms-client:c:d:durable", labels, .setting_count = 2},
         on_defined);
     run_loop_for(cluster.env, 3000);
     reconnect(&b, 1, "client-id:c\n");
@@ -199,9 +291,88 @@ static void test_shared_subscription_with_a_consumer_is_not_replaced(void **stat
     (void)state;
     call(&a, "SUBSCRIBE", "id:s\ndestination:/topic/one\ndurable:true\n\n");
     stomp_client_send(&b, "SUBSCRIBE\nid:s\ndestination:/topic/two\ndurable:true\n\n");
-    expect_error(&b, "has a consumer");
+    expect_error(&b, "another topic");
     call(&a, "UNSUBSCRIBE", "id:s\ndurable:true\n\n");
     assert_null(queue_named("jms-global:s:durable"));
+}
+
+/* Unrelated applications choose the same ids, such as sub-0. */
+static void test_equal_id_of_another_client_does_not_delete_a_subscription(void **state)
+{
+    (void)state;
+    call(&a, "SUBSCRIBE", "id:sub-0\ndestination:/topic/mine\ndurable:true\n\n");
+    call(&a, "UNSUBSCRIBE", "id:sub-0\n\n");
+    call(&a, "SEND", "destination:/topic/mine\n\nkept");
+    call(&b, "SUBSCRIBE", "id:sub-0\ndestination:/queue/theirs\ndurable:true\n\n");
+    call(&b, "UNSUBSCRIBE", "id:sub-0\ndurable:true\n\n");
+    assert_non_null(queue_named("jms-global:sub-0:durable"));
+    stomp_client_send(&b, "SUBSCRIBE\nid:sub-0\ndestination:/topic/theirs\ndurable:true\nreceipt:r\n\n");
+    expect_error(&b, "another topic");
+    call(&a, "SUBSCRIBE", "id:sub-0\ndestination:/topic/mine\ndurable:true\n\n");
+    expect_body(&a, "kept");
+}
+
+struct kept_binding {
+    struct binding_meta meta;
+    struct record_header arguments[8];
+    char text[8][2][64];
+};
+
+static void keep_binding(void *data, const struct binding_meta *binding)
+{
+    struct kept_binding *k = data;
+    if (strcmp(binding->routing_key, "former") != 0)
+        return;
+    for (size_t i = 0; i < binding->argument_count; i++) {
+        const struct record_header *h = &binding->arguments[i];
+        k->arguments[i] = (struct record_header){memcpy(k->text[i][0], h->key, h->key_size), h->key_size,
+                                                 (unsigned char *)k->text[i][1], h->value_size};
+        if (h->value_size > 0)
+            memcpy(k->text[i][1], h->value, h->value_size);
+    }
+    k->meta = (struct binding_meta){"amq.topic",  "jms-client:r:d:durable", false, "former",
+                                    k->arguments, binding->argument_count};
+}
+
+static void on_bound(struct definition_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+/* The late binding stands for that of a consumer whose node fails directly afterwards. */
+static void test_late_binding_does_not_reach_a_replaced_subscription(void **state)
+{
+    (void)state;
+    struct session session;
+    struct kept_binding late = {0};
+    int status = 1;
+    struct definition_req req = {.data = &status};
+    session_init_internal(&session, cluster.nodes[0]->server.service);
+    reconnect(&a, 0, "client-id:r\n");
+    call(&a, "SUBSCRIBE", "id:1\ndestination:/topic/former\nactivemq.subscriptionName:d\n\n");
+    view_each_binding(&session, VHOST_DEFAULT, keep_binding, &late);
+    call(&a, "UNSUBSCRIBE", "id:1\n\n");
+    call(&a, "SUBSCRIBE", "id:1\ndestination:/topic/latter\nactivemq.subscriptionName:d\n\n");
+    binding_add(&session, &req, VHOST_DEFAULT, &late.meta, on_bound);
+    run_loop_for(cluster.env, 3000);
+    call(&b, "SEND", "destination:/topic/former\n\nformer");
+    call(&b, "SEND", "destination:/topic/latter\n\nlatter");
+    expect_body(&a, "latter");
+    assert_int_equal(status, ERR_DEFINITION_DIFFERS);
+}
+
+static void test_temporary_destinations_count_as_client_state(void **state)
+{
+    (void)state;
+    const struct fair_pool *pool = service_pool(cluster.nodes[0]->server.service, POOL_CLIENT_STATE_BYTES);
+    call(&a, "SEND", "destination:/topic/unread\n\n");
+    uint64_t before = pool->used;
+    call(&a, "SEND", "destination:/temp-topic/counted\n\n");
+    assert_true(pool->used > before);
+    call(&a, "DISCONNECT", "\n");
+    reconnect(&a, 0, "");
+    run_loop_for(cluster.env, 3000);
+    assert_true(pool->used <= before);
 }
 
 static void test_closed_connection_leaves_no_definitions(void **state)
@@ -280,6 +451,13 @@ int main(void)
         cmocka_unit_test(test_address_forms_have_one_stored_form),
         cmocka_unit_test(test_subscription_names_do_not_collide),
         TEST(test_malformed_frames_end_the_connection),
+        TEST(test_headers_that_would_have_no_effect_are_rejected),
+        TEST(test_unknown_virtual_host_is_rejected),
+        TEST(test_ack_with_content_length_has_no_body),
+        TEST(test_cumulative_ack_covers_the_messages_of_an_aborted_transaction),
+        TEST(test_equal_id_of_another_client_does_not_delete_a_subscription),
+        TEST(test_late_binding_does_not_reach_a_replaced_subscription),
+        TEST(test_temporary_destinations_count_as_client_state),
         TEST(test_error_follows_the_earlier_receipts),
         TEST(test_commit_after_unsubscribe_settles_the_message),
         TEST(test_old_version_with_equal_message_ids_gets_distinct_ones),
@@ -288,6 +466,7 @@ int main(void)
         TEST(test_closed_connection_leaves_no_definitions),
         TEST(test_silent_client_is_disconnected),
         TEST(test_receipt_waits_for_a_quorum),
+        TEST(test_abort_after_unsubscribe_waits_for_earlier_acks),
         TEST(test_stopping_node_sends_pending_receipts),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
