@@ -14,6 +14,7 @@ from pulsar import ConsumerType, MessageId
 from pulsar.schema import AvroSchema, Integer, JsonSchema, Record, String
 
 TIMEOUT_S = int(os.environ["COMPAT_TIMEOUT_S"])
+kept_open = []
 
 
 def connect(token):
@@ -164,6 +165,10 @@ class Features:
             same(message.redelivery_count(), count)
             consumer.negative_acknowledge(message)
         same(values(receive(dead, 1)), [7])
+        # Version 3.13 crashes if a consumer is closed before its dead letter has a receipt. The letter can
+        # arrive before that, so the consumer stays open until the process ends.
+        kept_open.append((self.client, consumer))
+        self.client = None
 
     def readers(self):
         producer = self.producer()
@@ -267,9 +272,11 @@ def run(feature):
     except Exception as e:
         return "fail %s %s %r" % (feature, [frame.lineno for frame in traceback.extract_tb(e.__traceback__)], e)
     finally:
-        test.client.close()
+        if test.client:
+            test.client.close()
 
 
 with concurrent.futures.ThreadPoolExecutor(6) as threads:
     for verdict in threads.map(run, os.environ["COMPAT_FEATURES"].split()):
         os.write(1, verdict.encode() + b"\n")  # In one write, because the library logs to the same stream.
+os._exit(0)  # Skips the destructors of kept_open.
