@@ -16,6 +16,7 @@ import confluent_kafka
 import nats
 import pika
 import proton.utils
+import pulsar
 import stomp
 
 from install import CACHE
@@ -299,6 +300,31 @@ class Stomp(Adapter, stomp.ConnectionListener):
         self.connection.disconnect()
 
 
+class Pulsar(Adapter):
+    name = "Pulsar"
+    sends_to_topic = True
+    queue = "pulsar:%s:%s" % (TOPIC, name)
+
+    def open(self):
+        self.client = pulsar.Client(self.address("PULSAR_URL"), logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
+        self.producer = self.client.create_producer(TOPIC, compression_type=pulsar.CompressionType.LZ4)
+        self.consumer = self.client.subscribe(TOPIC, self.name, initial_position=pulsar.InitialPosition.Earliest)
+
+    def send(self, message, queue):
+        self.producer.send(message.body, message.headers, message.key)
+
+    def receive(self):
+        try:
+            message = self.consumer.receive(1000)
+        except pulsar.Timeout:
+            return []
+        self.consumer.acknowledge(message)
+        return [Message(message.data(), message.partition_key() or None, message.properties())]
+
+    def close(self):
+        self.client.close()
+
+
 class Sqs(Adapter):
     name = "SQS"
     added_headers = ("message-id",)
@@ -327,4 +353,4 @@ class Sqs(Adapter):
             yield Message(body, fields["Attributes"].get("MessageGroupId"), headers)
 
 
-ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Amqp1, Jms, Stomp, Http, Sqs]  # The first creates the topic.
+ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Amqp1, Jms, Stomp, Pulsar, Http, Sqs]  # The first creates the topic.

@@ -9,6 +9,7 @@ import botocore.exceptions
 import nats.js.errors
 import pika.exceptions
 import proton
+import pulsar
 
 from adapters import TIMEOUT_S, TOPIC, Message, StompError
 
@@ -24,6 +25,7 @@ ERRORS = {
     "AMQP": (pika.exceptions.ChannelClosedByBroker, lambda e: (e.reply_code, e.reply_text), 406),
     "STOMP": (StompError, lambda e: e.args, "1"),
     "AMQP1": (proton.ProtonException, lambda e: e.args, "amqp:precondition-failed"),
+    "Pulsar": (pulsar.ChecksumError, lambda e: (None, None), None),  # This client gets no reason.
     "HTTP": (urllib.error.HTTPError, lambda e: (e.code, json.load(e)["detail"]), 422),
     "SQS": (botocore.exceptions.ClientError, lambda e: (e.response["Error"]["Code"], str(e)), "InvalidParameterValue"),
 }
@@ -35,8 +37,8 @@ def expect_violation(protocol, call, *arguments, **options):
         call(*arguments, **options)
     except exception as e:
         code, text = describe(e)
-        print("%s: %s %s" % (protocol, code, text.strip()))
-        assert code == expected and FIELD in text and SUBJECT in text
+        print("%s: %s %s" % (protocol, code, (text or exception.__name__).strip()))
+        assert code == expected and (text is None or FIELD in text and SUBJECT in text)
     else:
         raise AssertionError("%s accepts an invalid message" % protocol)
 
