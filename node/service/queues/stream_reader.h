@@ -56,6 +56,8 @@ void stream_reader_add_credit(struct stream_reader *r, uint32_t messages);
 int64_t stream_reader_offset(const struct stream_reader *r);
 /* Stops or resumes `deliver` immediately. */
 void stream_reader_pause(struct stream_reader *r, bool paused);
+/* Calls back when the reader has passed the messages that are confirmed now. It replaces an earlier drain. */
+void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data));
 /* Ends the callbacks immediately, and frees the reader. */
 void stream_reader_close(struct stream_reader *r);
 

@@ -82,6 +82,11 @@ static void on_located(struct partition_query *query, int status)
         note_error(r, status);
         return;
     }
+    if (r->state == READER_OPEN) {
+        r->drain_end = query->next_offset;
+        wake(r);
+        return;
+    }
     r->offset = query->next_offset;
     if (r->options.start == STREAM_START_OFFSET)
         r->offset = max_i64(min_i64(r->options.start_at, r->offset), query->summary.start_offset);
@@ -92,7 +97,8 @@ static void on_located(struct partition_query *query, int status)
 
 static void locate(struct stream_reader *r)
 {
-    int64_t target = r->options.start == STREAM_START_TIME   ? r->options.start_at
+    int64_t target = r->state == READER_OPEN                 ? LOCATE_END
+                     : r->options.start == STREAM_START_TIME ? r->options.start_at
                      : r->options.start == STREAM_START_LAST ? LOCATE_LAST
                                                              : LOCATE_END;
     r->location = (struct partition_query){.topic_id = r->topic_id, .partition = r->options.partition};
@@ -225,7 +231,9 @@ static void advance(struct stream_reader *r)
         r->options.ended(r->options.data, status, message);
         return;
     }
-    if (r->state == READER_LOCATING && r->location.pending == NULL && !env_timer_running(&r->delay))
+    bool needs_end = r->state == READER_OPEN && r->drained != NULL && r->drain_end < 0;
+    if ((r->state == READER_LOCATING || needs_end) && r->location.pending == NULL &&
+        !env_timer_running(&r->delay))
         locate(r);
     if (r->state == READER_LOCATED) {
         r->state = READER_OPEN;
@@ -233,6 +241,11 @@ static void advance(struct stream_reader *r)
     }
     if (r->page != NULL)
         deliver(r);
+    if (r->state == READER_OPEN && r->drained != NULL && r->drain_end >= 0 && r->offset >= r->drain_end) {
+        void (*drained)(void *data) = r->drained;
+        r->drained = NULL;
+        drained(r->options.data);
+    }
     if (r->page != NULL || r->wait.read != NULL || !wants_delivery(r))
         return;
     r->asked_ms = env_now_ms(r->router->env);
@@ -334,6 +347,15 @@ void stream_reader_pause(struct stream_reader *r, bool paused)
     if (r->is_paused && !paused)
         wake(r);
     r->is_paused = paused;
+}
+
+void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data))
+{
+    if (r->state == READER_OPEN)
+        partition_query_cancel(&r->location);
+    r->drained = drained;
+    r->drain_end = -1;
+    wake(r);
 }
 
 void stream_reader_close(struct stream_reader *r)

@@ -26,6 +26,8 @@ struct stream_reader {
     uint32_t credit;
     int64_t offset; /* The first one that it has not passed. */
     bool is_at_end;
+    void (*drained)(void *data); /* NULL without a drain. */
+    int64_t drain_end;           /* -1 until it is located. */
 
     struct partition_query location;
     struct page_wait wait;
