@@ -244,6 +244,7 @@ void amqp1_send_bytes(struct amqp1_connection *c, const void *data, size_t size)
 
 void amqp1_write(struct amqp1_connection *c)
 {
+    c->settled_messages = 0;
     for (pn_bytes_t out; (out = pn_connection_driver_write_buffer(&c->driver)).size > 0;) {
         amqp1_send_bytes(c, out.start, out.size);
         pn_connection_driver_write_done(&c->driver, out.size);

@@ -91,6 +91,7 @@ struct amqp1_connection {
     unsigned slots;            /* The deliveries that are paid for. Proton never frees one. */
     size_t slot_bytes;         /* Their price, which follows the largest chunk. */
     unsigned pending_messages; /* Incoming ones without an outcome. */
+    unsigned settled_messages; /* Incoming ones that Proton cannot reuse before the next amqp1_write. */
 
     unsigned holds; /* Reasons not to read. */
     bool is_throttled, deliveries_paused;
@@ -158,7 +159,8 @@ struct amqp1_delivery {
     struct list node, transaction_node;
     pn_delivery_t *pn; /* NULL once it is settled. */
     struct message_ref ref;
-    enum message_outcome planned; /* 0 outside a transaction. */
+    enum message_outcome planned;  /* 0 outside a transaction. */
+    enum message_outcome reported; /* Set while the client waits for the outcome's commit. */
 };
 
 static inline struct amqp1_connection *amqp1_connection_of(struct connection *base)
@@ -255,6 +257,7 @@ void amqp1_incoming_close(struct amqp1_session *s);
 /* ---- outgoing.c ---- */
 
 void amqp1_outgoing_attach(struct amqp1_link *l, const struct amqp1_frame *frame);
+void amqp1_outgoing_flow(struct amqp1_link *l, const struct amqp1_frame *frame);
 /* Applies the link's credit and the connection's back-pressure. */
 void amqp1_outgoing_update(struct amqp1_link *l);
 void amqp1_outgoing_disposition(struct amqp1_session *s, const struct amqp1_frame *frame);

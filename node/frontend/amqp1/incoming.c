@@ -8,11 +8,13 @@
 
 enum { TRANSFER_ID = 1, TRANSFER_FORMAT = 3, TRANSFER_SETTLED, TRANSFER_MORE, TRANSFER_STATE = 7 };
 enum { TRANSFER_RESUME = 8, TRANSFER_ABORTED };
+enum { SETTLED_MAX = 64 }; /* Limits `settled_messages`, whose memory is not counted. */
 
 struct pending_message {
     struct list node;
     struct amqp1_link *link;
     pn_delivery_t *pn; /* NULL if it is settled. */
+    bool is_for_exchange;
 };
 
 /* ---- attach ---- */
@@ -62,7 +64,9 @@ void amqp1_incoming_settle(struct amqp1_link *l, pn_delivery_t *d)
 {
     pn_delivery_settle(d);
     l->connection->deliveries--;
-    int missing = AMQP1_CREDIT - pn_link_credit(l->pn) - pn_link_unsettled(l->pn);
+    l->connection->settled_messages++;
+    int credit = pn_link_credit(l->pn); /* A client's flow can make it any negative number. */
+    int missing = AMQP1_CREDIT - (credit > 0 ? credit : 0) - pn_link_unsettled(l->pn);
     if (!l->is_stopped && missing >= AMQP1_CREDIT / 4)
         pn_link_flow(l->pn, missing);
     amqp1_link_wake(l);
@@ -79,10 +83,13 @@ void amqp1_incoming_reject(struct amqp1_link *l, pn_delivery_t *d, const char *c
         amqp1_link_fail(l, condition, "%s", text);
 }
 
-static void report(struct amqp1_link *l, pn_delivery_t *d, const struct publish_result *result)
+static void report(const struct pending_message *m, const struct publish_result *result)
 {
-    if (result->status == 0) {
-        pn_delivery_update(d, PN_ACCEPTED);
+    struct amqp1_link *l = m->link;
+    pn_delivery_t *d = m->pn;
+    /* RabbitMQ's clients take `released` for an unroutable message. */
+    if (result->status == 0 || (result->status == ERR_NO_ROUTE && m->is_for_exchange)) {
+        pn_delivery_update(d, result->status == 0 ? PN_ACCEPTED : PN_RELEASED);
         amqp1_incoming_settle(l, d);
     } else if (result->status == ERR_TIMED_OUT || result->status == ERR_SHUTTING_DOWN ||
                result->status == ERR_NOT_PRIMARY) {
@@ -101,7 +108,7 @@ static void on_completed(void *data, const struct publish_result *result)
     m->link->pending--;
     s->connection->pending_messages--;
     if (m->pn != NULL)
-        report(m->link, m->pn, result);
+        report(m, result);
     amqp1_link_wake(m->link);
     free(m);
 }
@@ -126,7 +133,7 @@ void amqp1_incoming_close(struct amqp1_session *s)
 
 /* ---- complete messages ---- */
 
-static void publish(struct amqp1_link *l, pn_delivery_t *d, const struct publication *publication)
+static void publish(struct amqp1_link *l, pn_delivery_t *d, struct publication *publication)
 {
     struct amqp1_connection *c = l->connection;
     struct amqp1_session *s = l->session;
@@ -138,7 +145,9 @@ static void publish(struct amqp1_link *l, pn_delivery_t *d, const struct publica
                                                                            .completed = on_completed,
                                                                            .writable = on_writable});
     struct pending_message *m = memory_alloc(sizeof(*m));
-    *m = (struct pending_message){.link = l, .pn = d};
+    *m = (struct pending_message){
+        .link = l, .pn = d, .is_for_exchange = l->destination.kind == DESTINATION_EXCHANGE};
+    publication->is_mandatory |= m->is_for_exchange && !l->is_presettled;
     list_push(&s->pending, &m->node);
     l->pending++;
     c->pending_messages++;
@@ -146,7 +155,7 @@ static void publish(struct amqp1_link *l, pn_delivery_t *d, const struct publica
     if (publisher_is_full(s->publisher))
         amqp1_hold_input(c, &s->is_full, true);
     if (env_sabotaged(c->base.server->env, SABOTAGE_AMQP1_ACCEPTED_EARLY)) {
-        report(l, d, &(struct publish_result){0});
+        report(m, &(struct publish_result){0});
         m->pn = NULL;
     }
     amqp1_update_flow(c);
@@ -278,6 +287,8 @@ void amqp1_incoming_transfer(struct amqp1_link *l, const struct amqp1_frame *fra
     struct amqp_text message = frame->payload;
     bool is_aborted = amqp1_field_number(&fields[TRANSFER_ABORTED]) != 0;
     bool has_more = amqp1_field_number(&fields[TRANSFER_MORE]) != 0 && !is_aborted;
+    if (l->connection->settled_messages >= SETTLED_MAX)
+        amqp1_write(l->connection);
     if (!check_transfer(l, fields))
         return;
     l->is_presettled |= is_aborted || amqp1_field_number(&fields[TRANSFER_SETTLED]) != 0;

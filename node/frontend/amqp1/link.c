@@ -147,6 +147,8 @@ void amqp1_link_stop(struct amqp1_link *l)
 {
     if (!l->is_stopped) {
         l->is_stopped = true;
+        if (l->has_req)
+            amqp1_transaction_doom(l->connection, l->transaction_id, "a link failed during a message");
         destination_req_cancel(&l->req);
         end_request(l);
         if (l->kind == AMQP1_OUTGOING)

@@ -14,6 +14,7 @@
 #define STREAM_OFFSET_FILTER "rabbitmq:stream-offset-spec"
 
 enum { DISPOSITION_ROLE, DISPOSITION_FIRST, DISPOSITION_LAST, DISPOSITION_SETTLED, DISPOSITION_STATE };
+enum { FLOW_CREDIT = 6, FLOW_PROPERTIES = 10 };
 enum { FILTERS_MAX = 3, QUEUED_MAX = 64 /* Messages of a link between two writes. */ };
 
 struct amqp1_consumer {
@@ -33,13 +34,16 @@ struct amqp1_consumer {
     struct browser *browser;
     struct stream_reader *reader;
     bool has_browsed_all;
+    bool reader_drains;
     bool is_canceled; /* The receiver stays open for a transaction. */
-    struct receiver_req drain_req, cancel_req, close_req;
+    struct receiver_req drain_req, flush_req, cancel_req, close_req;
 
     struct list deliveries;
-    unsigned planned;   /* The deliveries that belong to transactions. */
-    unsigned untracked; /* Pre-settled deliveries that Proton may still hold. */
-    unsigned abandoned; /* Deliveries of a stopped link, which Proton holds until the client detaches it. */
+    struct list reported; /* The client has reported their outcomes, and waits for the node to settle them. */
+    unsigned flushed;     /* The first ones of these, which `flush_req` covers. */
+    unsigned planned;     /* The deliveries that belong to transactions. */
+    unsigned untracked;   /* Pre-settled deliveries that Proton may still hold. */
+    unsigned abandoned;   /* Deliveries of a stopped link, which Proton holds until the client detaches it. */
     uint64_t next_tag;
     size_t unwritten_bytes; /* The link's part of the connection's. */
     size_t fed_bytes;       /* The part of the link's buffer that Proton has got. */
@@ -53,16 +57,28 @@ struct receiver *amqp1_outgoing_receiver(const struct amqp1_link *l)
 
 /* ---- credit ---- */
 
+static void end_drain(struct amqp1_link *l)
+{
+    if (l->buffer.size == 0)
+        pn_link_drained(l->pn);
+    amqp1_outgoing_update(l);
+    amqp1_wake(l->connection);
+}
+
+static void on_reader_drained(void *data)
+{
+    struct amqp1_link *l = data;
+    l->consumer->reader_drains = false;
+    end_drain(l);
+}
+
 static void on_drained(struct receiver_req *req, int status)
 {
     struct amqp1_link *l = req->data;
     (void)status;
     l->is_draining = false;
-    if (!amqp1_link_end_wait(l) || l->is_stopped)
-        return;
-    if (l->buffer.size == 0)
-        pn_link_drained(l->pn);
-    amqp1_outgoing_update(l);
+    if (amqp1_link_end_wait(l) && !l->is_stopped)
+        end_drain(l);
 }
 
 void amqp1_outgoing_update(struct amqp1_link *l)
@@ -70,7 +86,7 @@ void amqp1_outgoing_update(struct amqp1_link *l)
     struct amqp1_consumer *k = l->consumer;
     if (k == NULL || !l->is_attached || l->is_stopped)
         return;
-    int left = pn_link_credit(l->pn) - (l->buffer.size > 0);
+    int64_t left = (int64_t)pn_link_credit(l->pn) - (l->buffer.size > 0);
     uint32_t credit = left > 0 ? (uint32_t)left : 0;
     bool paused = l->connection->deliveries_paused || k->is_stalled || l->buffer.size > 0;
     bool drains = pn_link_get_drain(l->pn) && credit > 0 && l->buffer.size == 0;
@@ -84,15 +100,44 @@ void amqp1_outgoing_update(struct amqp1_link *l)
         }
         return;
     }
-    if (drains && (k->reader != NULL || k->has_browsed_all)) {
+    if (k->reader != NULL) {
+        stream_reader_pause(k->reader, paused || credit == 0);
+        if (drains && !k->reader_drains)
+            stream_reader_drain(k->reader, on_reader_drained);
+        k->reader_drains = drains;
+    } else if (!k->has_browsed_all) {
+        browser_set_credit(k->browser, paused ? 0 : credit);
+    } else if (drains) {
         pn_link_drained(l->pn);
         amqp1_wake(l->connection);
-        credit = 0;
     }
-    if (k->reader != NULL)
-        stream_reader_pause(k->reader, paused || credit == 0);
-    else if (!k->has_browsed_all)
-        browser_set_credit(k->browser, paused ? 0 : credit);
+}
+
+static bool has_key(const struct amqp1_field *map, const char *name)
+{
+    struct amqp1_field element;
+    struct reader r = amqp_iterate(map->bytes);
+    for (uint32_t i = 0; i < map->count && amqp1_field_read(&r, &element); i++)
+        if (i % 2 == 0 && amqp_text_is(amqp1_field_text(&element), name))
+            return true;
+    return false;
+}
+
+void amqp1_outgoing_flow(struct amqp1_link *l, const struct amqp1_frame *frame)
+{
+    struct bytes *copy = &l->connection->frontend->frame;
+    const struct amqp1_field *credit = &frame->fields[FLOW_CREDIT];
+    bytes_clear(copy);
+    bytes_append(copy, frame->bytes.data, frame->bytes.size);
+    /* Proton would take a larger credit for a negative one. */
+    if (amqp1_field_number(credit) > INT32_MAX)
+        store_be32(copy->data + (credit->bytes.data - frame->bytes.data), INT32_MAX);
+    if (!amqp1_feed(l->connection, copy->data, copy->size))
+        return;
+    if (has_key(&frame->fields[FLOW_PROPERTIES], "txn-id"))
+        amqp1_link_fail(l, "amqp:not-implemented",
+                        "transactional acquisition is not supported; name the transaction in each outcome");
+    amqp1_outgoing_update(l);
 }
 
 /* ---- transfers ---- */
@@ -273,13 +318,50 @@ static void destroy_delivery(struct amqp1_delivery *d)
     free(d);
 }
 
+static void flush_reported(struct amqp1_link *l);
+
+static void on_flushed(struct receiver_req *req, int status)
+{
+    struct amqp1_link *l = req->data;
+    struct amqp1_consumer *k = l->consumer;
+    if (!amqp1_link_end_wait(l))
+        return;
+    bool has_failed = status != 0 || pn_condition_is_set(pn_link_condition(l->pn));
+    for (; k->flushed > 0; k->flushed--) {
+        struct amqp1_delivery *d = LIST_ITEM(list_first(&k->reported), struct amqp1_delivery, node);
+        settle_endpoint(d, has_failed ? OUTCOME_RELEASE : d->reported);
+        destroy_delivery(d);
+    }
+    flush_reported(l);
+}
+
+static void flush_reported(struct amqp1_link *l)
+{
+    struct amqp1_consumer *k = l->consumer;
+    if (k->flushed > 0 || list_empty(&k->reported))
+        return;
+    LIST_FOR_EACH (node, &k->reported)
+        k->flushed++;
+    l->waits++;
+    receiver_flush(k->receiver, &k->flush_req, on_flushed);
+}
+
+/* A client that leaves the delivery unsettled takes the node's settlement for the outcome's commit. */
 static void settle(struct amqp1_delivery *d, enum message_outcome outcome, const char *error)
 {
     /* This fails only if the receiver has ended, and the message is then no longer this client's. */
     (void)receiver_settle(d->link->consumer->receiver, d->ref, outcome, outcome == OUTCOME_RELEASE ? 0 : -1,
                           error);
-    settle_endpoint(d, outcome);
-    destroy_delivery(d);
+    if (d->pn == NULL || pn_delivery_settled(d->pn)) {
+        settle_endpoint(d, outcome);
+        destroy_delivery(d);
+        return;
+    }
+    pn_delivery_set_context(d->pn, NULL);
+    d->reported = outcome;
+    list_remove(&d->node);
+    list_push(&d->link->consumer->reported, &d->node);
+    flush_reported(d->link);
 }
 
 void amqp1_outgoing_discharge(struct amqp1_delivery *d, bool is_committed)
@@ -561,7 +643,8 @@ void amqp1_outgoing_attach(struct amqp1_link *l, const struct amqp1_frame *frame
     const struct amqp1_field *capabilities =
         has_source ? &source[SOURCE_CAPABILITIES] : &frame->fields[ATTACH_DESIRED];
     list_init(&k->deliveries);
-    k->drain_req.data = k->cancel_req.data = k->close_req.data = l;
+    list_init(&k->reported);
+    k->drain_req.data = k->flush_req.data = k->cancel_req.data = k->close_req.data = l;
     k->is_copy = amqp1_field_has(&source[SOURCE_MODE], "copy");
     k->is_presettled = pn_link_remote_snd_settle_mode(l->pn) == PN_SND_SETTLED;
     k->default_outcome = outcome_of(&source[SOURCE_DEFAULT_OUTCOME]);
@@ -699,6 +782,8 @@ void amqp1_outgoing_destroy(struct amqp1_link *l)
     close_readers(k);
     while (!list_empty(&k->deliveries))
         destroy_delivery(LIST_ITEM(list_first(&k->deliveries), struct amqp1_delivery, node));
+    while (!list_empty(&k->reported))
+        destroy_delivery(LIST_ITEM(list_first(&k->reported), struct amqp1_delivery, node));
     if (k->receiver != NULL)
         close_receiver(k, NULL);
     if (k->subscription != NULL)

@@ -265,9 +265,10 @@ static void handle_link_frame(struct amqp1_session *s, const struct amqp1_frame 
         amqp1_fail(c, "amqp:session:unattached-handle", "a frame names a link that is not attached");
     } else if (frame->kind == AMQP1_TRANSFER) {
         amqp1_incoming_transfer(l, frame);
+    } else if (frame->kind == AMQP1_FLOW && l->kind == AMQP1_OUTGOING) {
+        amqp1_outgoing_flow(l, frame);
     } else if (frame->kind == AMQP1_FLOW) {
-        if (amqp1_feed(c, frame->bytes.data, frame->bytes.size))
-            amqp1_outgoing_update(l);
+        amqp1_feed(c, frame->bytes.data, frame->bytes.size);
     } else if (feed_end(c, frame)) {
         l->has_remote_detach = true;
         l->has_remote_close = amqp1_field_number(&frame->fields[1]) != 0;

@@ -6,6 +6,7 @@
 #include "tests/unit/support/keys/secure_config.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/sasl_client.h"
+#include <malloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -117,6 +118,61 @@ static void test_credit_limits_deliveries_and_drain_returns_the_rest(void **stat
     send_message("three");
     amqp1_client_expect_nothing(c, 200);
     amqp_client_get(&node.client, "q", "three");
+}
+
+static void test_largest_credit_and_window_allow_deliveries(void **state)
+{
+    (void)state;
+    send_message("m");
+    SEND(FLOW, "[IIIIIII]", 0, UINT32_MAX, 0, UINT32_MAX, RECEIVER, 0, UINT32_MAX);
+    EXPECT(TRANSFER, "");
+}
+
+static void test_unsettled_outcome_is_confirmed_after_its_commit(void **state)
+{
+    (void)state;
+    send_message("first");
+    send_message("second");
+    amqp1_wire_flow(out, RECEIVER, 0, 2, false);
+    EXPECT(TRANSFER, "first");
+    EXPECT(TRANSFER, "second");
+    local_nodes_stop_node(&node.cluster, 1, false);
+    local_nodes_stop_node(&node.cluster, 2, false);
+    SEND(DISPOSITION, "[oInoDL[]]", true, 0, false, D(ACCEPTED));
+    amqp1_client_expect_nothing(c, 100);
+    SEND(DISPOSITION, "[oIIoDL[]]", true, 0, 1, false, D(REJECTED));
+    SEND(DETACH, "[Io]", RECEIVER, true);
+    amqp1_client_expect_nothing(c, 200);
+    local_nodes_start_node(&node.cluster, 1);
+    EXPECT(DISPOSITION, "first=0, settled=true, state=@accepted");
+    EXPECT(DISPOSITION, "first=1, settled=true, state=@rejected");
+    EXPECT(DETACH, "closed=true]");
+}
+
+static void test_message_that_an_exchange_cannot_route_is_released(void **state)
+{
+    (void)state;
+    amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/key");
+    amqp1_wire_send(out, OTHER, next_id++, 0, amqp_text_of("unroutable"));
+    EXPECT(DISPOSITION, "@released");
+    amqp_client_bind(&node.client, "q", "amq.direct", "key");
+    amqp1_wire_send(out, OTHER, next_id++, 0, amqp_text_of("routed"));
+    EXPECT(DISPOSITION, "@accepted");
+    amqp1_wire_attach(out, OTHER + 1, false, "topic://nobody");
+    amqp1_wire_send(out, OTHER + 1, next_id++, 0, amqp_text_of("needs no subscriber"));
+    EXPECT(DISPOSITION, "@accepted");
+}
+
+/* A sanitizer's allocator reports no memory, so this test has an effect only without one. */
+static void test_burst_of_aborted_transfers_leaves_little_memory_in_proton(void **state)
+{
+    (void)state;
+    send_message("first");
+    size_t before = mallinfo2().uordblks;
+    for (unsigned i = 0; i < 4000; i++)
+        SEND(TRANSFER, "[IInnnnnnno]", SENDER, next_id++, true);
+    send_message("last");
+    assert_in_range(mallinfo2().uordblks, 0, before + 1024 * 1024);
 }
 
 static void test_only_failures_and_lost_connections_use_attempts(void **state)
@@ -235,6 +291,35 @@ static void test_rejected_message_fails_its_transaction(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
+static void test_link_that_fails_while_a_message_waits_fails_its_transaction(void **state)
+{
+    struct bytes message = {0};
+    (void)state;
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_attach(out, OTHER, false, NULL);
+    amqp_client_declare(&node.client, "full", "x-max-length=1 x-overflow=reject-publish");
+    amqp_client_publish(&node.client, "", "full", "m");
+    run_loop_for(node.cluster.env, 500);
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+    amqp1_wire_put(&message, 0x73, "[nnS]", "full");
+    amqp1_wire_frame(out, AMQP1_TRANSFER, &message, "[IIzIo]", OTHER, next_id++, (size_t)1, "a", 0, true);
+    bytes_clear(&message);
+    amqp1_wire_put(&message, 0x73, "[nnS]", "new");
+    amqp1_wire_transfer(out, OTHER, next_id++, 1, &message);
+    EXPECT(DETACH, "amqp:resource-limit-exceeded");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 1, false);
+    EXPECT(DISPOSITION, "amqp:transaction:rollback");
+}
+
+static void test_transactional_acquisition_is_rejected(void **state)
+{
+    (void)state;
+    send_message("m");
+    SEND(FLOW, "[IIIIIIInnn{sz}]", 0, 100, 0, 100, RECEIVER, 0, 1, "txn-id", (size_t)1, "1");
+    EXPECT(DETACH, "amqp:not-implemented");
+}
+
 static void attach_with_filter(const char *address, const char *descriptor, const char *value)
 {
     SEND(ATTACH, "[SIonnDL[Snnnnnn{sDsS}]DL[]]", "filtered", OTHER, true, D(SOURCE), address, "f", descriptor,
@@ -267,6 +352,13 @@ static void test_stream_is_read_from_an_offset(void **state)
     amqp1_client_expect_nothing(c, 200);
     amqp1_wire_flow(out, OTHER, 1, 1, false);
     EXPECT(TRANSFER, "two");
+    amqp_client_publish(&node.client, "", "s", "three");
+    run_loop_for(node.cluster.env, 500);
+    amqp1_wire_flow(out, OTHER, 2, 5, true);
+    EXPECT(TRANSFER, "three");
+    EXPECT(FLOW, "delivery-count=7, link-credit=0, drain=true");
+    amqp1_wire_flow(out, OTHER, 7, 1, true);
+    EXPECT(FLOW, "delivery-count=8, link-credit=0, drain=true");
 }
 
 static void expect_close(const char *condition)
@@ -374,6 +466,53 @@ static void test_login_and_rights_are_required(void **state)
     access_node_close(&secured);
 }
 
+static void log_in_with_scram(const char *password, const char *outcome)
+{
+    struct scram_client scram;
+    scram_client_start(&scram, SCRAM_SHA_256, "alice");
+    connect_secured(TLS_LISTENER, AMQP1_SASL_HEADER);
+    EXPECT(SASL_MECHANISMS, "SCRAM-SHA-256");
+    SEND(SASL_INIT, "[sz]", "SCRAM-SHA-256", strlen(scram.first), scram.first);
+    EXPECT(SASL_CHALLENGE, "r=" SCRAM_CLIENT_NONCE);
+    const char *challenge = strstr(c->text, "r=" SCRAM_CLIENT_NONCE);
+    scram_client_receive(&scram, challenge, strcspn(challenge, "\""));
+    scram_client_prove(&scram, password);
+    SEND(SASL_RESPONSE, "[z]", strlen(scram.final), scram.final);
+    EXPECT(SASL_OUTCOME, outcome != NULL ? outcome : scram.server_final);
+}
+
+static void expect_denial(const char *user)
+{
+    amqp1_wire_start(out, "test", 0);
+    amqp1_wire_attach(out, SENDER, false, "q");
+    EXPECT(DETACH, user);
+}
+
+static void test_scram_logs_in(void **state)
+{
+    (void)state;
+    secure_config_init(LISTENER_AMQP);
+    access_node_open(&secured, 0, secure);
+    log_in_with_scram("wrong", "code=1");
+    log_in_with_scram(test_password("alice"), NULL);
+    expect_denial("user alice");
+    amqp1_client_close(c);
+    secure_config_close();
+    access_node_close(&secured);
+}
+
+static void test_external_logs_in_with_certificate(void **state)
+{
+    (void)state;
+    secure_config_init(LISTENER_AMQP);
+    access_node_open(&secured, 0, secure_with_client_ca);
+    log_in(TLS_LISTENER, "EXTERNAL", "", "code=0");
+    expect_denial("user CN=alice");
+    amqp1_client_close(c);
+    secure_config_close();
+    access_node_close(&secured);
+}
+
 #define ON_ONE_NODE(test)    cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 #define ON_THREE_NODES(test) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, &node)
 
@@ -383,12 +522,18 @@ int main(void)
         ON_THREE_NODES(test_transfer_without_quorum_is_not_accepted),
         ON_THREE_NODES(test_close_waits_for_earlier_outcomes),
         ON_ONE_NODE(test_credit_limits_deliveries_and_drain_returns_the_rest),
+        ON_ONE_NODE(test_largest_credit_and_window_allow_deliveries),
+        ON_THREE_NODES(test_unsettled_outcome_is_confirmed_after_its_commit),
+        ON_ONE_NODE(test_message_that_an_exchange_cannot_route_is_released),
+        ON_ONE_NODE(test_burst_of_aborted_transfers_leaves_little_memory_in_proton),
         ON_ONE_NODE(test_only_failures_and_lost_connections_use_attempts),
         ON_ONE_NODE(test_parts_are_joined_unless_aborted_or_too_large),
         ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
         ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
         ON_ONE_NODE(test_transaction_outlives_its_consumer),
         ON_ONE_NODE(test_rejected_message_fails_its_transaction),
+        ON_ONE_NODE(test_link_that_fails_while_a_message_waits_fails_its_transaction),
+        ON_ONE_NODE(test_transactional_acquisition_is_rejected),
         ON_ONE_NODE(test_unsupported_links_are_rejected),
         ON_ONE_NODE(test_stream_is_read_from_an_offset),
         ON_ONE_NODE(test_frames_that_would_harm_proton_close_the_connection),
@@ -396,6 +541,8 @@ int main(void)
         ON_ONE_NODE(test_unknown_vhost_is_rejected),
         ON_THREE_NODES(test_stopping_node_returns_messages_without_a_failure),
         cmocka_unit_test(test_login_and_rights_are_required),
+        cmocka_unit_test(test_scram_logs_in),
+        cmocka_unit_test(test_external_logs_in_with_certificate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
