@@ -224,7 +224,7 @@ static void connect_again(void)
 static void test_other_protocol_header_gets_ours(void **state)
 {
     (void)state;
-    const char *const headers[] = {"AMQP\3\1\0\0", "GET / HT"};
+    const char *const headers[] = {"AMQP\2\1\0\0", "GET / HT"};
     for (size_t i = 0; i < 2; i++) {
         connect_again();
         amqp_client_send_bytes(c, headers[i], AMQP_PROTOCOL_HEADER_SIZE);
