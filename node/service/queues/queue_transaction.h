@@ -44,7 +44,7 @@ void queue_transaction_destroy(struct queue_transaction *t);
  * exceeds the memory of one transaction or of the user. The commit then fails too. */
 int queue_transaction_send(struct queue_transaction *t, const struct publication *publication);
 /* Plans the outcome of a delivery, with the results of receiver_settle. Only OUTCOME_DONE is atomic. The
- * others follow a successful commit. The commit fails with ERR_LEASE_LOST if the receiver has lost the
+ * others follow a successful commit. The commit fails with ERR_LEASE_LOST if the receiver does not hold the
  * message or is closed before it, so a frontend uses receiver_cancel and closes the receiver afterwards. */
 int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, struct message_ref ref,
                              enum message_outcome outcome);

@@ -137,10 +137,9 @@ static void apply_outcomes(struct queue_transaction *t)
     }
 }
 
-int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, struct message_ref ref,
-                             enum message_outcome outcome)
+static int plan_outcome(struct queue_transaction *t, struct receiver *r, struct message_ref ref,
+                        enum message_outcome outcome)
 {
-    ASSERT(t->commit == NULL);
     uint32_t index;
     if (outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || outcome == OUTCOME_EXTEND ||
         r->options.settles_on_delivery || ref.offset < 0 || ref.offset == INT64_MAX ||
@@ -168,6 +167,16 @@ int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, st
     const struct planned_outcome planned = {h->id, r->options.queue_id, ref, outcome};
     bytes_append(&t->outcomes, &planned, sizeof planned);
     return 0;
+}
+
+int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, struct message_ref ref,
+                             enum message_outcome outcome)
+{
+    ASSERT(t->commit == NULL);
+    int status = plan_outcome(t, r, ref, outcome);
+    if (status != 0 && outcome == OUTCOME_DONE)
+        fail(t, ERR_LEASE_LOST, "an acknowledgement names a message that its consumer does not hold");
+    return status;
 }
 
 /* ---- the commit ---- */
