@@ -316,6 +316,18 @@ static void allocate_producer_id(struct active_id *a)
 
 /* ---- time ---- */
 
+/* Returns true if the id is a node's own, and that node's process has exited. A wrong result only costs a
+ * rollback. */
+static bool has_lost_its_node(const struct active_id *a)
+{
+    if (!transactional_id_is_own(a->id))
+        return false;
+    const struct rpc *rpc = a->coordinator->host->options.rpc;
+    uint32_t node_id = (uint32_t)strtoul(a->id + strlen(OWN_TRANSACTIONAL_ID_PREFIX), NULL, 10);
+    uint64_t session = rpc_peer_session(rpc, node_id);
+    return session != 0 && rpc_session_has_ended(rpc, node_id, session);
+}
+
 /* Each replica measures the timeout on its monotonic clock, from the moment at which it applied the
  * transaction's first record. That is never too early, and an election does not restart it. A replica that
  * was down or behind learns of the transaction late, so it also uses the wall clock if it can trust it. */
@@ -323,7 +335,7 @@ int64_t active_id_remaining_ms(const struct active_id *a)
 {
     const struct partition *p = a->coordinator->replica->partition;
     const struct transaction *t = &a->current;
-    if (t->producer.id < cluster_restored_producer_id(a->coordinator->host->cluster))
+    if (t->producer.id < cluster_restored_producer_id(a->coordinator->host->cluster) || has_lost_its_node(a))
         return 0; /* It can never commit, and blocks readers. */
     int64_t elapsed_ms = (int64_t)((env_now_ns(env_of(a)) - a->since_ns) / NS_PER_MS);
     if (a->is_inherited && t->start_time_trusted) {

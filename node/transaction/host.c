@@ -122,6 +122,19 @@ struct transaction_host *transaction_host_create(const struct transaction_host_o
     return host;
 }
 
+/* The transactions of the peer's queues end now, instead of at their timeouts. */
+static void on_peer_dead(void *data, uint32_t node_id)
+{
+    struct transaction_host *host = data;
+    (void)node_id;
+    LIST_FOR_EACH (node, &host->coordinators) {
+        struct transaction_coordinator *c = LIST_ITEM(node, struct transaction_coordinator, node);
+        for (const struct active_id *a = c->active; a != NULL; a = a->hh.next)
+            if (transactional_id_is_own(a->id))
+                (void)active_id_wake(c, a->id);
+    }
+}
+
 void transaction_host_start(struct transaction_host *host, struct cluster *cluster)
 {
     const struct transaction_host_options *o = &host->options;
@@ -129,6 +142,8 @@ void transaction_host_start(struct transaction_host *host, struct cluster *clust
     marker_sender_init(&host->markers, o->env, o->rpc, o->broker, cluster);
     rpc_set_request_handler(o->rpc, RPC_REQUEST_WRITE_MARKERS, markers_receive, o->broker);
     verifier_start(host);
+    host->observer = (struct rpc_observer){.data = host, .peer_dead = on_peer_dead};
+    rpc_add_observer(o->rpc, &host->observer);
 }
 
 void transaction_host_stop(struct transaction_host *host)
@@ -137,6 +152,7 @@ void transaction_host_stop(struct transaction_host *host)
         return;
     host->cluster = NULL;
     rpc_set_request_handler(host->options.rpc, RPC_REQUEST_WRITE_MARKERS, NULL, NULL);
+    rpc_remove_observer(&host->observer);
     verifier_stop(host);
     while (!list_empty(&host->coordinators))
         transaction_coordinator_stop(

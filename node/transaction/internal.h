@@ -26,6 +26,7 @@ struct transaction_host {
     struct list coordinators;
     struct marker_sender markers;
     struct list verifications; /* Questions of this node's partitions that have no result yet. */
+    struct rpc_observer observer;
     struct cluster_op creation;
     bool is_creating;
     struct log_limit log_limit;
