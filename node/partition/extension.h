@@ -34,8 +34,8 @@ struct partition_extension {
     /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
     int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
-    /* Precedes the proposal of a marker, whose decision is final. Returns 0, or an error after which the
-     * coordinator sends the marker again. */
+    /* Precedes a marker, whose decision is final, even if the partition drops it as obsolete. Returns 0, 1 if
+     * its effect is proposed but not committed, or an error after which the coordinator sends it again. */
     int (*before_marker)(void *state, const struct marker *marker);
     /* Reports a proposed batch. `header` has its final offset and timestamp. */
     void (*proposed)(void *state, const struct batch_header *header, const struct slice *batch);

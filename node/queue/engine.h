@@ -43,6 +43,7 @@ struct queue_engine_host {
     struct logger *logger;
     struct record_budget *records;
     struct carry_limits carry;
+    uint64_t transaction_max_timeout_ms;
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);

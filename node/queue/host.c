@@ -395,25 +395,27 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                         .admit = options->admit,
                                                         .admit_data = options->admit_data};
     memory_log_budget_init(&host->transient_budget);
-    host->services = (struct queue_engine_host){.data = host,
-                                                .logger = options->logger,
-                                                .records = record_budget_create(options->cache_bytes),
-                                                .carry = CARRY_LIMITS_DEFAULT,
-                                                .metadata = get_metadata,
-                                                .may_route = may_route,
-                                                .may_be_cut_off = may_be_cut_off,
-                                                .each_queue = each_queue,
-                                                .queue_was_deleted = queue_was_deleted,
-                                                .leader = get_leader,
-                                                .has_ended = has_ended,
-                                                .admit_move = admit_move,
-                                                .send = send_frame,
-                                                .create_dead_letter_queue = create_dead_letter_queue,
-                                                .create_inbox = create_inbox,
-                                                .trip_breaker = trip_breaker,
-                                                .delete_unused = delete_unused,
-                                                .is_ending = is_ending,
-                                                .dropped = host_report_drop};
+    host->services =
+        (struct queue_engine_host){.data = host,
+                                   .logger = options->logger,
+                                   .records = record_budget_create(options->cache_bytes),
+                                   .carry = CARRY_LIMITS_DEFAULT,
+                                   .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
+                                   .metadata = get_metadata,
+                                   .may_route = may_route,
+                                   .may_be_cut_off = may_be_cut_off,
+                                   .each_queue = each_queue,
+                                   .queue_was_deleted = queue_was_deleted,
+                                   .leader = get_leader,
+                                   .has_ended = has_ended,
+                                   .admit_move = admit_move,
+                                   .send = send_frame,
+                                   .create_dead_letter_queue = create_dead_letter_queue,
+                                   .create_inbox = create_inbox,
+                                   .trip_breaker = trip_breaker,
+                                   .delete_unused = delete_unused,
+                                   .is_ending = is_ending,
+                                   .dropped = host_report_drop};
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     host->receiver = (struct queue_link_receiver){.data = host, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(host->link, QUEUE_LINK_ENGINES, &host->receiver);

@@ -29,7 +29,8 @@ struct queue_host_options {
     size_t cache_bytes;     /* Memory for parsed records. */
     size_t index_bytes;     /* Memory for the indexes by subject. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
-    batch_admit_fn *admit;  /* For transient queues and for moves. May be NULL. */
+    uint64_t transaction_max_timeout_ms;
+    batch_admit_fn *admit; /* For transient queues and for moves. May be NULL. */
     void *admit_data;
     republish_fn *republish;
     void *republish_data;

@@ -201,6 +201,8 @@ static int create_queue_host(struct module_start *s)
                                                .cache_bytes = n->config.queue_cache_bytes,
                                                .index_bytes = memory_budget_index_bytes(&n->config),
                                                .transient_bytes = n->config.queue_transient_bytes,
+                                               .transaction_max_timeout_ms =
+                                                   n->config.transaction_max_timeout_ms,
                                                .admit = storage_quota_admit,
                                                .admit_data = &n->service,
                                                .republish = js_republish,

@@ -74,6 +74,21 @@ static void on_committed(struct proposal *proposal, int status)
     partition_unref(p);
 }
 
+static int announce(struct partition *p, const struct marker *marker)
+{
+    return p->extension != NULL ? p->extension->before_marker(p->extension_state, marker) : 0;
+}
+
+/* Prepared acknowledgements open no transaction in the producer table, so another client's batch can raise
+ * the epoch beyond their marker. The coordinator repeats that marker until its effect is committed. */
+static int drop_obsolete(struct partition *p, struct marker_req *req, const struct marker *marker)
+{
+    int status = announce(p, marker);
+    if (status == 0)
+        complete(p, req, 0);
+    return status > 0 ? ERR_TRANSACTION_ENDING : status;
+}
+
 /* Returns 0 if the request now waits for its marker's commit, or an error. */
 static int propose(struct partition *p, struct marker_req *req, struct marker marker)
 {
@@ -84,8 +99,8 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
     /* After a forced abort, a producer that is still running must not continue its transaction here. */
     if (marker.decision < 0 && marker.producer_epoch < INT16_MAX)
         marker.producer_epoch++;
-    int status = p->extension != NULL ? p->extension->before_marker(p->extension_state, &marker) : 0;
-    if (status != 0)
+    int status = announce(p, &marker);
+    if (status < 0)
         return status;
     marker.first_offset = before.first_offset;
     marker.timestamp_ms = partition_time_ms(p);
@@ -127,8 +142,7 @@ static int submit(struct partition *p, struct marker_req *req, const struct mark
     case PRODUCER_APPEND:
         return propose(p, req, *marker);
     case PRODUCER_DUPLICATE:
-        complete(p, req, 0);
-        return 0;
+        return drop_obsolete(p, req, marker);
     case PRODUCER_REPEAT:
         list_push(&container_of(pending, struct marker_in_flight, pending)->waiting, &req->node);
         return 0;

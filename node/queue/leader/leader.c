@@ -477,19 +477,23 @@ int leader_before_marker(struct leader *l, const struct marker *marker)
     if (!l->has_prepared)
         return 0;
     read_clock(l);
+    bool has_effect = false;
     for (size_t i = 0; i < l->plan.ahead.queues.count; i++) {
         const struct queue_state *state = l->plan.ahead.queues.items[i];
+        const struct queue_state *committed = queue_table_find(&l->replica->committed, state->id);
         struct served_queue *q = leader_find_queue(l, state->id);
         const struct queue_engine_host *host = l->replica->host;
-        if (q != NULL)
+        if (q != NULL) {
+            has_effect |=
+                prepared_await(state, marker) || (committed != NULL && prepared_await(committed, marker));
             prepared_decide(q, marker);
-        else if (prepared_exist(state) && !host->queue_was_deleted(host->data, state->id))
+        } else if (prepared_exist(state) && !host->queue_was_deleted(host->data, state->id)) {
             return ERR_QUEUE_LOADING;
+        }
     }
     leader_wake(l);
-    if (!plan_is_pending(&l->plan))
-        return 0;
-    return l->is_primary ? plan_propose(&l->plan) : ERR_NOT_PRIMARY;
+    int status = !plan_is_pending(&l->plan) ? 0 : l->is_primary ? plan_propose(&l->plan) : ERR_NOT_PRIMARY;
+    return status != 0 ? status : has_effect;
 }
 
 void leader_link_reset(struct leader *l, uint32_t node_id)

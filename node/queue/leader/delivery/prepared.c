@@ -1,5 +1,5 @@
 #include "node/queue/leader/delivery/prepared.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/metadata.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -8,7 +8,7 @@
 
 enum {
     ONE_ENTRY_MESSAGES_MAX = 8192, /* Their operations fit between two checkpoints of the plan. */
-    ORPHAN_WAIT_MS = 120000,       /* The longest timeout of a commit, and a minute for its marker. */
+    MARKER_DELAY_MS = 60000,       /* As in node/partition/transactions/orphans.c. */
 };
 
 /* Returns the first prepared range from `offset` on, or NULL. They are last in the order by time. */
@@ -120,14 +120,26 @@ static void release(struct served_queue *q, struct range lease)
 }
 
 /* A marker has the epoch that follows that of its transaction. */
+static bool is_ended_by(const struct range *r, const struct marker *marker)
+{
+    return r->prepared_by == (uint64_t)marker->producer_id + 1 && r->prepared_epoch < marker->producer_epoch;
+}
+
+bool prepared_await(const struct queue_state *state, const struct marker *marker)
+{
+    const struct range *r = prepared_from(state, 0);
+    while (r != NULL && !is_ended_by(r, marker))
+        r = prepared_from(state, r->end);
+    return r != NULL;
+}
+
 void prepared_decide(struct served_queue *q, const struct marker *marker)
 {
     const struct env *env = q->leader->log->env;
     const struct range *r;
     for (int64_t offset = 0; (r = prepared_from(q->state, offset)) != NULL;) {
         offset = r->end;
-        if (r->prepared_by != (uint64_t)marker->producer_id + 1 ||
-            r->prepared_epoch >= marker->producer_epoch)
+        if (!is_ended_by(r, marker))
             continue;
         bool commits = marker->commits && r->prepared_epoch + 1 == marker->producer_epoch;
         commits |= env_sabotaged(env, SABOTAGE_QUEUE_TXN_ACKS_EARLY);
@@ -139,17 +151,19 @@ void prepared_decide(struct served_queue *q, const struct marker *marker)
     }
 }
 
-/* The rule is that of node/partition/transactions/orphans.c: these producers begin no new transaction. */
+/* The rule and the wait are those of node/partition/transactions/orphans.c. An earlier release would repeat
+ * the messages of a commit whose coordinator is only unavailable, because its sends can still commit. */
 void prepared_release_orphans(struct served_queue *q)
 {
     struct leader *l = q->leader;
     if (!l->has_prepared)
         return;
-    const struct metadata *m = l->replica->host->metadata(l->replica->host->data);
-    int64_t first_id = max_i64(metadata_recovered_producer_id(m), metadata_restored_producer_id(m));
+    const struct queue_engine_host *host = l->replica->host;
+    int64_t first_id = metadata_recovered_producer_id(host->metadata(host->data));
+    uint64_t wait_ms = host->transaction_max_timeout_ms + MARKER_DELAY_MS;
     uint64_t now_ns = env_now_ns(l->log->env);
     if (first_id != l->orphans.first_id)
-        l->orphans = (struct orphan_wait){first_id, now_ns + ORPHAN_WAIT_MS * NS_PER_MS};
+        l->orphans = (struct orphan_wait){first_id, now_ns + wait_ms * NS_PER_MS};
     const struct range *r;
     for (int64_t offset = 0; first_id > 0 && (r = prepared_from(q->state, offset)) != NULL;) {
         offset = r->end;
