@@ -1,6 +1,10 @@
 /* Tests that the sends and acknowledgements of a queue transaction take effect together or not at all. */
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/service/queues/queue_transaction.h"
 #include "node/service/transactions/transactions.h"
+#include "node/transaction/coordinator.h"
+#include "node/transaction/host.h"
+#include "node/transaction/markers.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +12,7 @@
 
 #include <cmocka.h>
 
-enum { SEED = 5, PENDING = 1, TIMEOUT_MS = 10000 };
+enum { SEED = 5, PENDING = 1, MINUTE_MS = 60000 };
 
 static struct router_fixture f;
 static struct local_nodes *const cluster = &f.cluster;
@@ -27,9 +31,17 @@ static void on_committed(void *data, int status, const char *message)
     result = status;
 }
 
+static void limit_timeouts(struct node_config *config)
+{
+    config->transaction_max_timeout_ms = 2 * MINUTE_MS;
+}
+
 static void open_cluster(uint64_t seed)
 {
-    router_fixture_open(&f, seed, false);
+    memset(&f, 0, sizeof f);
+    local_nodes_open_simulated(cluster, seed, LOCAL_NODES_MAX, limit_timeouts);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        visitor_init(&f.at[i], cluster, i, NULL);
     router_fixture_declare(&f, "");
     client = &f.at[f.follower];
     t = queue_transaction_create(&client->session,
@@ -195,6 +207,17 @@ static void test_lost_lease_fails_the_commit(void **state)
     assert_true(commit() == ERR_LEASE_LOST && ready(a) == 0 && ready(f.queue_id) == 1);
 }
 
+static void test_rejected_acknowledgement_fails_the_commit(void **state)
+{
+    (void)state;
+    receive(1);
+    send("q", 1);
+    struct message_ref ref = r->messages[0].ref;
+    ref.delivery++;
+    assert_int_equal(queue_transaction_settle(t, r->receiver, ref, OUTCOME_DONE), ERR_INVALID_ARGUMENT);
+    assert_true(commit() == ERR_LEASE_LOST && ready(f.queue_id) == 0);
+}
+
 static void test_aborted_id_is_not_a_duplicate(void **state)
 {
     (void)state;
@@ -320,6 +343,134 @@ static void test_client_cannot_fence_the_nodes_ids(void **state)
     assert_int_equal(result, ERR_TRANSACTIONAL_ID_DENIED);
 }
 
+static struct service *service_at(unsigned node)
+{
+    return f.at[node].session.service;
+}
+
+/* The queue and the producer of a commit whose marker is withheld. */
+static struct {
+    uint64_t queue_id;
+    unsigned leader;
+    int64_t producer_id;
+    char name[16];
+} late;
+
+static void pass_markers(bool passes)
+{
+    struct service *s = service_at(late.leader);
+    rpc_set_request_handler(s->rpc, RPC_REQUEST_WRITE_MARKERS, passes ? markers_receive : NULL, s->broker);
+}
+
+/* Commits an acknowledgement that only its marker can settle, because the client is gone. */
+static void commit_without_marker(void)
+{
+    send("q", 0);
+    send("q", 1);
+    assert_int_equal(commit(), 0);
+    char id[32], settings[32];
+    snprintf(id, sizeof id, OWN_TRANSACTIONAL_ID_PREFIX "%u-0", f.follower + 1);
+    uint64_t group_id = transaction_host_partition(service_at(0)->transaction_host, id)->raft_group_id;
+    unsigned coordinator = cluster_leader(service_at(f.follower)->cluster, group_id, NULL) - 1;
+    struct transaction_view view;
+    assert_true(transaction_coordinator_view(
+        transaction_coordinator_of(broker_partition(service_at(coordinator)->broker, group_id)), id, &view));
+    late.producer_id = view.producer_id;
+
+    struct client admin;
+    local_nodes_connect(cluster, 0, &admin);
+    late.leader = coordinator;
+    for (unsigned i = 0; late.leader == coordinator; i++) {
+        uint8_t topic_id[16];
+        snprintf(late.name, sizeof late.name, "t%u", i);
+        snprintf(settings, sizeof settings, "topic=%s", late.name);
+        create_topic(&admin, late.name, 1, 1, topic_id);
+        late.queue_id = visitor_declare(client, late.name, settings);
+        late.leader = visitor_find_leader(client, late.queue_id);
+    }
+    client_close(&admin);
+    test_publish_to_topic(p, late.name, 1);
+    test_consume(r, client, late.queue_id, 1);
+    test_receiver_expect(r, 1);
+
+    pass_markers(false);
+    acknowledge(0);
+    send("q", 2);
+    start_commit();
+    router_fixture_run(&f, 1000);
+    assert_true(result == PENDING && ready(f.queue_id) == 3);
+    queue_transaction_destroy(t);
+    t = NULL;
+    test_receiver_close(r);
+}
+
+static void expect_marker_to_settle(void)
+{
+    assert_int_equal(visitor_describe(client, late.queue_id).in_flight, 1);
+    pass_markers(true);
+    router_fixture_run(&f, 2000);
+    struct queue_stats stats = visitor_describe(client, late.queue_id);
+    assert_true(stats.acknowledged == 1 && stats.in_flight == 0);
+}
+
+static struct recovery_tables *late_recovery(void)
+{
+    return &((struct metadata *)(uintptr_t)cluster_metadata(service_at(late.leader)->cluster))->recovery;
+}
+
+static void test_restore_keeps_a_prepared_lease_until_its_marker(void **state)
+{
+    (void)state;
+    commit_without_marker();
+    late_recovery()->restored_producer_id = late.producer_id + 1;
+    ready(late.queue_id);
+    router_fixture_run(&f, 3 * MINUTE_MS + 5000);
+    expect_marker_to_settle();
+}
+
+/* The sends of such a transaction are aborted after transaction-max-timeout and a minute. */
+static void test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends(void **state)
+{
+    (void)state;
+    commit_without_marker();
+    late_recovery()->first_producer_id = late.producer_id + 1;
+    ready(late.queue_id);
+    router_fixture_run(&f, 3 * MINUTE_MS - 5000);
+    assert_int_equal(visitor_describe(client, late.queue_id).in_flight, 1);
+    router_fixture_run(&f, 10000);
+    assert_int_equal(visitor_describe(client, late.queue_id).in_flight, 0);
+}
+
+static void on_produced(struct produce_req *req, int status)
+{
+    (void)req;
+    result = status;
+}
+
+/* Any client that may write to the topic can name the node's producer id. */
+static void test_marker_settles_although_a_client_has_raised_the_epoch(void **state)
+{
+    (void)state;
+    commit_without_marker();
+    struct batch_builder builder;
+    struct bytes bytes = {0};
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, -1, NULL, 0, "1234", 4, NULL, 0);
+    batch_builder_finish_into(
+        &builder, &(struct batch_options){.producer_id = late.producer_id, .producer_epoch = 100}, &bytes);
+    struct slice batch = slice_copy(bytes.data, bytes.size);
+    const struct service *s = service_at(late.leader);
+    uint64_t group_id = metadata_topic(cluster_metadata(s->cluster), late.name)->partitions[0].raft_group_id;
+    struct produce_req req = {0};
+    partition_produce(broker_partition(s->broker, group_id), &req, &batch, ACKS_ALL, on_produced);
+    AWAIT(result != PENDING);
+    assert_int_equal(result, 0);
+    slice_unref(&batch);
+    bytes_close(&bytes);
+    batch_builder_close(&builder);
+    expect_marker_to_settle();
+}
+
 /* Kills a node at each step of a commit. Unless it is the client's, the commit must succeed. */
 static void test_killed_node_leaves_all_or_nothing(void **state)
 {
@@ -343,7 +494,7 @@ static void test_killed_node_leaves_all_or_nothing(void **state)
             r->receiver = NULL;
             p->publisher = NULL;
             client = &f.at[f.leader];
-            router_fixture_run(&f, TIMEOUT_MS + 5000);
+            router_fixture_run(&f, 3000); /* Far less than the timeout. */
         } else {
             AWAIT(result != PENDING);
             assert_int_equal(result, 0);
@@ -370,12 +521,16 @@ int main(void)
         TEST(test_full_queue_undoes_the_other_parts),
         TEST(test_message_without_route_fails_before_any_write),
         TEST(test_lost_lease_fails_the_commit),
+        TEST(test_rejected_acknowledgement_fails_the_commit),
         TEST(test_aborted_id_is_not_a_duplicate),
         TEST(test_transient_queue_follows_the_decision),
         TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
         TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
         TEST(test_open_commit_holds_its_place_and_delays_a_dead_letter),
         TEST(test_client_cannot_fence_the_nodes_ids),
+        TEST(test_restore_keeps_a_prepared_lease_until_its_marker),
+        TEST(test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends),
+        TEST(test_marker_settles_although_a_client_has_raised_the_epoch),
         cmocka_unit_test(test_killed_node_leaves_all_or_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
