@@ -272,7 +272,12 @@ static void *start(struct server *s)
         {"flotilla_pulsar_sends_total", "Messages or batches of Pulsar producers that were stored."},
         {"flotilla_pulsar_duplicates_total", "Messages or batches of Pulsar producers that were duplicates."},
         {"flotilla_pulsar_deliveries_total", "Messages delivered to Pulsar clients."},
-        {"flotilla_pulsar_rejections_total", "Pulsar commands that were denied, invalid or over a limit."}};
+        {"flotilla_pulsar_rejections_total", "Pulsar commands that were denied, invalid or over a limit."},
+        {"flotilla_pulsar_redelivery_requests_total",
+         "Requests of Pulsar consumers to deliver messages again."},
+        {"flotilla_pulsar_seeks_total", "Completed seeks of Pulsar consumers and readers."},
+        {"flotilla_pulsar_consumer_disconnects_total",
+         "Pulsar consumers and readers that the node told to subscribe again."}};
     struct pulsar_frontend *f = memory_zalloc(sizeof *f);
     /* An ACK of the largest size, whose ids take ten times their bytes, must fit. */
     arena_init(&f->arena, 16 * COMMAND_MAX_BYTES);

@@ -88,6 +88,7 @@ static void disconnect(struct consumer *k)
     Pulsar__ConsumerRequest close = PULSAR__CONSUMER_REQUEST__INIT;
     close.consumer_id = k->id;
     close.request_id = UINT64_MAX;
+    k->connection->frontend->counters[PULSAR_DISCONNECTS]++;
     pulsar_send(k->connection, PULSAR__COMMAND__TYPE__CLOSE_CONSUMER, &close);
     k->state = ENDED;
 }
@@ -247,8 +248,10 @@ static void complete_call(struct consumer *k, const struct topic_call *call)
     } else if (call->tag == PULSAR__COMMAND__TYPE__STATS) {
         send_stats(k, call);
     } else {
-        if (call->kind == TOPIC_SEEK) /* Clients expect this order. */
-            disconnect(k);
+        if (call->kind == TOPIC_SEEK) {
+            k->connection->frontend->counters[PULSAR_SEEKS]++;
+            disconnect(k); /* Clients expect this before the response. */
+        }
         pulsar_send_success(k->connection, call->id);
         k->state = ENDED;
     }
@@ -451,6 +454,7 @@ static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
 
 static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
 {
+    k->connection->frontend->counters[PULSAR_REDELIVERY_REQUESTS]++;
     if (command->has_epoch && k->has_epoch && command->epoch > k->epoch)
         k->epoch = command->epoch;
     enum topic_sharing sharing = types[k->type].sharing;
