@@ -8,6 +8,7 @@
 
 enum {
     SETTLEMENTS_PER_REQUEST = 32,
+    RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
     /* Each lease is settled once, but a client can extend it any number of times while there is no leader. */
     SETTLE_REQUESTS_MAX = 2 * PREFETCH_MAX / SETTLEMENTS_PER_REQUEST,
 };
@@ -134,7 +135,8 @@ static void lose_leases(struct holder *h, Flotilla__LeaseRange *const *ranges, s
 static bool matches(const struct settlement *s, enum message_outcome outcome, int64_t delay_ms,
                     const char *error)
 {
-    return s->outcome == outcome && s->delay_ms == delay_ms &&
+    return s->leases.range_count < RANGES_PER_SETTLEMENT && s->outcome == outcome &&
+           s->delay_ms == delay_ms &&
            strncmp(s->error != NULL ? s->error : "", error, MESSAGE_ERROR_MAX) == 0;
 }
 
