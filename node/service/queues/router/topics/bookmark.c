@@ -1,5 +1,6 @@
 /* A bookmark carries a reader's seek to its next subscribe, which may reach any node. It is a transient queue
- * without messages, whose label has the position. A user has a limited number of names for them. */
+ * without messages, whose label has the position. A user has a limited number of names for them. Their
+ * prefix is reserved, so another user cannot declare one to move a reader. */
 #include "node/service/charged_session.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/router/topics/consumer.h"
@@ -25,7 +26,7 @@ static void prepare(struct bookmark *b, const struct topic_consumer *c, void (*c
     const struct topic_consumer_options *o = &c->options;
     *b = (struct bookmark){.cb = cb};
     session_init_charged(&b->session, &c->session);
-    snprintf(b->name, sizeof b->name, "pulsar-seek:%08" PRIx32 ":%u", hash(0, c->session.user),
+    snprintf(b->name, sizeof b->name, "amq.pulsar-seek:%08" PRIx32 ":%u", hash(0, c->session.user),
              (unsigned)((c->reader_key + o->reader_id) % NAMES_PER_USER));
     snprintf(b->value, sizeof b->value, "%" PRIx32 ".%" PRIx64 ".%" PRIu32 ".",
              hash(hash(c->reader_key, o->topic), c->session.user), o->reader_id, o->partition);
