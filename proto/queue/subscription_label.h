@@ -1,7 +1,8 @@
 /* The label of a queue that a topic consumer has created (node/service/queues/topic_consumer.h). It selects
- * two rules of the engine, and cannot be changed (decision 160):
+ * three rules of the engine, and cannot be changed (decision 160):
  *
  * - The loss of a consumer counts as no failure, because its client has only prefetched most of its messages.
+ * - OUTCOME_UNSENT takes a delay, so a message can wait without counting as delivered.
  * - With SUBSCRIPTION_ORDERED, the queue ignores due times, because a cumulative acknowledgement needs the
  *   deliveries in offset order. */
 #ifndef PROTO_QUEUE_SUBSCRIPTION_LABEL_H

@@ -90,16 +90,20 @@ static void put_back_unsent(struct served_queue *q, struct range range)
     PLAN(q, OPERATION_PUT, .range = range);
 }
 
+static void make_delayed(struct served_queue *q, struct range *range, int64_t delay_ms)
+{
+    range->state = MESSAGE_DELAYED;
+    range->duration_ms = delay_ms;
+    range->time_ms = time_after(q->leader->now_ms, delay_ms);
+    leader_wake_at(q->leader, range->time_ms);
+}
+
 static void put_back(struct served_queue *q, struct range range, int64_t delay_ms)
 {
-    if (delay_ms <= 0) {
+    if (delay_ms <= 0)
         range.time_ms = ready_rank(q, &range);
-    } else {
-        range.state = MESSAGE_DELAYED;
-        range.duration_ms = delay_ms;
-        range.time_ms = time_after(q->leader->now_ms, delay_ms);
-        leader_wake_at(q->leader, range.time_ms);
-    }
+    else
+        make_delayed(q, &range, delay_ms);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
         range.key_hash = 0;
     PLAN(q, OPERATION_PUT, .range = range);
@@ -352,6 +356,8 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
         give_up(q, range, DEATH_REJECTED, s->settlement->error);
         break;
     default:
+        if (q->is_subscription && s->settlement->delay_ms > 0)
+            make_delayed(q, &range, s->settlement->delay_ms);
         put_back_unsent(q, range);
     }
 }

@@ -1,4 +1,5 @@
 /* Tests Pulsar's subscriptions and readers on three simulated nodes. */
+#include "node/service/metadata_view.h"
 #include "proto/queue/message.h"
 #include "proto/queue/subscription_label.h"
 #include "proto/util/units.h"
@@ -54,15 +55,20 @@ static void publish(unsigned count)
     test_publisher_confirm(&publisher);
 }
 
-static void publish_delayed(int64_t delay_ms)
+static void publish_with_header(const char *name, int64_t value)
 {
-    char due[24];
-    int size = snprintf(due, sizeof due, "%lld", (long long)(env_wall_ms(cluster->env) + delay_ms));
-    struct record_header header = {HEADER_DUE, strlen(HEADER_DUE), (unsigned char *)due, (size_t)size};
+    char text[24];
+    int size = snprintf(text, sizeof text, "%lld", (long long)value);
+    struct record_header header = {name, strlen(name), (unsigned char *)text, (size_t)size};
     test_publish_one(&publisher, (struct publication){.routing_key = "",
                                                       .topic = {.name = "t"},
                                                       .record = {.headers = &header, .header_count = 1}});
     test_publisher_confirm(&publisher);
+}
+
+static void publish_delayed(int64_t delay_ms)
+{
+    publish_with_header(HEADER_DUE, env_wall_ms(cluster->env) + delay_ms);
 }
 
 /* Skips the reports of a failover consumer's role. */
@@ -288,6 +294,22 @@ static void test_only_negative_acknowledgements_count_as_redeliveries(void **sta
     pulsar_client_close(a);
     assert_int_equal(expect_delivery(b, 0)->redelivery_count, 0);
     assert_int_equal(expect_delivery(b, 1)->redelivery_count, 14);
+    assert_int_equal(
+        local_nodes_metric(cluster, (leader + 1) % 3, "flotilla_pulsar_redelivery_requests_total"), 14);
+}
+
+static void test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for(void **state)
+{
+    (void)state;
+    Pulsar__Subscribe low = SUBSCRIPTION(SHARED);
+    low.has_priority_level = true;
+    low.priority_level = 1;
+    subscribe(a, low, 10);
+    subscribe(b, SUBSCRIPTION(SHARED), 3);
+    expect_silence(b);
+    publish(5);
+    EXPECT(b, 0, 1, 2);
+    EXPECT(a, 3, 4);
 }
 
 static void test_acknowledgement_counts_from_any_consumer_unless_it_is_early(void **state)
@@ -368,6 +390,74 @@ static void test_failover_successor_gets_what_a_connected_predecessor_holds(void
     expect_silence(a);
 }
 
+/* Leaves the message 0 waiting in an ordered subscription, and gives 1 to an exclusive consumer. */
+static void pass_a_delayed_message(void)
+{
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 0);
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(SHARED), 10);
+    publish_delayed(20000);
+    expect_silence(a);
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    publish(1);
+    EXPECT(a, 1);
+}
+
+static void test_late_cumulative_acknowledgement_skips_a_waiting_message(void **state)
+{
+    (void)state;
+    pass_a_delayed_message();
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 0);
+    assert_true(acknowledge(a, 1, true));
+    sim_run_for(cluster->sim, 20 * NS_PER_S);
+    flow(a, 10);
+    publish(1);
+    EXPECT(a, 0, 2);
+}
+
+static void test_cumulative_acknowledgement_skips_a_message_that_the_client_drops(void **state)
+{
+    (void)state;
+    pass_a_delayed_message();
+    assert_true(acknowledge(a, 1, true));
+    sim_run_for(cluster->sim, 20 * NS_PER_S);
+    publish(1);
+    EXPECT(a, 0, 2);
+    assert_true(acknowledge(a, 1, true));
+    redeliver(a, -1, 0);
+    EXPECT(a, 0, 2);
+    assert_true(acknowledge(a, 2, true));
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 0);
+}
+
+static void test_cumulative_acknowledgement_skips_what_a_priority_has_overtaken(void **state)
+{
+    (void)state;
+    visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest priorities=2");
+    publish(1);
+    publish_with_header(HEADER_PRIORITY, 1);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 1, 0);
+    assert_true(acknowledge(a, 1, true));
+    redeliver(a, -1, 0);
+    EXPECT(a, 0);
+}
+
+static void test_ordered_consumer_that_loses_a_message_is_disconnected(void **state)
+{
+    (void)state;
+    visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest consumer-timeout=20s");
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    publish(1);
+    EXPECT(a, 0);
+    sim_run_for(cluster->sim, 20 * NS_PER_S);
+    assert_non_null(receive(a)->close_consumer);
+}
+
 static void test_seek_disconnects_all_consumers(void **state)
 {
     (void)state;
@@ -390,6 +480,9 @@ static void test_seek_disconnects_all_consumers(void **state)
     seek(b, &id, 0);
     subscribe(b, SUBSCRIPTION(SHARED), 10);
     EXPECT(b, 1, 2, 3);
+    unsigned node = (leader + 2) % 3;
+    assert_int_equal(local_nodes_metric(cluster, node, "flotilla_pulsar_seeks_total"), 1);
+    assert_int_equal(local_nodes_metric(cluster, node, "flotilla_pulsar_consumer_disconnects_total"), 2);
 }
 
 static void test_unsubscribe_needs_all_partitions_and_no_other_consumer(void **state)
@@ -470,6 +563,31 @@ static void test_reader_keeps_its_seek_and_the_id_of_a_batch(void **state)
     assert_int_equal(last_id(a)->last->batch_index, 1);
 }
 
+static void on_forged(struct definition_req *req, int status)
+{
+    assert_int_equal(status, ERR_RESERVED_NAME);
+    req->data = req;
+}
+
+static void test_client_cannot_declare_the_queue_of_a_readers_seek(void **state)
+{
+    (void)state;
+    subscribe(a, reader_at(NULL), 0);
+    seek(a, NULL, 0);
+    sim_run_for(cluster->sim, SETTLE_MS * NS_PER_MS);
+    const struct queue_meta *q = NULL;
+    for (uint64_t id = 1; q == NULL && id < 1000; id++)
+        q = metadata_queue_by_id(view_metadata(visitor.session.service), id);
+    assert_non_null(q);
+    char name[QUEUE_NAME_MAX + 1];
+    strcpy(name, q->name);
+    subscribe(a, reader_at(NULL), 0);
+    struct definition_req req = {0};
+    queue_declare(&visitor.session, &req, &(struct queue_declaration){VHOST_DEFAULT, .name = name},
+                  on_forged);
+    AWAIT(req.data != NULL);
+}
+
 static void test_last_id_skips_markers_and_aborted_records(void **state)
 {
     struct test_producer producer;
@@ -515,15 +633,21 @@ int main(void)
         TEST(test_standby_continues_in_order_after_an_election),
         TEST(test_redelivery_keeps_the_order_and_takes_the_new_epoch),
         TEST(test_only_negative_acknowledgements_count_as_redeliveries),
+        TEST(test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for),
         TEST(test_acknowledgement_counts_from_any_consumer_unless_it_is_early),
         TEST(test_delay_applies_only_to_shared_consumers),
         TEST(test_cumulative_acknowledgement_skips_a_message_that_was_delayed),
         TEST(test_failover_successor_gets_what_a_connected_predecessor_holds),
+        TEST(test_late_cumulative_acknowledgement_skips_a_waiting_message),
+        TEST(test_cumulative_acknowledgement_skips_a_message_that_the_client_drops),
+        TEST(test_cumulative_acknowledgement_skips_what_a_priority_has_overtaken),
+        TEST(test_ordered_consumer_that_loses_a_message_is_disconnected),
         TEST(test_seek_disconnects_all_consumers),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_option_that_cannot_be_honoured_is_rejected),
         TEST(test_reader_continues_across_an_election_and_redelivers),
         TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
+        TEST(test_client_cannot_declare_the_queue_of_a_readers_seek),
         TEST(test_last_id_skips_markers_and_aborted_records),
         TEST(test_node_stops_with_pending_requests),
     };

@@ -140,16 +140,31 @@ static void on_active_changed(void *data, uint32_t partition, bool is_active)
     c->options.active_changed(c->options.data, is_active);
 }
 
-/* The client knows no leases, so a lost one must not keep its place. A late acknowledgement still counts. */
+/* The client knows no leases, so a lost one must not keep its place. A late acknowledgement still counts. An
+ * ordered consumer starts again instead, because a seek may have passed it while it was unreachable. */
 static void on_lease_lost(void *data, struct message_ref ref, int cause)
 {
     struct topic_consumer *c = data;
     (void)cause;
-    if (ref.delivery == 0) {
+    if (ref.delivery == 0)
         c->has_undelivered_ack = true;
-    } else if (receiver_settle(c->receiver, ref, OUTCOME_RELEASE, 0, NULL) == 0) {
-        unmark(c, ref.offset, ref.offset + 1);
-    }
+    else if (is_ordered(c->options.sharing))
+        on_ended(c, ERR_LEASE_LOST, "the consumer has lost its messages; subscribe again");
+    else
+        receiver_settle(c->receiver, ref, OUTCOME_RELEASE, 0, NULL);
+}
+
+/* Clients drop a message below their cumulative acknowledgement as a duplicate. A later one must therefore
+ * not cover a message that is out of order, or that a delay may have put there. */
+static void note_order(struct topic_consumer *c, int64_t offset, bool is_delayed)
+{
+    if (is_delayed || offset < c->delivered_end)
+        lease_set_add(&c->marked, range_at(offset));
+    if (offset >= INBOX_FIRST_OFFSET)
+        return;
+    if (offset < c->delivered_end)
+        c->dropped_end = max_i64(c->dropped_end, offset + 1);
+    c->delivered_end = max_i64(c->delivered_end, offset + 1);
 }
 
 /* A subscription keeps the treatment of delays with which it was created, although its consumers' sharing
@@ -159,16 +174,15 @@ static void on_delivery(void *data, const struct delivery *d)
     struct topic_consumer *c = data;
     bool ordered = is_ordered(c->options.sharing);
     int64_t due_ms;
-    if (ordered != c->ignores_delays &&
-        message_header_number(message_header(&d->record, HEADER_DUE), &due_ms)) {
-        int64_t delay_ms = due_ms - cluster_time_ms(c->session.service->cluster);
-        if (ordered) { /* It may be out of order, and clients drop those as duplicates. */
-            lease_set_add(&c->marked, range_at(d->ref.offset));
-        } else if (delay_ms > 0) {
-            receiver_settle(c->receiver, d->ref, OUTCOME_RELEASE, delay_ms, NULL);
-            receiver_set_credit(c->receiver, c->credit);
-            return;
-        }
+    bool is_delayed = ordered != c->ignores_delays &&
+                      message_header_number(message_header(&d->record, HEADER_DUE), &due_ms);
+    int64_t now_ms = cluster_time_ms(c->session.service->cluster);
+    if (ordered) {
+        note_order(c, d->ref.offset, is_delayed);
+    } else if (is_delayed && due_ms > now_ms) {
+        receiver_settle(c->receiver, d->ref, OUTCOME_UNSENT, due_ms - now_ms, NULL);
+        receiver_set_credit(c->receiver, c->credit);
+        return;
     }
     c->credit--;
     c->options.deliver(c->options.data, &d->record, ordered ? 0 : d->failures);
@@ -388,9 +402,13 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     acknowledge_held(
         c, first,
         offset + 1 + (is_cumulative && env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_ACK_TOO_FAR)));
-    return is_held ? 0
-                   : receiver_acknowledge_any(c->receiver, partition, c->ignores_delays ? first : offset,
-                                              offset + 1);
+    /* The leader does not know which messages to skip. */
+    bool covers_others = c->ignores_delays && c->marked.size == 0 && offset >= c->dropped_end;
+    if (is_cumulative && offset < INBOX_FIRST_OFFSET)
+        c->dropped_end = max_i64(c->dropped_end, min_i64(offset + 1, c->delivered_end));
+    return is_held
+               ? 0
+               : receiver_acknowledge_any(c->receiver, partition, covers_others ? first : offset, offset + 1);
 }
 
 void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)
@@ -400,6 +418,7 @@ void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t e
         open_reader(c, STREAM_START_OFFSET, c->marked.ranges[0].first);
     } else if (c->receiver != NULL && is_ordered(c->options.sharing)) {
         lease_set_clear(&c->marked);
+        c->delivered_end = c->dropped_end;
         receiver_rewind(c->receiver);
     } else if (c->receiver != NULL && first >= 0 && first < end) {
         receiver_settle_range(c->receiver, c->options.partition, first, end, OUTCOME_RETRY, NULL);

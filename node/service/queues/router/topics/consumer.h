@@ -35,8 +35,11 @@ struct topic_consumer {
     struct stream_reader *reader;
     uint32_t reader_key; /* A hash of `reader_name`, which is not kept. */
     struct bookmark bookmark;
-    int64_t delivered_end; /* Below it, a reader delivers only the marked offsets. */
 
+    /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
+     */
+    int64_t delivered_end;
+    int64_t dropped_end; /* An ordered consumer's client may drop the messages below it. */
     /* A reader's unacknowledged messages, or those of a receiver that a cumulative acknowledgement skips. */
     struct lease_set marked;
 };
