@@ -507,7 +507,7 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
         return produce_fail(req, ERR_EARLIER_BATCH_MISSING, "the producer's last batch is not committed yet");
     if (header->base_offset != end.offset)
         return report_gap_if_leader(
-            p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark));
+            p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.writer));
     int status = end.offset < 0 ? producers_admit(p, req->message, sizeof req->message) : 0;
     return status != 0 ? status : propose(p, req, batch, header);
 }
@@ -519,6 +519,10 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return req->check_status != 0 ? req->check_status : propose(p, req, batch, header);
     if (producer_is_chained(header->producer_id) && !req->is_from_client)
         return append_to_chain(p, req, batch, header);
+    /* The batch would replace another user's mark, and so turn that user's messages into duplicates. */
+    if (producer_is_chained(header->producer_id) && !req->is_copy)
+        return produce_fail(req, ERR_INVALID_ARGUMENT,
+                            "the producer id is reserved; ask the cluster for one");
     /* A transaction could otherwise commit without a batch that the next leader lacks. */
     if (batch_is_transactional(header) && req->acks != ACKS_ALL && !req->is_joined)
         return produce_fail(req, ERR_INVALID_ARGUMENT, "a transactional batch needs acks=all");

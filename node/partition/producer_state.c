@@ -16,6 +16,7 @@ struct producer {
     struct list order;   /* Link in producer_table.open or producer_table.by_age. */
     /* Local time at which the first batch of the open transaction, or else the last batch, was applied. */
     uint64_t applied_ns;
+    int64_t key;
     UT_hash_handle hh;
 };
 _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
@@ -75,15 +76,21 @@ void producer_table_destroy(struct producer_table *t)
     free(t);
 }
 
+static int64_t key_of(int64_t id)
+{
+    return producer_is_chained(id) ? id & ~CHAIN_WRITER_MAX : id;
+}
+
 /* Tries the producer of the last batch first. Appending any batch touches that entry anyway, while the hash
  * table of one among many partitions is rarely in the CPU cache. */
 static struct producer *producer_find(const struct producer_table *t, int64_t id)
 {
     struct producer *producer =
         list_empty(&t->by_age) ? NULL : LIST_ITEM(list_last(&t->by_age), struct producer, order);
-    if (producer != NULL && producer->committed.id == id)
+    int64_t key = key_of(id);
+    if (producer != NULL && producer->key == key)
         return producer;
-    HASH_FIND(hh, t->producers, &id, sizeof id, producer);
+    HASH_FIND(hh, t->producers, &key, sizeof key, producer);
     return producer;
 }
 
@@ -96,7 +103,8 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
     producer->committed = empty_record(id);
     list_init(&producer->pending);
     list_init(&producer->order);
-    HASH_ADD(hh, t->producers, committed.id, sizeof id, producer);
+    producer->key = key_of(id);
+    HASH_ADD(hh, t->producers, key, sizeof producer->key, producer);
     ++*t->node_count;
     return producer;
 }
@@ -151,11 +159,12 @@ struct producer_position producer_table_position(const struct producer_table *t,
 bool producer_table_chain_end(const struct producer_table *t, int64_t producer_id, struct chain_end *end)
 {
     const struct producer *producer = producer_find(t, producer_id);
-    *end = (struct chain_end){-1, -1};
+    *end = (struct chain_end){-1, -1, -1};
     if (producer != NULL && producer->committed.count > 0) {
         const struct producer_batch *last = &producer->committed.batches[producer->committed.count - 1];
         end->offset = last->base_offset + ((last->last_sequence - last->base_sequence) & INT32_MAX);
         end->mark = (int64_t)producer->committed.epoch << 31 | last->last_sequence;
+        end->writer = producer->committed.id & CHAIN_WRITER_MAX;
     }
     return producer == NULL || list_empty(&producer->pending);
 }
@@ -379,6 +388,7 @@ void producer_table_apply(struct producer_table *t, const struct batch_header *h
         return;
     struct producer *producer = producer_find_or_create(t, header->producer_id);
     struct producer_record *r = &producer->committed;
+    r->id = header->producer_id; /* A chain may have another writer now. */
     if (header->producer_epoch != r->epoch)
         enter_epoch(r, header->producer_epoch);
     if (header->base_sequence >= 0)

@@ -82,7 +82,7 @@ static void append_item(struct bytes *batch, const Pulsar__BatchItem *item)
 }
 
 /* Sends the message at its id's index of a batch, whose earlier messages are empty and acknowledged. */
-static void send_in_batch(struct pulsar_connection *c, Pulsar__Delivery delivery, Pulsar__Metadata m,
+static bool send_in_batch(struct pulsar_connection *c, Pulsar__Delivery delivery, Pulsar__Metadata m,
                           const void *payload)
 {
     size_t index = (size_t)delivery.id->batch_index;
@@ -108,12 +108,14 @@ static void send_in_batch(struct pulsar_connection *c, Pulsar__Delivery delivery
     delivery.n_ack_set = index / 64 + 1;
     delivery.ack_set = memory_zalloc(delivery.n_ack_set * sizeof *delivery.ack_set);
     delivery.ack_set[index / 64] = (int64_t)(UINT64_C(1) << index % 64);
-    pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, &delivery, &m, batch.data, batch.size);
+    bool fits =
+        pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, &delivery, &m, batch.data, batch.size);
     free(delivery.ack_set);
     bytes_close(&batch);
+    return fits;
 }
 
-void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
+bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record)
 {
     Pulsar__Metadata m = PULSAR__METADATA__INIT;
@@ -143,12 +145,13 @@ void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic
 
     char count[24], *key = export_keys(record, &m);
     export_properties(record, &m, count);
-    c->frontend->counters[PULSAR_DELIVERIES]++;
     const unsigned char *payload = prefix > 0 ? record->value + prefix : record->value;
-    if (delivery->id->batch_index > 0)
-        send_in_batch(c, *delivery, m, payload);
-    else
-        pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m, payload, m.uncompressed_size);
+    bool fits = delivery->id->batch_index > 0
+                    ? send_in_batch(c, *delivery, m, payload)
+                    : pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m, payload,
+                                          m.uncompressed_size);
+    c->frontend->counters[PULSAR_DELIVERIES] += fits;
     free(m.properties);
     free(key);
+    return fits;
 }

@@ -2,6 +2,9 @@
 #include "node/frontend/pulsar/pulsar_connection.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include <stdio.h>
+
+enum { DISMISSAL_MS = 5000 }; /* A client that takes longer has used another connection meanwhile. */
 
 /* Writes the envelope by hand, because Pulsar__Command has dozens of fields that packing would visit. */
 static unsigned char *put_varint(unsigned char *out, size_t value)
@@ -36,12 +39,14 @@ void pulsar_send(struct pulsar_connection *c, Pulsar__Command__Type type, const 
         put_command(c, type, body, 0);
 }
 
-void pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
+bool pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
                          const Pulsar__Metadata *metadata, const void *payload, size_t size)
 {
     if (!connection_is_open(&c->base))
-        return;
+        return true;
     size_t metadata_size = pulsar__metadata__get_packed_size(metadata);
+    if (protobuf_c_message_get_packed_size(body) + metadata_size + size > PULSAR_DELIVERY_MAX_BYTES)
+        return false;
     unsigned char *out = put_command(c, type, body, 10 + metadata_size + size);
     store_be16(out, PULSAR_CHECKSUM_MAGIC);
     store_be32(out + 6, (uint32_t)metadata_size);
@@ -49,6 +54,7 @@ void pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type
     if (size > 0)
         memcpy(out + 10 + metadata_size, payload, size);
     store_be32(out + 2, crc32c(0, out + 6, 4 + metadata_size + size));
+    return true;
 }
 
 void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id)
@@ -78,6 +84,25 @@ void pulsar_send_error(struct pulsar_connection *c, uint64_t request_id, Pulsar_
     pulsar_send(c, PULSAR__COMMAND__TYPE__ERROR, &error);
 }
 
+void pulsar_note_dismissal(struct pulsar_connection *c, struct pulsar_dismissal *d, uint64_t id,
+                           const char *text)
+{
+    d->id = id;
+    d->until_ms = env_now_ms(c->base.server->env) + DISMISSAL_MS;
+    snprintf(d->text, sizeof d->text, "%s", text);
+    pulsar_note_rejection(c, PULSAR__CODE__NOT_ALLOWED, text);
+}
+
+bool pulsar_report_dismissal(struct pulsar_connection *c, struct pulsar_dismissal *d, uint64_t id,
+                             uint64_t request_id, Pulsar__Code code)
+{
+    if (d->id != id || env_now_ms(c->base.server->env) >= d->until_ms)
+        return false;
+    d->until_ms = 0;
+    pulsar_send_error(c, request_id, code, d->text);
+    return true;
+}
+
 Pulsar__Code pulsar_code_of(int status)
 {
     switch (status) {
@@ -93,6 +118,8 @@ Pulsar__Code pulsar_code_of(int status)
         return PULSAR__CODE__SUBSCRIPTION_NOT_FOUND;
     case ERR_EXCLUSIVE_CONSUMER:
         return PULSAR__CODE__CONSUMER_BUSY;
+    case ERR_FENCED_PRODUCER:
+        return PULSAR__CODE__PRODUCER_FENCED;
     case ERR_INVALID_SCHEMA:
     case ERR_INCOMPATIBLE_SCHEMA:
         return PULSAR__CODE__INCOMPATIBLE_SCHEMA;

@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/frontend/common/request.h"
 #include "node/frontend/pulsar/call.h"
+#include "node/service/pools.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
@@ -15,6 +16,7 @@
 
 enum {
     PRODUCERS_MAX = 10000, /* For each connection. */
+    PRODUCER_BYTES = 4096, /* The memory of an idle producer and its sequencer. */
     PRODUCER_NAME_MAX = 255,
     INLINE_EXPANSION_BYTES = 16 * 1024,
     RECORD_OVERHEAD_BYTES = 160, /* What a message's headers add to it, apart from the producer's name. */
@@ -26,6 +28,7 @@ struct pulsar_producer {
     uint64_t request_id; /* Of PRODUCER until it has a response, and later of CLOSE_PRODUCER. */
     struct pulsar_topic topic;
     struct sequencer *sequencer;
+    struct fair_hold memory;
     struct list sends;
     Pulsar__ProducerSuccess success;
     unsigned char version[PULSAR_VERSION_SIZE];
@@ -48,6 +51,7 @@ struct expansion {
 struct pulsar_producers {
     struct pulsar_producer *by_id;
     struct expansion *expansion; /* May be NULL. */
+    struct pulsar_dismissal dismissal;
 };
 
 static struct pulsar_producer *find(const struct pulsar_connection *c, uint64_t id)
@@ -70,6 +74,7 @@ static void destroy(struct pulsar_producer *p)
     if (p->is_named)
         HASH_DELETE(by_name, c->frontend->named_producers, p);
     sequencer_destroy(p->sequencer);
+    fair_hold_close(&p->memory);
     free(p);
     while (!list_empty(&sends))
         request_finish(LIST_ITEM(list_first(&sends), struct request, node));
@@ -102,14 +107,17 @@ static void send_receipt(struct pulsar_producer *p, const struct request *r, int
     pulsar_send(p->connection, PULSAR__COMMAND__TYPE__SEND_RECEIPT, &receipt);
 }
 
-/* After all other codes, a client reconnects and sends the message again until it times out. Go's client does
- * so after any code that it handles at all. */
-static Pulsar__Code final_code(const struct pulsar_connection *c)
+static bool is_go_client(const struct pulsar_connection *c)
 {
     const char *client = c->base.session.client_id;
-    return strstr(client, "Pulsar-CPP") != NULL  ? PULSAR__CODE__CHECKSUM
-           : strstr(client, "Pulsar Go") != NULL ? PULSAR__CODE__UNKNOWN
-                                                 : PULSAR__CODE__NOT_ALLOWED;
+    return strstr(client, "Pulsar-Go") != NULL || strstr(client, "Pulsar Go") != NULL;
+}
+
+/* After all other codes, a client reconnects and sends the message again until it times out. */
+static Pulsar__Code final_code(const struct pulsar_connection *c)
+{
+    return strstr(c->base.session.client_id, "Pulsar-CPP") != NULL ? PULSAR__CODE__CHECKSUM
+                                                                   : PULSAR__CODE__NOT_ALLOWED;
 }
 
 static void send_error(struct pulsar_connection *c, uint64_t producer_id, uint64_t sequence_id,
@@ -148,13 +156,20 @@ static void on_completed(void *data, const struct group_result *result)
         dismiss(p);
         return;
     }
+    /* No SEND_ERROR makes Go's client fail a message. It fails all pending ones, of which none is stored
+     * after this one, if it cannot open the producer because of a quota. */
+    if (result->status != 0 && is_go_client(c)) {
+        pulsar_note_dismissal(c, &c->producers->dismissal, p->id, result->message);
+        dismiss(p);
+        return;
+    }
     c->frontend->counters[PULSAR_DUPLICATES] += result->is_duplicate;
     c->frontend->counters[PULSAR_PUBLISHED] += result->status == 0 && !result->is_duplicate;
     if (result->status != 0)
         send_error(c, p->id, r->correlation, result->message);
     else if (!r->responded)
         send_receipt(p, r, result->offset);
-    /* A fenced producer stays, because after a reconnect its messages would count as duplicates. */
+    /* A fenced producer stays, because a client that returns no ticket would be admitted again. */
     if (is_last && (p->is_closing || (result->has_stopped && result->status != ERR_FENCED_PRODUCER)))
         dismiss(p);
     else
@@ -280,7 +295,7 @@ void pulsar_producer_send(struct pulsar_connection *c, const Pulsar__Send *send,
 
 /* ---- opening and closing ---- */
 
-static void on_opened(void *data, int status, const char *message, int64_t last_id)
+static void on_opened(void *data, int status, const char *message, int64_t last_id, uint64_t ticket)
 {
     struct pulsar_producer *p = data;
     if (status != 0) {
@@ -291,6 +306,8 @@ static void on_opened(void *data, int status, const char *message, int64_t last_
     p->is_open = true;
     p->success.request_id = p->request_id;
     p->success.last_sequence_id = last_id;
+    p->success.has_ticket = true;
+    p->success.ticket = ticket;
     pulsar_send(p->connection, PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS, &p->success);
 }
 
@@ -346,16 +363,26 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
         destroy(find(c, request->producer_id));
         return;
     }
+    if (pulsar_report_dismissal(c, &c->producers->dismissal, request->producer_id, request->request_id,
+                                PULSAR__CODE__QUOTA_FAILS_PRODUCER))
+        return;
     const char *fault = check_producer(c, request, topic);
     if (fault != NULL) {
         pulsar_send_error(c, request->request_id, PULSAR__CODE__NOT_ALLOWED, fault);
         return;
     }
+    struct fair_hold memory = {0};
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, PRODUCER_BYTES, &memory)) {
+        pulsar_send_error(c, request->request_id, PULSAR__CODE__NOT_READY,
+                          "the memory for producers is used up" POOL_ADVICE);
+        return;
+    }
     struct pulsar_producer *p = create(call), *namesake;
+    p->memory = memory;
     HASH_FIND(by_name, c->frontend->named_producers, p->name, strlen(p->name), namesake);
     bool is_busy = namesake != NULL && request->epoch == 0; /* Otherwise that may be its old connection. */
     const struct sequencer_options options = {.name = p->success.name,
-                                              .instance = p->id,
+                                              .ticket = request->ticket,
                                               .is_resending = request->epoch > 0,
                                               .data = p,
                                               .opened = on_opened,
@@ -365,6 +392,7 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
         pulsar_send_error(c, p->request_id, is_busy ? PULSAR__CODE__PRODUCER_BUSY : PULSAR__CODE__NOT_READY,
                           is_busy ? "a producer with this name is already connected to the topic"
                                   : error_text(ERR_SHUTTING_DOWN));
+        fair_hold_close(&p->memory);
         free(p);
         return;
     }

@@ -217,7 +217,9 @@ static int next_frame(struct connection *base)
                                          ? NULL
                                          : pulsar__command__unpack(arena_allocator(arena), size, bytes);
     c->frontend->counters[PULSAR_COMMANDS]++;
-    if (command == NULL || !is_complete(command))
+    /* A SEND that does not begin with its type would have escaped the quota. */
+    if (command == NULL || !is_complete(command) ||
+        (command->type == PULSAR__COMMAND__TYPE__SEND && bytes[1] != PULSAR__COMMAND__TYPE__SEND))
         pulsar_fail(c, "a command is malformed, too large or not supported");
     else if ((base->state == CONNECTION_NEW) != (command->type == PULSAR__COMMAND__TYPE__CONNECT))
         pulsar_fail(c, "CONNECT must be the first command, and only the first");

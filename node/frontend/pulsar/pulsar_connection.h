@@ -17,8 +17,10 @@
 enum {
     PULSAR_PROTOCOL_VERSION = 21,
     PULSAR_CHECKSUM_MAGIC = 0x0e01,
-    PULSAR_MESSAGE_MAX_BYTES = 16 * 1024 * 1024, /* Clients also receive nothing larger. */
+    PULSAR_MESSAGE_MAX_BYTES = 16 * 1024 * 1024,
     PULSAR_FRAME_MAX_BYTES = PULSAR_MESSAGE_MAX_BYTES + 16 * 1024,
+    /* Clients close the connection if a frame exceeds the largest message by 10 KiB. */
+    PULSAR_DELIVERY_MAX_BYTES = PULSAR_MESSAGE_MAX_BYTES + 10 * 1024 - 64,
     PULSAR_KEEP_ALIVE_MS = 30000,
 };
 
@@ -42,6 +44,13 @@ struct pulsar_connection {
     struct env_timer keep_alive, refresh;
     unsigned silent_intervals;
     bool refreshes_login;
+};
+
+/* Why the node has closed a producer or a consumer. The command that does so has no reason, so the client's
+ * next attempt to open it fails with this one. */
+struct pulsar_dismissal {
+    uint64_t id, until_ms;
+    char text[512];
 };
 
 static inline struct pulsar_connection *pulsar_connection_of(struct connection *base)
@@ -75,14 +84,19 @@ void pulsar_login_result(struct connection *base, struct request *r, const struc
 
 /* Sends `body`, which must be the message that Pulsar__Command has for `type`. */
 void pulsar_send(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body);
-/* Works like pulsar_send for a command with a payload. */
-void pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
+/* Works like pulsar_send for a command with a payload. Returns false if it is too large for clients. */
+bool pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
                          const Pulsar__Metadata *metadata, const void *payload, size_t size);
 void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id);
 /* Counts and logs a rejection, which the caller sends. */
 void pulsar_note_rejection(struct pulsar_connection *c, Pulsar__Code code, const char *text);
 /* Sends ERROR, after pulsar_note_rejection. */
 void pulsar_send_error(struct pulsar_connection *c, uint64_t request_id, Pulsar__Code code, const char *text);
+void pulsar_note_dismissal(struct pulsar_connection *c, struct pulsar_dismissal *d, uint64_t id,
+                           const char *text);
+/* Sends ERROR and returns true if the dismissal is recent, unreported, and that of `id`. */
+bool pulsar_report_dismissal(struct pulsar_connection *c, struct pulsar_dismissal *d, uint64_t id,
+                             uint64_t request_id, Pulsar__Code code);
 /* Returns the code for one of our errors: NOT_READY if the client should try again, and NOT_ALLOWED for a
  * final error that Pulsar has no code for. */
 Pulsar__Code pulsar_code_of(int status);
@@ -90,9 +104,8 @@ Pulsar__Code pulsar_code_of(int status);
 /* ---- export.c ---- */
 
 /* Sends any record as one message, which is no batch unless its id has a positive batch index. The caller
- * fills in `delivery`.
- */
-void pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
+ * fills in `delivery`. Returns false, and sends nothing, if the message is too large for clients. */
+bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record);
 
 #endif

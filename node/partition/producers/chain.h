@@ -4,7 +4,10 @@
  *
  * The batch header holds both. The epoch and the last sequence number are the mark, so the producer table
  * replicates, limits and expires it like any other producer's state. The base offset, until the leader
- * replaces it, is that of the previous record, or -1. Only nodes append such batches. */
+ * replaces it, is that of the previous record, or -1. Only nodes append such batches.
+ *
+ * The low bits of the producer id are the *writer*, which distinguishes the producers that have used one
+ * name. They share one chain, and the table keeps the id of the last batch. */
 #ifndef PARTITION_PRODUCERS_CHAIN_H
 #define PARTITION_PRODUCERS_CHAIN_H
 
@@ -13,12 +16,14 @@
 
 #define PRODUCER_ID_FIRST_CHAINED (INT64_C(1) << 61)
 #define CHAIN_MARK_MAX            ((INT64_C(1) << 46) - 1)
+#define CHAIN_WRITER_MAX          INT64_C(0xffff)
 /* The message of ERR_CONFLICT, which rejects a batch that names another offset. The router parses it. */
-#define CHAIN_CONFLICT_FORMAT "the producer's last record has offset %" PRId64 " and mark %" PRId64
+#define CHAIN_CONFLICT_FORMAT                                                                                \
+    "the producer's last record has offset %" PRId64 ", mark %" PRId64 " and writer %" PRId64
 
-/* Both fields are -1 if the producer is unknown. */
+/* All fields are -1 if the producer is unknown. */
 struct chain_end {
-    int64_t offset, mark;
+    int64_t offset, mark, writer;
 };
 
 static inline bool producer_is_chained(int64_t id)

@@ -11,6 +11,9 @@
  * The second rule relies on the client repeating all unconfirmed groups in order, and on the stored groups
  * being a prefix of them. An error that a repetition might not get therefore fails all later groups too.
  *
+ * A name has one producer at a time: one that finds a later write by another is fenced. A *ticket*, which the
+ * client presents after each reconnect, identifies the producer.
+ *
  * The caller limits the memory in flight. Callbacks never run from inside a call to this module, and may
  * destroy the sequencer. */
 #ifndef SERVICE_QUEUES_SEQUENCER_H
@@ -24,7 +27,7 @@ struct topic_meta;
 
 struct group_result {
     /* 0, the group's own `status`, an error of publish_result, or ERR_FENCED_PRODUCER if another producer of
-     * this name has written to a strict topic. After a retriable error, the group may have been stored. */
+     * this name has written. After a retriable error, the group may have been stored. */
     int status;
     const char *message; /* Explains an error; never NULL. */
     bool has_stopped;    /* All later groups get the same error. The client needs a new sequencer. */
@@ -34,13 +37,14 @@ struct group_result {
 
 struct sequencer_options {
     const char *name;
-    /* Distinguishes the producers of one name, unless the sequencer is strict. */
-    uint64_t instance;
-    bool is_resending; /* The producer has reconnected. */
+    uint64_t ticket; /* From the producer's previous sequencer, or 0. */
+    /* The producer may have reconnected. Without a ticket, a strict sequencer then rejects an old id, because
+     * it may be that of another producer. */
+    bool is_resending;
 
     void *data;
     /* Runs once, before any group may be sent. `last_id` is -1 unless a strict sequencer's name is known. */
-    void (*opened)(void *data, int status, const char *message, int64_t last_id);
+    void (*opened)(void *data, int status, const char *message, int64_t last_id, uint64_t ticket);
     /* Reports each group, in order. */
     void (*completed)(void *data, const struct group_result *result);
 };

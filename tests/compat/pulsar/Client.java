@@ -564,6 +564,7 @@ public class Client {
             sent.add(producer.sendAsync("" + sent.size()));
         same(kills.exitValue(), 0);
         CompletableFuture.allOf(sent.toArray(CompletableFuture[]::new)).get(TIMEOUT_S, TimeUnit.SECONDS);
+        producer.newMessage().sequenceId(0).value("0").send(); // It gets a receipt only if the client has returned its ticket.
         same(readAll(reader(MessageId.earliest).create()), range(0, sent.size()));
         eventually(() -> received.size() == sent.size());
     }

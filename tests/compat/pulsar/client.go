@@ -271,6 +271,16 @@ var features = map[string]func(test){
 		_, err := t.client.CreateProducer(pulsar.ProducerOptions{Topic: "secret"})
 		fails(err, "Authorization")
 	},
+	"rejections": func(t test) {
+		producer := t.producer(pulsar.ProducerOptions{DisableBatching: true, SendTimeout: -1})
+		_, err := producer.Send(t.ctx, &pulsar.ProducerMessage{Payload: make([]byte, 2<<20)})
+		fails(err, "max.message.bytes")
+		for err != nil { // Each node that has seen the message reports it once.
+			fails(err, "max.message.bytes")
+			_, err = producer.Send(t.ctx, &pulsar.ProducerMessage{Payload: text(0)})
+		}
+		same(t.readAll(pulsar.EarliestMessageID(), false), span(0, 1))
+	},
 	"node_failures": func(t test) {
 		consumer := t.consumer(pulsar.ConsumerOptions{Type: pulsar.Shared})
 		producer := t.producer(pulsar.ProducerOptions{Name: "billing", SendTimeout: -1, BatchingMaxPublishDelay: time.Millisecond})
@@ -301,6 +311,8 @@ var features = map[string]func(test){
 			time.Sleep(100 * time.Millisecond)
 		}
 		same([]int64{confirmed.Load(), distinct.Load()}, []int64{sent.Load(), sent.Load()})
+		// An old id gets a receipt only if the client has returned its ticket.
+		must(producer.Send(t.ctx, &pulsar.ProducerMessage{Payload: text(1), SequenceID: new(int64)}))
 		same(t.readAll(pulsar.EarliestMessageID(), false), span(0, int(sent.Load())))
 	},
 }

@@ -33,7 +33,7 @@ struct client {
     enum role role;
     bool has_greeted, is_ready;
     uint64_t greeted_ms, ping_ms, send_ms;
-    uint64_t epoch, next_sequence_id;
+    uint64_t epoch, ticket, next_sequence_id;
     struct pending pending[PENDING_MAX];
     unsigned pending_count;
 
@@ -86,6 +86,8 @@ static void open_producer(struct client *c)
     producer.name = PULSAR_TEXT("p");
     producer.has_epoch = true;
     producer.epoch = c->epoch++;
+    producer.has_ticket = c->ticket != 0;
+    producer.ticket = c->ticket;
     send_command(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
 }
 
@@ -246,6 +248,7 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         break;
     case PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS:
         c->is_ready = true;
+        c->ticket = command->producer_success->ticket;
         for (unsigned i = 0; i < c->pending_count; i++)
             client_socket_send(&c->socket, c->pending[i].frame.data, c->pending[i].frame.size);
         break;
@@ -263,6 +266,10 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         on_delivery(c, frame);
         break;
     case PULSAR__COMMAND__TYPE__ERROR:
+        if (command->error->code == PULSAR__CODE__PRODUCER_FENCED)
+            message_history_fail(c->all->history, "the only Pulsar producer of its name was fenced");
+        disconnect(c);
+        break;
     case PULSAR__COMMAND__TYPE__CLOSE_PRODUCER:
     case PULSAR__COMMAND__TYPE__CLOSE_CONSUMER:
         disconnect(c);

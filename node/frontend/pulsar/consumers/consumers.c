@@ -10,6 +10,7 @@
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -47,6 +48,7 @@ struct consumer {
 struct pulsar_consumers {
     struct consumer *by_id;
     struct list paused;
+    struct pulsar_dismissal dismissal;
 };
 
 static const struct {
@@ -208,6 +210,21 @@ static void on_opened(void *data)
     pulsar_send_success(k->connection, k->subscribe_request);
 }
 
+/* The message stays, and nothing that follows it may be acknowledged in its place. */
+static void reject_oversized(struct consumer *k, int64_t offset)
+{
+    char text[sizeof k->connection->consumers->dismissal.text];
+    snprintf(text, sizeof text,
+             "the message at offset %" PRId64
+             " of partition %u of topic '%s' exceeds the 16 MiB that Pulsar's "
+             "clients can receive; consume it with another protocol, or move the subscription past it",
+             offset, k->topic.partition, k->topic.name);
+    pulsar_note_dismissal(k->connection, &k->connection->consumers->dismissal, k->id, text);
+    topic_consumer_pause(k->source, true);
+    disconnect(k);
+    tidy(k);
+}
+
 static void on_deliver(void *data, const struct record *record, uint32_t redeliveries)
 {
     struct consumer *k = data;
@@ -220,8 +237,9 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
     delivery.redelivery_count = redeliveries;
     delivery.has_epoch = k->has_epoch;
     delivery.epoch = k->epoch;
-    pulsar_send_delivery(c, &k->topic, &delivery, record);
-    if (connection_output_full(&c->base)) {
+    if (!pulsar_send_delivery(c, &k->topic, &delivery, record)) {
+        reject_oversized(k, record->offset);
+    } else if (connection_output_full(&c->base)) {
         topic_consumer_pause(k->source, true);
         list_push(&c->consumers->paused, &k->paused);
     }
@@ -336,6 +354,9 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
         pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_ALLOWED, rejection);
         return;
     }
+    if (c->consumers != NULL && pulsar_report_dismissal(c, &c->consumers->dismissal, s->consumer_id,
+                                                        s->request_id, PULSAR__CODE__NOT_ALLOWED))
+        return;
     if (before != NULL && before->state == OPEN) {
         pulsar_send_success(c, s->request_id);
         return;

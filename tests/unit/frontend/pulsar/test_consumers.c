@@ -624,6 +624,30 @@ static void test_node_stops_with_pending_requests(void **state)
     sim_run_for(cluster->sim, NS_PER_MS);
 }
 
+static void test_record_too_large_for_clients_fails_the_consumer_with_its_offset(void **state)
+{
+    static unsigned char text[64 * 1024];
+    uint8_t id[16];
+    (void)state;
+    local_nodes_connect(cluster, 0, &admin);
+    create_configured_topic(&admin, "large", 1, 1, "'max.message.bytes': '20000000'", id);
+    find_leader(&admin, "large", 0, 0);
+    client_close(&admin);
+    Pulsar__Subscribe s = SUBSCRIPTION(EXCLUSIVE);
+    s.topic = PULSAR_TEXT("large");
+    subscribe(a, s, 10);
+    struct record_header header = {"h", 1, memset(text, 'x', sizeof text), sizeof text};
+    publisher.padding = MESSAGE_BODY_MAX - 4;
+    test_publish_one(&publisher, (struct publication){.routing_key = "",
+                                                      .topic = {.name = "large"},
+                                                      .record = {.headers = &header, .header_count = 1}});
+    test_publisher_confirm(&publisher);
+    assert_non_null(receive(a)->close_consumer);
+    const Pulsar__Error *error = call(a, TYPE(SUBSCRIBE), &s)->error;
+    assert_non_null(error);
+    assert_non_null(strstr(error->text, "offset 0"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -650,6 +674,7 @@ int main(void)
         TEST(test_client_cannot_declare_the_queue_of_a_readers_seek),
         TEST(test_last_id_skips_markers_and_aborted_records),
         TEST(test_node_stops_with_pending_requests),
+        TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,7 @@
 /* Tests Pulsar's names, producers, duplicates and schemas on simulated nodes. */
 #include "node/frontend/pulsar/names.h"
+#include "node/partition/producers/chain.h"
+#include "proto/batch.h"
 #include "tests/unit/support/pulsar_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +13,7 @@ static struct local_nodes cluster;
 static struct client admin;
 static struct pulsar_client first, second;
 static uint8_t topic_id[16];
+static uint64_t ticket; /* Of the producer that was opened last. */
 
 static void open_cluster(const char *settings)
 {
@@ -47,7 +50,23 @@ static int64_t open_producer(struct pulsar_client *c, uint64_t epoch)
     Pulsar__Producer producer = producer_of(epoch);
     const Pulsar__Command *response = pulsar_client_call(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
     assert_non_null(response->producer_success);
+    ticket = response->producer_success->ticket;
     return response->producer_success->last_sequence_id;
+}
+
+static const Pulsar__Command *present_ticket(struct pulsar_client *c, uint64_t own_ticket)
+{
+    Pulsar__Producer producer = producer_of(1);
+    producer.has_ticket = true;
+    producer.ticket = own_ticket;
+    return pulsar_client_call(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
+}
+
+static const Pulsar__Command *reconnect(struct pulsar_client *c, unsigned node, uint64_t own_ticket)
+{
+    pulsar_client_close(c);
+    pulsar_client_open(c, &cluster, node);
+    return present_ticket(c, own_ticket);
 }
 
 /* Sends the values v-NUMBER and following as one batch. */
@@ -120,7 +139,7 @@ static void test_repetition_through_another_node_is_stored_once(void **state)
     send_batch(&first, 3, 3, 2);
     expect_receipt(&first, 0, 0);
     expect_receipt(&first, 3, 3);
-    open_producer(&second, 1);
+    assert_non_null(present_ticket(&second, ticket)->producer_success);
     send_batch(&second, 0, 0, 3);
     run_loop_for(cluster.env, 1000);
     send_batch(&second, 3, 3, 2);
@@ -169,6 +188,9 @@ static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **st
     local_nodes_connect(&cluster, 0, &admin);
     pulsar_client_open(&first, &cluster, 2);
     pulsar_client_open(&second, &cluster, 1);
+    assert_non_null(reconnect(&first, 2, ticket)->producer_success);
+    pulsar_client_close(&first);
+    pulsar_client_open(&first, &cluster, 0);
     assert_int_equal(open_producer(&first, 0), (INT64_C(1) << 40) + 1);
     open_producer(&second, 0);
     send_batch(&first, 5, 9, 1);
@@ -178,8 +200,159 @@ static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **st
     expect_receipt(&first, UINT64_C(1) << 41, 2);
     expect_send_error(&first, "below 2^46");
     send_batch(&second, UINT64_C(1) << 41, 9, 1);
-    expect_send_error(&second, "another connection with this producer's name");
+    expect_send_error(&second, "another producer");
     expect_stored(3);
+}
+
+static void test_overtaken_producer_stays_fenced_after_a_reconnect(void **state)
+{
+    open_cluster(*state);
+    open_producer(&first, 0);
+    uint64_t older = ticket;
+    send_batch(&first, 0, 0, 1);
+    expect_receipt(&first, 0, 0);
+    open_producer(&second, 0);
+    assert_non_null(reconnect(&second, 2, ticket)->producer_success); /* It has not written yet. */
+    send_batch(&second, 100, 1, 1);
+    expect_receipt(&second, 100, 1);
+    const Pulsar__Error *error = reconnect(&first, 1, older)->error;
+    assert_non_null(error);
+    assert_int_equal(error->code, PULSAR__CODE__PRODUCER_FENCED);
+    assert_non_null(reconnect(&second, 0, ticket)->producer_success);
+    send_batch(&second, 100, 1, 1);
+    send_batch(&second, 101, 2, 1);
+    assert_non_null(pulsar_client_receive(&second)->send_receipt);
+    expect_receipt(&second, 101, 2);
+    expect_stored(3);
+}
+
+static void test_reconnect_without_ticket_gets_no_receipt_for_an_old_id(void **state)
+{
+    (void)state;
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    send_batch(&first, 100, 0, 1);
+    expect_receipt(&first, 100, 0);
+    open_producer(&second, 1);
+    send_batch(&second, 5, 9, 1);
+    send_batch(&second, 101, 1, 1);
+    expect_send_error(&second, "may be stored");
+    expect_receipt(&second, 101, 1);
+}
+
+static void test_repetition_with_ids_that_do_not_grow_is_stored_once(void **state)
+{
+    static const uint64_t ids[] = {9, 3, 3, 3};
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        send_batch(&first, ids[i], i, 1);
+        expect_receipt(&first, ids[i], i);
+    }
+    reconnect(&first, 1, ticket);
+    for (unsigned i = 0; i < 4; i++)
+        send_batch(&first, ids[i], i, 1);
+    for (unsigned i = 0; i < 4; i++)
+        expect_receipt(&first, ids[i], i < 2 ? -1 : (int64_t)i);
+    reconnect(&first, 2, ticket);
+    send_batch(&first, 3, 4, 1);
+    expect_receipt(&first, 3, 4);
+    expect_stored(5);
+}
+
+static void test_slow_repetition_is_stored_once_or_fails(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        send_batch(&first, i, i, 1);
+        expect_receipt(&first, i, i);
+    }
+    reconnect(&first, 1, ticket);
+    for (unsigned i = 0; i < 4; i++) {
+        send_batch(&first, i, i, 1);
+        run_loop_for(cluster.env, 3000);
+    }
+    for (unsigned i = 0; i < 4; i++)
+        expect_receipt(&first, i, i < 3 ? -1 : 3);
+    reconnect(&first, 2, ticket);
+    send_batch(&first, 2, 2, 1);
+    expect_send_error(&first, "may be stored");
+    send_batch(&first, 3, 3, 1);
+    send_batch(&first, 4, 4, 1);
+    expect_receipt(&first, 3, 3);
+    expect_receipt(&first, 4, 4);
+    expect_stored(5);
+}
+
+static void test_go_client_gets_a_rejection_when_it_reopens_the_producer(void **state)
+{
+    Pulsar__Connect connect = PULSAR__CONNECT__INIT;
+    (void)state;
+    open_cluster("'max.message.bytes': '2000'");
+    pulsar_client_close(&first);
+    pulsar_client_connect(&first, local_nodes_env(&cluster, 0), PULSAR_TEST_PORT, NULL);
+    connect.client_version = PULSAR_TEXT("Pulsar-Go-v0.20.0");
+    connect.has_protocol_version = true;
+    connect.protocol_version = 20;
+    pulsar_client_call(&first, PULSAR__COMMAND__TYPE__CONNECT, &connect);
+    open_producer(&first, 0);
+    send_batch(&first, 0, 0, 1);
+    send_batch(&first, 1, 50, 100);
+    send_batch(&first, 101, 9, 1);
+    expect_receipt(&first, 0, 0);
+    assert_non_null(pulsar_client_receive(&first)->close_producer);
+    const Pulsar__Error *error = present_ticket(&first, ticket)->error;
+    assert_int_equal(error->code, PULSAR__CODE__QUOTA_FAILS_PRODUCER);
+    assert_non_null(strstr(error->text, "max.message.bytes"));
+    assert_non_null(present_ticket(&first, ticket)->producer_success);
+    send_batch(&first, 102, 1, 1);
+    expect_receipt(&first, 102, 1);
+    expect_stored(2);
+}
+
+static void test_client_cannot_write_with_the_id_of_a_chain(void **state)
+{
+    struct batch_builder builder = {0};
+    struct bytes batch = {0};
+    struct client forger;
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    (void)state;
+    open_cluster("");
+    batch_builder_add(&builder, env_wall_ms(cluster.env), NULL, 0, "v", 1, NULL, 0);
+    batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = PRODUCER_ID_FIRST_CHAINED},
+                              &batch);
+    batch_builder_close(&builder);
+    request.topic_id = (ProtobufCBinaryData){sizeof topic_id, topic_id};
+    request.acks = ACKS_ALL;
+    request.timeout_ms = 10000;
+    local_nodes_connect(&cluster, find_leader(&admin, "t", 0, 0) - 1, &forger);
+    Flotilla__ProduceResponse *response = client_call(&forger, FRAME_PRODUCE, &request.base, batch.data,
+                                                      batch.size, &flotilla__produce_response__descriptor);
+    int error = response->status->error;
+    flotilla__produce_response__free_unpacked(response, NULL);
+    bytes_close(&batch);
+    client_close(&forger);
+    assert_int_equal(error, ERR_INVALID_ARGUMENT);
+}
+
+/* The node finds a SEND by its first bytes, to hold it back for the quota. */
+static void test_send_with_disguised_type_closes_the_connection(void **state)
+{
+    struct bytes payload = {0}, frame = {0};
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    pulsar_put_batch_item(&payload, "v-0");
+    pulsar_put_send(&frame, 0, 0, 1, &payload);
+    size_t size = load_be32(frame.data + 4);
+    memmove(frame.data + 8, frame.data + 10, size - 2);
+    memcpy(frame.data + 8 + size - 2, (unsigned char[]){1 << 3, PULSAR__COMMAND__TYPE__SEND}, 2);
+    pulsar_client_write(&first, &frame);
+    bytes_close(&payload);
+    assert_null(pulsar_client_receive(&first));
 }
 
 static void test_rejected_batch_stores_nothing_and_keeps_the_order(void **state)
@@ -283,6 +456,16 @@ int main(void)
         cmocka_unit_test_teardown(test_repetition_through_another_node_is_stored_once, tear_down),
         cmocka_unit_test_teardown(test_restarted_producer_loses_nothing_with_old_ids, tear_down),
         cmocka_unit_test_teardown(test_dedup_window_drops_old_ids_after_restart_of_all_nodes, tear_down),
+        cmocka_unit_test_prestate_setup_teardown(test_overtaken_producer_stays_fenced_after_a_reconnect, NULL,
+                                                 tear_down, PULSAR_TEXT("")),
+        cmocka_unit_test_prestate_setup_teardown(test_overtaken_producer_stays_fenced_after_a_reconnect, NULL,
+                                                 tear_down, PULSAR_TEXT("'dedup.window.ms': '60000'")),
+        cmocka_unit_test_teardown(test_reconnect_without_ticket_gets_no_receipt_for_an_old_id, tear_down),
+        cmocka_unit_test_teardown(test_repetition_with_ids_that_do_not_grow_is_stored_once, tear_down),
+        cmocka_unit_test_teardown(test_slow_repetition_is_stored_once_or_fails, tear_down),
+        cmocka_unit_test_teardown(test_go_client_gets_a_rejection_when_it_reopens_the_producer, tear_down),
+        cmocka_unit_test_teardown(test_send_with_disguised_type_closes_the_connection, tear_down),
+        cmocka_unit_test_teardown(test_client_cannot_write_with_the_id_of_a_chain, tear_down),
         cmocka_unit_test_teardown(test_rejected_batch_stores_nothing_and_keeps_the_order, tear_down),
         cmocka_unit_test_teardown(test_producer_with_unsupported_option_or_busy_name_is_rejected, tear_down),
         cmocka_unit_test_teardown(test_missing_topic_is_created_without_partitions, tear_down),

@@ -16,13 +16,22 @@ enum {
     BATCH_TARGET_BYTES = 1024 * 1024,
     /* Unless the sequencer is strict, a mark has the low bits of the id above those of the fingerprint. */
     FINGERPRINT_BITS = 22,
-    ID_BITS = 24,
-    /* A client repeats its groups without waiting. If the last stored one is not among them by then, they
-     * are new. */
+    ID_BITS = 23,
+    ID_GAP_MAX = 1024,
+    /* A client repeats its groups without waiting, so the last stored one should be among them by then. */
     REPETITION_WAIT_MS = 5000,
     POLL_MS = 500,
     NO_SUCH_OFFSET = -2,
 };
+
+/* Set in a producer's marks once its ids have failed to grow in small steps. They then do not show which
+ * groups precede the last stored one, and the mark has the complete fingerprint. */
+#define MARK_IS_UNORDERED (INT64_C(1) << (ID_BITS + FINGERPRINT_BITS))
+
+#define FENCED "another producer with this name has written to the partition; give each producer its own name"
+#define UNCERTAIN                                                                                            \
+    "the message has an old sequence id after a reconnect, and may be stored already; check that, and "      \
+    "create the producer again"
 
 struct group {
     struct list node;
@@ -31,7 +40,9 @@ struct group {
     uint32_t count, checked;
     uint64_t last_sequence; /* The publisher's number for the last message. */
     size_t size;
-    int64_t mark, offset;
+    uint64_t id;
+    uint32_t fingerprint;
+    int64_t mark, offset; /* The mark is set when the group is sent. */
     int status;
     char *message;
     bool is_ended, is_done, is_duplicate;
@@ -46,7 +57,9 @@ struct sequencer {
     struct env_task advance;
     struct env_timer poll;
     size_t max_batch_bytes;
-    int64_t producer_id;
+    int64_t chain_id; /* The producer id without the writer. */
+    /* The writer, and above it one more than the chain's last offset when the producer was created. */
+    uint64_t ticket;
     bool is_strict;
 
     struct list groups;
@@ -176,17 +189,67 @@ static void on_checked(void *data, const struct publish_result *result)
 
 /* ---- duplicates ---- */
 
-static bool is_after_end(const struct sequencer *s, const struct group *g)
+static int64_t writer_of(uint64_t ticket)
 {
-    int64_t ahead =
-        ((g->mark >> FINGERPRINT_BITS) - (s->end.mark >> FINGERPRINT_BITS)) & ((1 << ID_BITS) - 1);
-    return ahead < 1 << (ID_BITS - 1);
+    return (int64_t)(ticket & CHAIN_WRITER_MAX);
+}
+
+static uint64_t make_ticket(int64_t writer, struct chain_end end)
+{
+    return (uint64_t)(end.offset + 1) * (CHAIN_WRITER_MAX + 1) + (uint64_t)writer;
+}
+
+static bool lacks_ticket(const struct sequencer *s)
+{
+    return s->options.is_resending && s->options.ticket == 0;
+}
+
+/* Returns the group's mark in the form of `like`. */
+static int64_t mark_of(const struct group *g, int64_t like)
+{
+    bool is_unordered = (like & MARK_IS_UNORDERED) != 0;
+    unsigned bits = is_unordered ? 32 : FINGERPRINT_BITS;
+    uint64_t mark = g->id << bits | (g->fingerprint & ((UINT64_C(1) << bits) - 1));
+    return (int64_t)(mark & (MARK_IS_UNORDERED - 1)) | (like & MARK_IS_UNORDERED);
+}
+
+/* Returns how far the group's id is above that of an ordered mark, modulo the range of the mark's ids. */
+static uint64_t distance_from(int64_t mark, const struct group *g)
+{
+    return (g->id - (uint64_t)(mark >> FINGERPRINT_BITS)) & ((1 << ID_BITS) - 1);
+}
+
+/* `previous` is the producer's previous mark, or -1. */
+static int64_t next_mark(const struct sequencer *s, int64_t previous, const struct group *g)
+{
+    if (s->is_strict)
+        return (int64_t)g->id;
+    if (previous < 0)
+        return mark_of(g, 0);
+    uint64_t step = distance_from(previous, g);
+    return mark_of(g, step == 0 || step > g->count + ID_GAP_MAX ? MARK_IS_UNORDERED : previous);
+}
+
+static bool is_end(const struct sequencer *s, const struct group *g)
+{
+    return !s->is_strict && mark_of(g, s->end.mark) == s->end.mark;
+}
+
+static bool may_precede_end(const struct sequencer *s, const struct group *g)
+{
+    return s->end.mark & MARK_IS_UNORDERED ? !is_end(s, g) : distance_from(s->end.mark, g) >> (ID_BITS - 1);
+}
+
+/* Returns true if only a repetition can be expected to precede the last stored group. */
+static bool has_ordered_ids(const struct sequencer *s)
+{
+    return s->options.ticket != 0 && (s->end.mark & MARK_IS_UNORDERED) == 0;
 }
 
 static void mark_duplicate(const struct sequencer *s, struct group *g)
 {
     g->is_done = g->is_duplicate = true;
-    if (!s->is_strict && g->mark == s->end.mark)
+    if (is_end(s, g))
         g->offset = s->end.offset + 1 - g->count;
 }
 
@@ -200,13 +263,19 @@ static bool find_repetitions(struct sequencer *s)
     if (s->awaits_until_ms == 0)
         return true;
     struct group *last = first_group(s);
-    while (is_ready(last) && !is_after_end(s, last))
+    while (is_ready(last) && may_precede_end(s, last))
         last = next_group(s, last);
     bool is_checking = last != NULL && last->is_ended && !is_ready(last);
     if (!is_ready(last) && (is_checking || now_ms < s->awaits_until_ms))
         return false;
     s->awaits_until_ms = 0;
-    if (is_ready(last) && last->mark == s->end.mark)
+    if (!is_ready(last) && has_ordered_ids(s)) {
+        for (struct group *g = first_group(s); g != last; g = next_group(s, g))
+            fail_group(g, ERR_INVALID_ARGUMENT, UNCERTAIN);
+        s->expects_repetition = true;
+        return false;
+    }
+    if (is_ready(last) && is_end(s, last))
         for (struct group *g = last; g != NULL; g = group_at(s, g->node.prev))
             if (g->status == 0)
                 mark_duplicate(s, g);
@@ -221,10 +290,16 @@ static void confirm_sent(struct sequencer *s, int64_t offset)
         g->is_done = true;
         g->offset = offset;
         offset += g->count;
-        s->end = (struct chain_end){offset - 1, g->mark};
+        s->end = (struct chain_end){offset - 1, g->mark, writer_of(s->ticket)};
     }
     s->last_id = s->end.mark;
     s->has_written = true;
+}
+
+static void issue_ticket(struct sequencer *s, struct chain_end end)
+{
+    int64_t writer = 1 + (int64_t)(env_random(s->client.router->env) % CHAIN_WRITER_MAX);
+    s->ticket = make_ticket(writer != end.writer ? writer : writer % CHAIN_WRITER_MAX + 1, end);
 }
 
 static void handle_conflict(struct sequencer *s, struct chain_end end)
@@ -235,21 +310,25 @@ static void handle_conflict(struct sequencer *s, struct chain_end end)
         count += g->count;
         mark = g->mark;
     }
+    if (s->ticket == 0)
+        issue_ticket(s, end);
+    bool is_own = end.writer == writer_of(s->ticket);
     /* Until a producer that has reconnected writes, its previous connection may do so. */
     bool has_predecessor = s->options.is_resending && !s->has_written;
-    if (s->is_repeated && count > 0 && end.mark == mark && !has_predecessor) {
+    bool may_be_own = is_own || (has_predecessor && lacks_ticket(s));
+    if (s->is_repeated && count > 0 && is_own && end.mark == mark && !has_predecessor) {
         confirm_sent(s, end.offset + 1 - count);
         return;
     }
-    if (s->knows_end && end.offset >= 0) {
-        /* This connection may be the one that the client has abandoned, so it must not write again. A strict
-         * producer that had never reconnected would take its new messages for duplicates if it did. */
-        bool is_final = s->is_strict && !s->options.is_resending;
-        stop(s, is_final ? ERR_FENCED_PRODUCER : ERR_OUTCOME_UNKNOWN,
-             "another connection with this producer's name has written to the partition");
+    if (end.offset >= 0 && !may_be_own &&
+        (s->knows_end || make_ticket(writer_of(s->ticket), end) != s->ticket)) {
+        stop(s, ERR_FENCED_PRODUCER, FENCED);
+    } else if (s->knows_end && end.offset >= 0) {
+        /* This connection may be the one that the client has abandoned, so it must not write again. */
+        stop(s, ERR_OUTCOME_UNKNOWN, "another connection of this producer has written to the partition");
     } else if (!env_sabotaged(s->client.router->env, SABOTAGE_PULSAR_SEQUENCE_IGNORED)) {
         s->last_id = end.mark;
-        s->expects_repetition = !s->is_strict && has_predecessor && end.offset >= 0;
+        s->expects_repetition = !s->is_strict && may_be_own && end.offset >= 0;
     }
     s->end = end;
     s->knows_end = true;
@@ -267,7 +346,7 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
     if (status == 0)
         confirm_sent(s, result->base_offset);
     else if (status == ERR_CONFLICT &&
-             sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark) == 2)
+             sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark, &end.writer) == 3)
         handle_conflict(s, end);
     else if (!lacks_space && (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE))
         log_client_retry(&s->client);
@@ -280,7 +359,7 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
 
 static void send_batch(struct sequencer *s, struct batch_builder *builder, int64_t previous, int64_t mark)
 {
-    const struct batch_options options = {.producer_id = s->producer_id,
+    const struct batch_options options = {.producer_id = s->chain_id | writer_of(s->ticket),
                                           .producer_epoch = (int16_t)(mark >> 31),
                                           .base_sequence =
                                               (int32_t)((mark + 1 - builder->count) & INT32_MAX)};
@@ -327,7 +406,7 @@ static size_t choose_groups(struct sequencer *s)
     size_t count = 1, size = g->size;
     for (const struct group *next; is_ready(next = next_group(s, g)); g = next, count++) {
         size += next->size;
-        if (next->status != 0 || next->is_done || (s->is_strict && next->mark <= g->mark) ||
+        if (next->status != 0 || next->is_done || (s->is_strict && next->id <= g->id) ||
             size > BATCH_TARGET_BYTES || size > s->max_batch_bytes)
             break;
     }
@@ -341,10 +420,10 @@ static void send_groups(struct sequencer *s)
         s->sent_groups = choose_groups(s);
     struct batch_builder builder = {0};
     struct group *g = first_group(s);
-    int64_t mark = 0;
+    int64_t mark = s->end.writer == writer_of(s->ticket) ? s->end.mark : -1;
     for (size_t i = 0; i < s->sent_groups; i++, g = next_group(s, g)) {
         copy_records(g, &builder);
-        mark = g->mark;
+        mark = g->mark = next_mark(s, mark, g);
     }
     send_batch(s, &builder, s->end.offset, mark);
 }
@@ -358,9 +437,12 @@ static bool report_group(struct sequencer *s)
     if (!is_ready(g))
         return false;
     if (!g->is_done && s->status == 0) {
+        bool is_old = g->status == 0 && s->is_strict && s->sent_groups == 0 && (int64_t)g->id <= s->last_id;
         if (g->status != 0 && !is_groups_own(g->status))
             stop(s, g->status, g->message);
-        else if (g->status == 0 && s->is_strict && s->sent_groups == 0 && g->mark <= s->last_id)
+        else if (is_old && lacks_ticket(s))
+            fail_group(g, ERR_INVALID_ARGUMENT, UNCERTAIN);
+        else if (is_old)
             mark_duplicate(s, g);
         else if (g->status == 0)
             return false;
@@ -406,7 +488,7 @@ static void on_advance(struct env_task *task)
     s->is_reporting = true;
     if (!s->is_open && (s->knows_end || s->status != 0)) {
         s->is_open = true;
-        s->options.opened(s->options.data, s->status, s->message, s->is_strict ? s->last_id : -1);
+        s->options.opened(s->options.data, s->status, s->message, s->is_strict ? s->last_id : -1, s->ticket);
     }
     while (!s->is_destroyed && report_group(s))
         ;
@@ -434,20 +516,16 @@ static void on_connected(struct log_client *c)
 
 /* ---- the interface ---- */
 
-static int64_t producer_id_of(const struct session *session, const struct sequencer_options *options,
-                              bool is_strict)
+static int64_t chain_id_of(const struct session *session, const char *name, bool is_strict)
 {
-    char instance[24] = "";
     unsigned char digest[crypto_hash_sha256_BYTES];
-    if (!is_strict)
-        snprintf(instance, sizeof instance, "%" PRIu64, options->instance);
-    const char *const parts[] = {session->user, options->name, instance};
+    const char *const parts[] = {session->user, name, is_strict ? "strict" : ""};
     crypto_hash_sha256_state hash;
     crypto_hash_sha256_init(&hash);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         crypto_hash_sha256_update(&hash, (const unsigned char *)parts[i], strlen(parts[i]) + 1);
     crypto_hash_sha256_final(&hash, digest);
-    return PRODUCER_ID_FIRST_CHAINED + (int64_t)(load_be64(digest) >> 3);
+    return PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_WRITER_MAX);
 }
 
 static void on_writable(void *data)
@@ -470,7 +548,9 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
         .routing_key = "",
         .topic = {.name = strcpy(s->topic, topic->name), .partition = (int32_t)partition}};
     s->is_strict = topic->config.dedup_window_ms > 0;
-    s->producer_id = producer_id_of(session, options, s->is_strict);
+    s->chain_id = chain_id_of(session, options->name, s->is_strict);
+    s->ticket = s->options.ticket = writer_of(options->ticket) != 0 ? options->ticket : 0;
+    s->options.is_resending |= s->ticket != 0;
     s->max_batch_bytes = topic->config.max_message_bytes;
     s->last_id = -1;
     list_init(&s->groups);
@@ -513,9 +593,10 @@ bool sequencer_add(struct sequencer *s, const struct record *record)
 void sequencer_end_group(struct sequencer *s, const struct group_end *end)
 {
     struct group *g = open_group(s);
-    uint64_t fingerprint = end->fingerprint & ((1u << FINGERPRINT_BITS) - 1);
-    g->mark =
-        (int64_t)((s->is_strict ? end->id : end->id << FINGERPRINT_BITS | fingerprint) & CHAIN_MARK_MAX);
+    g->id = end->id;
+    g->fingerprint = end->fingerprint;
+    if (s->awaits_until_ms != 0 && has_ordered_ids(s)) /* The repetition is only slow. */
+        s->expects_repetition = true;
     g->is_ended = true;
     if (end->status != 0)
         fail_group(g, end->status, end->message);
