@@ -94,7 +94,7 @@ static void wake(struct commit *c)
 static void fail(struct commit *c, int status, const char *text)
 {
     if (c->status == 0)
-        snprintf(c->message, sizeof c->message, "%s", text);
+        snprintf(c->message, sizeof c->message, "%.*s", (int)sizeof c->message - 1, text);
     c->status = c->status != 0 ? c->status : status;
     wake(c);
 }
