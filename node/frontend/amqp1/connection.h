@@ -70,6 +70,7 @@ struct amqp1_connection {
 
     char vhost[QUEUE_NAME_MAX + 1];
     bool is_sole;                      /* No other connection may have the container id. */
+    bool is_qpid_jms;                  /* It gives some outcomes and errors a meaning of its own. */
     struct destinations *destinations; /* NULL until the virtual host is known. */
     struct destination_req req;        /* Sets the client id. */
     struct list requests;

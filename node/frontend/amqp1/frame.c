@@ -159,6 +159,18 @@ bool amqp1_field_has(const struct amqp1_field *field, const char *symbol)
     return false;
 }
 
+struct amqp1_field amqp1_field_find(const struct amqp1_field *map, const char *key)
+{
+    struct amqp1_field name, value;
+    struct reader r;
+    reader_init(&r, map->bytes.data, map->bytes.size);
+    for (uint32_t i = 0; i + 1 < map->count && amqp1_field_read(&r, &name) && amqp1_field_read(&r, &value);
+         i += 2)
+        if (amqp_text_is(amqp1_field_text(&name), key))
+            return value;
+    return (struct amqp1_field){0};
+}
+
 /* ---- frames ---- */
 
 /* Returns the types of a performative's first fields, or NULL if no client sends it. The letters stand for

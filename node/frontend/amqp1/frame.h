@@ -73,6 +73,8 @@ uint64_t amqp1_field_number(const struct amqp1_field *field);
 bool amqp1_field_is_natural(const struct amqp1_field *field);
 /* Returns true if the field is this symbol, or an array that has it. */
 bool amqp1_field_has(const struct amqp1_field *field, const char *symbol);
+/* Returns the value that a valid map has for a string or a symbol, or null. */
+struct amqp1_field amqp1_field_find(const struct amqp1_field *map, const char *key);
 
 struct amqp1_frame {
     enum amqp1_kind kind;

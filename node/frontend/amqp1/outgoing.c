@@ -113,16 +113,6 @@ void amqp1_outgoing_update(struct amqp1_link *l)
     }
 }
 
-static bool has_key(const struct amqp1_field *map, const char *name)
-{
-    struct amqp1_field element;
-    struct reader r = amqp_iterate(map->bytes);
-    for (uint32_t i = 0; i < map->count && amqp1_field_read(&r, &element); i++)
-        if (i % 2 == 0 && amqp_text_is(amqp1_field_text(&element), name))
-            return true;
-    return false;
-}
-
 void amqp1_outgoing_flow(struct amqp1_link *l, const struct amqp1_frame *frame)
 {
     struct bytes *copy = &l->connection->frontend->frame;
@@ -134,7 +124,7 @@ void amqp1_outgoing_flow(struct amqp1_link *l, const struct amqp1_frame *frame)
         store_be32(copy->data + (credit->bytes.data - frame->bytes.data), INT32_MAX);
     if (!amqp1_feed(l->connection, copy->data, copy->size))
         return;
-    if (has_key(&frame->fields[FLOW_PROPERTIES], "txn-id"))
+    if (amqp1_field_find(&frame->fields[FLOW_PROPERTIES], "txn-id").code != 0)
         amqp1_link_fail(l, "amqp:not-implemented",
                         "transactional acquisition is not supported; name the transaction in each outcome");
     amqp1_outgoing_update(l);
@@ -381,6 +371,21 @@ void amqp1_outgoing_discharge(struct amqp1_delivery *d, bool is_committed)
     amqp1_link_wake(l);
 }
 
+/* Qpid JMS releases a message whose listener has thrown with automatic acknowledgement, although JMS requires
+ * a counted redelivery. It also releases prefetched messages, but only in a transacted session or behind a
+ * message that the application still holds. */
+static bool is_listener_failure(const struct amqp1_delivery *d)
+{
+    struct amqp1_link *l = d->link;
+    if (!l->connection->is_qpid_jms || list_first(&l->consumer->deliveries) != &d->node ||
+        pn_link_get_drain(l->pn))
+        return false;
+    LIST_FOR_EACH (node, &l->session->links)
+        if (LIST_ITEM(node, struct amqp1_link, session_node)->kind == AMQP1_CONTROL)
+            return false;
+    return true;
+}
+
 static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum message_outcome outcome,
                         const char *error)
 {
@@ -392,7 +397,9 @@ static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum 
         if (is_settled)
             settle_endpoint(d, 0);
     } else if (transaction_id == 0) {
-        if (outcome != 0 || is_settled)
+        if (outcome == OUTCOME_RELEASE && is_listener_failure(d))
+            settle(d, OUTCOME_RETRY, "the JMS listener has thrown an exception");
+        else if (outcome != 0 || is_settled)
             settle(d, outcome != 0 ? outcome : l->consumer->default_outcome, error);
     } else if (outcome != 0 || is_settled) {
         if (!amqp1_transaction_settle(d, transaction_id,
@@ -407,10 +414,12 @@ static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum 
     }
 }
 
-/* Returns the description of a rejection's error, or NULL. */
+/* Returns the error for a dead letter, or NULL. */
 static const char *error_of(const struct amqp1_field *state, char text[MESSAGE_ERROR_MAX])
 {
     struct amqp1_field error, fields[2];
+    if (state->descriptor == AMQP1_MODIFIED && outcome_of(state) == OUTCOME_DEAD)
+        return "undeliverable here; for example, the message has expired in the client";
     if (state->descriptor != AMQP1_REJECTED)
         return NULL;
     amqp1_field_split(state, &error, 1);

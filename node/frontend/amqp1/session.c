@@ -12,6 +12,7 @@ enum {
     OPEN_CONTAINER = 0,
     OPEN_HOSTNAME = 1,
     OPEN_DESIRED = 8,
+    OPEN_PROPERTIES = 9,
     FLOW_HANDLE = 4,
     SESSION_BYTES = sizeof(struct amqp1_session) + AMQP1_ENDPOINT_BYTES,
     CONNECTION_BYTES = 48 * 1024, /* Proton's transport and its first buffers. */
@@ -102,6 +103,8 @@ static void handle_open(struct amqp1_connection *c, const struct amqp1_frame *fr
         return;
     session_set_client_id(&c->base.session, container, strlen(container));
     c->is_sole = amqp1_field_has(&frame->fields[OPEN_DESIRED], SOLE_CONNECTION);
+    struct amqp1_field product = amqp1_field_find(&frame->fields[OPEN_PROPERTIES], "product");
+    c->is_qpid_jms = amqp1_field_has(&product, "QpidJMS");
     c->phase = AMQP1_OPENING;
     struct request *r = c->opening = request_create(&c->base, &c->requests, slice_none(), 0);
     struct opening *opening = request_state(r, sizeof(*opening));

@@ -122,7 +122,11 @@ static void end(struct transaction *t, bool is_committed)
 static void respond(struct amqp1_link *l, pn_delivery_t *d, const char *failure)
 {
     if (failure != NULL) {
-        amqp1_incoming_reject(l, d, "amqp:transaction:rollback", failure);
+        /* Qpid JMS reports a commit as in doubt for the standard condition, and as rolled back for any other.
+         */
+        amqp1_incoming_reject(
+            l, d, l->connection->is_qpid_jms ? "amqp:precondition-failed" : "amqp:transaction:rollback",
+            failure);
         return;
     }
     pn_delivery_update(d, PN_ACCEPTED);

@@ -548,6 +548,40 @@ public class QpidJms extends Support {
 
     // ---- only Flotilla ----
 
+    void testFailingListener() throws Exception {
+        send(queue, "poison", "good");
+        List<String> calls = new CopyOnWriteArrayList<>();
+        MessageConsumer consumer = other().createConsumer(queue);
+        consumer.setMessageListener(message -> {
+            try {
+                calls.add(message.getBody(String.class) + message.getIntProperty("JMSXDeliveryCount"));
+                if (message.getBody(String.class).equals("poison")) throw new RuntimeException("every attempt fails");
+            } catch (JMSException e) {
+                throw new RuntimeException(e);
+            }
+        });
+        expectQueue(session.createQueue(queue.getQueueName() + ".dead"), "poison");
+        expect(List.of(calls.size(), calls.contains("good1"), calls.contains("poison10")), List.of(11, true, true));
+    }
+
+    void testFailedCommit() throws Exception {
+        TemporaryQueue replies = session.createTemporaryQueue();
+        Session tx = other(Session.SESSION_TRANSACTED);
+        tx.createProducer(queue).send(tx.createTextMessage("discarded"));
+        tx.createProducer(replies).send(tx.createTextMessage("late"));
+        replies.delete();
+        waitFor(() -> {
+            try {
+                tx.createProducer(replies).close();
+                return false;
+            } catch (InvalidDestinationException e) {
+                return true;
+            }
+        }, "the deletion");
+        expectError(TransactionRolledBackException.class, tx::commit);
+        expectQueue(queue);
+    }
+
     // Each transaction takes a number, writes it to two queues, and puts its successor back. Any commit that is partial, lost or
     // repeated leaves a gap or a duplicate.
     void testKillNodes() throws Exception {

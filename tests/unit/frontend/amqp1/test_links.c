@@ -320,6 +320,71 @@ static void test_transactional_acquisition_is_rejected(void **state)
     EXPECT(DETACH, "amqp:not-implemented");
 }
 
+static void restart_as_qpid_jms(void)
+{
+    reconnect();
+    bytes_append(out, AMQP1_HEADER, AMQP1_HEADER_SIZE);
+    SEND(OPEN, "[Snnnnnnnn{sSsS}]", "test", "version", "2", "product", "QpidJMS");
+    SEND(BEGIN, "[nIII]", 0, AMQP1_WIRE_WINDOW, AMQP1_WIRE_WINDOW);
+    amqp1_wire_attach(out, SENDER, false, "q");
+    amqp1_wire_attach(out, RECEIVER, true, "q");
+    EXPECT(ATTACH, "");
+    EXPECT(ATTACH, "");
+}
+
+/* Releases a delivery, and checks whether the next transfer counts a failure. */
+static void release(uint32_t id, const char *body, bool has_failed)
+{
+    SEND(DISPOSITION, "[oInoDL[]]", true, id, true, D(RELEASED));
+    EXPECT(TRANSFER, body);
+    assert_int_equal(strstr(c->text, "delivery-count=1") != NULL, has_failed);
+}
+
+static void test_release_by_a_failed_jms_listener_uses_an_attempt(void **state)
+{
+    (void)state;
+    restart_as_qpid_jms();
+    send_message("poison");
+    send_message("prefetched");
+    amqp1_wire_flow(out, RECEIVER, 0, 10, false);
+    EXPECT(TRANSFER, "poison");
+    EXPECT(TRANSFER, "prefetched");
+    release(1, "prefetched", false);
+    release(0, "poison", true);
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    release(2, "prefetched", false);
+}
+
+static void test_failed_commit_is_not_in_doubt_for_qpid_jms(void **state)
+{
+    struct bytes garbage = {0};
+    (void)state;
+    restart_as_qpid_jms();
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+    bytes_append(&garbage, "garbage", 7);
+    amqp1_wire_transfer(out, SENDER, next_id++, 1, &garbage);
+    EXPECT(DISPOSITION, "amqp:decode-error");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 1, false);
+    EXPECT(DISPOSITION, "amqp:precondition-failed");
+}
+
+static void test_undeliverable_message_is_dead_lettered_with_an_error(void **state)
+{
+    (void)state;
+    amqp1_wire_attach(out, OTHER, true, "jms");
+    amqp1_wire_flow(out, OTHER, 0, 1, false);
+    EXPECT(ATTACH, "");
+    amqp_client_publish(&node.client, "", "jms", "m");
+    EXPECT(TRANSFER, "");
+    SEND(DISPOSITION, "[oInoDL[oo]]", true, 0, true, D(MODIFIED), true, true);
+    amqp1_client_expect_nothing(c, 1000);
+    amqp1_wire_attach(out, OTHER + 1, true, "jms.dead");
+    amqp1_wire_flow(out, OTHER + 1, 0, 1, false);
+    EXPECT(TRANSFER, "has expired in the client");
+}
+
 static void attach_with_filter(const char *address, const char *descriptor, const char *value)
 {
     SEND(ATTACH, "[SIonnDL[Snnnnnn{sDsS}]DL[]]", "filtered", OTHER, true, D(SOURCE), address, "f", descriptor,
@@ -534,6 +599,9 @@ int main(void)
         ON_ONE_NODE(test_rejected_message_fails_its_transaction),
         ON_ONE_NODE(test_link_that_fails_while_a_message_waits_fails_its_transaction),
         ON_ONE_NODE(test_transactional_acquisition_is_rejected),
+        ON_ONE_NODE(test_release_by_a_failed_jms_listener_uses_an_attempt),
+        ON_ONE_NODE(test_failed_commit_is_not_in_doubt_for_qpid_jms),
+        ON_ONE_NODE(test_undeliverable_message_is_dead_lettered_with_an_error),
         ON_ONE_NODE(test_unsupported_links_are_rejected),
         ON_ONE_NODE(test_stream_is_read_from_an_offset),
         ON_ONE_NODE(test_frames_that_would_harm_proton_close_the_connection),
