@@ -3,6 +3,7 @@
 #include "client/core/queues/send_buffer.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/publisher.h"
+#include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/messages.h"
@@ -136,8 +137,13 @@ static void compose(struct sim_publisher *p, struct draft *d)
     if (draw(p, 2) == 0)
         add_header(d, HEADER_PRIORITY, priorities[draw(p, sizeof(priorities) / sizeof(priorities[0]))]);
     /* A sink has no dead letters, and a message for an exchange may reach one. */
-    if (m->to.exchange == BY_NAME && !m->to.is_topic && !plan_is_sink(plan, m->to.queue) && draw(p, 8) == 0)
-        add_header(d, HEADER_TTL, draw(p, 500));
+    if (m->to.exchange == BY_NAME && !m->to.is_topic && !plan_is_sink(plan, m->to.queue) && draw(p, 8) == 0) {
+        unsigned ttl_ms = draw(p, 500);
+        if (ttl_ms % 3 != 0)
+            add_header(d, HEADER_TTL, ttl_ms);
+        else /* It may pass before the message is stored or due. */
+            add_header(d, HEADER_EXPIRES, (uint64_t)env_wall_ms(p->env) + ttl_ms);
+    }
 }
 
 /* ---- remote publishers ---- */
