@@ -1,6 +1,7 @@
 /* Tests the connections, links, limits and logins of AMQP 1.0 on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp1/connection.h"
+#include "node/service/queues/definitions.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/amqp_node.h"
 #include "tests/unit/support/keys/secure_config.h"
@@ -272,6 +273,95 @@ static void test_transaction_outlives_its_consumer(void **state)
     }
     amqp_client_get(&node.client, "q", "out");
     assert_int_equal(ready_messages(), 0);
+}
+
+static void test_transaction_takes_more_messages_than_one_credit(void **state)
+{
+    (void)state;
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+    for (uint32_t i = 0; i < 3; i++) {
+        amqp_client_publish(&node.client, "", "q", "taken");
+        amqp1_wire_flow(out, RECEIVER, i, 1, false);
+        EXPECT(TRANSFER, "taken");
+        amqp1_wire_accept(out, i, 1);
+    }
+    amqp1_wire_control(out, COORDINATOR, next_id++, 1, false);
+    EXPECT(DISPOSITION, "state=@accepted");
+    restart(1);
+    amqp1_client_expect_nothing(c, 200);
+}
+
+/* Connects to node `index` + 1, and joins a shared subscription that is not durable. */
+static void join_shared(struct amqp1_client *member, unsigned index)
+{
+    amqp1_client_connect(member, local_nodes_env(&node.cluster, index),
+                         node_amqp_port(node.cluster.nodes[index]), NULL);
+    amqp1_wire_start(&member->out, (char[]){(char)('a' + index), 0}, 0);
+    amqp1_wire_frame(&member->out, AMQP1_ATTACH, NULL, "[SIonnDL[Snnnnnnnnn@T[ss]]DL[]]", "s|volatile1",
+                     RECEIVER, true, D(SOURCE), "topic://news", PN_SYMBOL, "shared", "global", D(TARGET));
+    amqp1_client_expect(member, AMQP1_ATTACH, "topic://news");
+}
+
+static void take_shared(struct amqp1_client *member, uint32_t index, const char *body)
+{
+    amqp1_wire_flow(&member->out, RECEIVER, index, 1, false);
+    amqp1_client_expect(member, AMQP1_TRANSFER, body);
+}
+
+static bool has_shared_queue(void)
+{
+    const struct metadata *m = cluster_metadata(node.cluster.nodes[0]->server.service->cluster);
+    return metadata_queue(m, VHOST_DEFAULT, "jms-global:s:shared") != NULL;
+}
+
+static void test_shared_subscription_ends_with_its_last_consumer(void **state)
+{
+    struct amqp1_client members[2] = {0};
+    (void)state;
+    join_shared(&members[0], 0);
+    join_shared(&members[1], 1);
+    amqp_client_publish(&node.client, "amq.topic", "news", "one");
+    amqp_client_publish(&node.client, "amq.topic", "news", "two");
+    amqp_client_publish(&node.client, "amq.topic", "news", "unread");
+    take_shared(&members[0], 0, "one");
+    take_shared(&members[1], 0, "two");
+    for (unsigned i = 0; i < 2; i++) {
+        run_loop_for(node.cluster.env, 1000);
+        assert_true(has_shared_queue());
+        amqp1_wire_accept(&members[i].out, 0, 0);
+        amqp1_wire_frame(&members[i].out, AMQP1_DETACH, NULL, "[Io]", RECEIVER, true);
+        amqp1_client_expect(&members[i], AMQP1_DETACH, "closed=true]");
+        amqp1_client_close(&members[i]);
+    }
+    join_shared(&members[0], 2); /* The old queue may still be there. */
+    amqp_client_publish(&node.client, "amq.topic", "news", "new");
+    take_shared(&members[0], 0, "new");
+    amqp1_client_close(&members[0]);
+    run_loop_for(node.cluster.env, 1000);
+    assert_false(has_shared_queue());
+}
+
+/* To its peers, a frozen node is one that has lost its power. */
+static void test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer(void **state)
+{
+    struct amqp1_client members[2] = {0};
+    (void)state;
+    join_shared(&members[0], 1);
+    join_shared(&members[1], 2);
+    amqp_client_publish(&node.client, "amq.topic", "news", "held");
+    take_shared(&members[0], 0, "held");
+    for (unsigned i = 0; i < 2; i++) {
+        sim_host_freeze(node.cluster.hosts[i + 1]);
+        run_loop_for(node.cluster.env, 25000);
+        assert_int_equal(has_shared_queue(), i == 0);
+        if (i == 0)
+            take_shared(&members[1], 0, "held");
+        sim_host_thaw(node.cluster.hosts[i + 1]);
+        amqp1_client_close(&members[i]);
+        run_loop_for(node.cluster.env, 3000);
+    }
 }
 
 static void test_rejected_message_fails_its_transaction(void **state)
@@ -596,6 +686,9 @@ int main(void)
         ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
         ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
         ON_ONE_NODE(test_transaction_outlives_its_consumer),
+        ON_ONE_NODE(test_transaction_takes_more_messages_than_one_credit),
+        ON_THREE_NODES(test_shared_subscription_ends_with_its_last_consumer),
+        ON_THREE_NODES(test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer),
         ON_ONE_NODE(test_rejected_message_fails_its_transaction),
         ON_ONE_NODE(test_link_that_fails_while_a_message_waits_fails_its_transaction),
         ON_ONE_NODE(test_transactional_acquisition_is_rejected),
