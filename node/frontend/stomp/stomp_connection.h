@@ -53,8 +53,9 @@ struct stomp_connection {
     struct publisher *publisher; /* NULL before the first message. */
     uint64_t sent, stored;       /* Sequence numbers of the publisher. */
     struct list receipts;        /* Requests, in the order of their frames. */
-    struct list transactions;
+    struct list transactions;    /* The oldest is first. */
     unsigned transaction_count;
+    uint64_t transactions_begun;
 
     struct list subscriptions;
     struct list unflushed; /* The subscriptions that have settled a message since the last receipt. */
@@ -73,6 +74,7 @@ struct stomp_connection {
 struct stomp_transaction {
     struct list node;
     struct queue_transaction *queued;
+    uint64_t number;     /* From `transactions_begun`. */
     struct list planned; /* The deliveries that it settles. */
     struct stomp_connection *connection;
     char id[STOMP_ID_MAX + 1];
@@ -151,7 +153,8 @@ void stomp_put_destination(struct stomp_connection *c, const struct destination 
 void stomp_update_flow(struct connection *base);
 /* Makes the receipt wait for the settlements since the last call. */
 void stomp_flush_settlements(struct stomp_connection *c, struct request *receipt);
-/* Ends the deliveries that the transaction has settled, or makes them unsettled again. */
+/* Ends the deliveries that the transaction has settled, or makes them unsettled again. Closes the
+ * subscriptions that only it has kept. It must have left the list of transactions. */
 void stomp_end_planned(struct stomp_transaction *t, bool is_committed);
 /* `receipt` may be NULL. The transactions must have ended. */
 void stomp_subscriptions_close(struct stomp_connection *c, struct request *receipt);

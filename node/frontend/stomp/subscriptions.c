@@ -29,12 +29,14 @@ struct stomp_subscription {
     struct receiver *receiver; /* Only one of these two is set. */
     struct browser *browser;
     enum ack_mode mode;
-    struct list unacked; /* In the order of delivery. */
-    size_t planned_count;
+    struct list unacked;                 /* In the order of delivery. */
+    size_t unacked_count, planned_count; /* The first includes the second. */
+    uint32_t prefetch;
     bool is_open;
     bool is_global;  /* It is the durable subscription that its id names. */
     bool has_gap;    /* A transaction has been aborted, so unsettled deliveries may precede planned ones. */
-    bool is_retired; /* The client has unsubscribed, but a transaction still settles some deliveries. */
+    bool is_retired; /* The client has unsubscribed, but a transaction may still settle some deliveries. */
+    uint64_t last_transaction; /* With `is_retired`: the number of the last one that began before. */
     char id[STOMP_ID_MAX + 1];
 };
 
@@ -55,6 +57,15 @@ static void apply_flow(struct stomp_subscription *s)
         browser_set_credit(s->browser, paused ? 0 : BROWSED_PAGE);
     else if (!s->is_retired)
         receiver_pause(s->receiver, paused);
+}
+
+/* As in ActiveMQ, a delivery that a transaction settles does not count against the prefetch. The transaction
+ * could otherwise wait forever for its next message. */
+static void grant_credit(struct stomp_subscription *s)
+{
+    size_t used = s->unacked_count - s->planned_count;
+    if (s->receiver != NULL && s->mode != ACK_AUTO && !s->is_retired)
+        receiver_set_credit(s->receiver, used < s->prefetch ? s->prefetch - (uint32_t)used : 0);
 }
 
 void stomp_update_flow(struct connection *base)
@@ -87,11 +98,13 @@ static void add_delivery(struct stomp_subscription *s, const char *id, struct me
     strcpy(d->id, id);
     list_init(&d->planned_node);
     list_push(&s->unacked, &d->node);
+    s->unacked_count++;
     HASH_ADD_KEYPTR(hh, s->connection->unacked, d->id, strlen(id), d);
 }
 
 static void remove_delivery(struct stomp_delivery *d)
 {
+    d->subscription->unacked_count--;
     HASH_DEL(d->subscription->connection->unacked, d);
     list_remove(&d->node);
     free(d);
@@ -308,26 +321,29 @@ static void open_receiver(struct stomp_subscription *s, const struct stomp_frame
     struct stomp_connection *c = s->connection;
     if (c->pool == NULL)
         c->pool = prefetch_pool_create(c->base.server->service, &c->last_attempts);
-    const struct receiver_options options = {
-        .queue_id = s->source->queue_id,
-        .is_consumer = true,
-        .is_exclusive = s->source->is_exclusive,
-        .is_failover = stomp_is_true(stomp_header(f, "activemq.exclusive")),
-        .affinity = KEY_AFFINITY_STICKY,
-        .selector = s->source->selector,
-        .selector_is_jms = true,
-        .priority = (int32_t)wanted->priority,
-        .prefetch = wanted->prefetch < PREFETCH_MAX ? (uint32_t)wanted->prefetch : PREFETCH_MAX,
-        .pool = s->mode != ACK_AUTO ? c->pool : NULL,
-        .settles_on_delivery = s->mode == ACK_AUTO,
-        .lease = LEASE_FIXED,
-        .data = s,
-        .opened = on_opened,
-        .deliver = on_delivery,
-        .lease_lost = on_lease_lost,
-        .ended = on_ended};
+    s->prefetch = wanted->prefetch < PREFETCH_MAX ? (uint32_t)wanted->prefetch : PREFETCH_MAX;
+    const struct receiver_options options = {.queue_id = s->source->queue_id,
+                                             .is_consumer = true,
+                                             .is_exclusive = s->source->is_exclusive,
+                                             .is_failover =
+                                                 stomp_is_true(stomp_header(f, "activemq.exclusive")),
+                                             .affinity = KEY_AFFINITY_STICKY,
+                                             .selector = s->source->selector,
+                                             .selector_is_jms = true,
+                                             .priority = (int32_t)wanted->priority,
+                                             .has_credit = s->mode != ACK_AUTO,
+                                             .prefetch = s->prefetch,
+                                             .pool = s->mode != ACK_AUTO ? c->pool : NULL,
+                                             .settles_on_delivery = s->mode == ACK_AUTO,
+                                             .lease = LEASE_FIXED,
+                                             .data = s,
+                                             .opened = on_opened,
+                                             .deliver = on_delivery,
+                                             .lease_lost = on_lease_lost,
+                                             .ended = on_ended};
     s->receiver = receiver_open(&c->base.session, &options);
     receiver_set_name(s->receiver, s->id, strlen(s->id));
+    grant_credit(s);
 }
 
 bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame *f)
@@ -378,8 +394,9 @@ bool stomp_handle_unsubscribe(struct stomp_connection *c, const struct stomp_fra
     unsigned next = s != NULL && durable.is_global && !s->is_global ? IS_DELETED : DELETES;
     if (c->stage == AWAITS_EARLIER) {
         stomp_await_earlier(c, CLOSES);
-    } else if (s != NULL && s->planned_count > 0) {
+    } else if (s != NULL && s->receiver != NULL && s->unacked_count > 0 && c->transaction_count > 0) {
         s->is_retired = true;
+        s->last_transaction = c->transactions_begun;
         receiver_cancel(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, next)),
                         stomp_on_receiver_done);
     } else if (s != NULL) {
@@ -429,10 +446,11 @@ bool stomp_handle_settlement(struct stomp_connection *c, const struct stomp_fram
     if (!stomp_transaction_of(c, f, &t))
         return false;
     if (last == NULL || is_planned(last))
-        return stomp_reject(
-            c,
-            "the header %s of %s must name an unacknowledged message of a subscription whose ack is not auto",
-            name, f->command);
+        return stomp_reject(c,
+                            "the header %s of %s must name an unacknowledged message of a subscription whose "
+                            "ack is not auto, "
+                            "and precede its UNSUBSCRIBE unless a transaction is open from then on",
+                            name, f->command);
     enum message_outcome outcome = f->command[0] == 'A'                        ? OUTCOME_DONE
                                    : stomp_is_true(stomp_header(f, "requeue")) ? OUTCOME_RETRY
                                                                                : OUTCOME_DEAD;
@@ -450,6 +468,11 @@ bool stomp_handle_settlement(struct stomp_connection *c, const struct stomp_fram
         if (!is_planned(d))
             settle(d, t, outcome);
     }
+    if (s->planned_count >= PREFETCH_MAX) /* The receiver would deliver nothing more. */
+        return stomp_reject(
+            c, "open transactions must settle fewer than %d messages of a subscription; commit more often",
+            PREFETCH_MAX);
+    grant_credit(s);
     stomp_update_flow(&c->base);
     return true;
 }
@@ -473,7 +496,15 @@ void stomp_end_planned(struct stomp_transaction *t, bool is_committed)
         if (is_committed)
             remove_delivery(d);
         s->has_gap = --s->planned_count > 0 && (s->has_gap || !is_committed);
-        if (s->planned_count == 0 && s->is_retired)
+        grant_credit(s);
+    }
+    const struct list *open = &t->connection->transactions, *all = &t->connection->subscriptions;
+    uint64_t oldest =
+        list_empty(open) ? UINT64_MAX : LIST_ITEM(open->next, struct stomp_transaction, node)->number;
+    for (struct list *node = all->next; node != all;) {
+        struct stomp_subscription *s = LIST_ITEM(node, struct stomp_subscription, node);
+        node = node->next;
+        if (s->is_retired && s->planned_count == 0 && s->last_transaction < oldest)
             destroy(s, NULL);
     }
     if (is_committed)

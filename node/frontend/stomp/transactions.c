@@ -21,9 +21,9 @@ static struct stomp_transaction *find(const struct stomp_connection *c, const ch
 static void destroy(struct stomp_transaction *t, bool is_committed)
 {
     queue_transaction_destroy(t->queued);
-    stomp_end_planned(t, is_committed);
     t->connection->transaction_count--;
     list_remove(&t->node);
+    stomp_end_planned(t, is_committed);
     free(t);
 }
 
@@ -57,6 +57,7 @@ bool stomp_handle_begin(struct stomp_connection *c, const struct stomp_frame *f)
         return stomp_reject(c, "a connection can have at most %d open transactions", TRANSACTIONS_MAX);
     struct stomp_transaction *t = memory_zalloc(sizeof *t);
     t->connection = c;
+    t->number = ++c->transactions_begun;
     strcpy(t->id, id);
     list_init(&t->planned);
     t->queued = queue_transaction_create(
@@ -95,7 +96,7 @@ bool stomp_handle_abort(struct stomp_connection *c, const struct stomp_frame *f)
     if (t == NULL)
         return false;
     /* This may close a subscription, whose pending settlements must still delay the next receipt. */
-    if (!list_empty(&t->planned) && !list_empty(&c->unflushed)) {
+    if (!list_empty(&c->unflushed)) {
         stomp_await_earlier(c, c->stage);
         return false;
     }

@@ -70,7 +70,7 @@ struct receiver_options {
      * is copied. An invalid one ends the receiver with ERR_INVALID_SELECTOR. */
     const char *selector;
     bool selector_is_jms; /* See selector_compile_jms. */
-    bool has_credit;      /* A consumer also needs receiver_set_credit for each message. */
+    bool has_credit;      /* receiver_set_credit limits the consumer, and `prefetch` is only shown. */
     /* Its acknowledgements count even if another receiver has the message by then, and queue_seek_evicting
      * ends it with ERR_LEASE_LOST. */
     bool is_topic_consumer;

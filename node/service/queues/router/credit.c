@@ -108,7 +108,8 @@ void credit_close(struct receiver *r)
 static size_t prefetch_of(const struct receiver *r)
 {
     const struct receiver_options *options = &r->options;
-    bool applies = options->is_consumer && !options->settles_on_delivery && options->prefetch > 0;
+    bool applies = options->is_consumer && !options->settles_on_delivery && !options->has_credit &&
+                   options->prefetch > 0;
     return applies ? min_size(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
 }
 

@@ -243,6 +243,91 @@ static void test_commit_after_unsubscribe_settles_the_message(void **state)
     expect_body(&b, "second");
 }
 
+static void expect_nothing(const struct stomp_client *c)
+{
+    run_loop_for(cluster.env, 500);
+    assert_in_range(c->input.size, 0, 1); /* The line end after the last frame. */
+}
+
+static void test_ack_in_a_transaction_frees_the_prefetch_until_an_abort(void **state)
+{
+    (void)state;
+    for (int i = 1; i <= 5; i++)
+        call(&b, "SEND", "destination:window\n\n%d", i);
+    call(&a, "BEGIN", "transaction:t\n\n");
+    stomp_client_send(&a, "SUBSCRIBE\nid:1\ndestination:window\nack:client-individual\nprefetch-count:1\n\n");
+    for (char id[] = "1"; id[0] <= '2'; id[0]++) {
+        expect_body(&a, id);
+        expect_nothing(&a);
+        stomp_client_send(&a, "ACK\nid:%s\ntransaction:t\n\n", id);
+    }
+    expect_body(&a, "3");
+    call(&a, "ABORT", "transaction:t\n\n");
+    call(&a, "ACK", "id:3\n\n");
+    call(&a, "BEGIN", "transaction:t\n\n");
+    call(&a, "ACK", "id:1\ntransaction:t\n\n");
+    expect_nothing(&a);
+    stomp_client_send(&a, "ACK\nid:2\ntransaction:t\n\n");
+    expect_body(&a, "4");
+    call(&a, "COMMIT", "transaction:t\n\n");
+    expect_nothing(&a);
+    stomp_client_send(&a, "ACK\nid:4\n\n");
+    expect_body(&a, "5");
+}
+
+static void test_open_transaction_can_ack_after_unsubscribe(void **state)
+{
+    (void)state;
+    call(&a, "SUBSCRIBE", "id:1\ndestination:after\nack:client-individual\n\n");
+    for (char body[] = "1"; body[0] <= '2'; body[0]++) {
+        call(&b, "SEND", "destination:after\n\n%s", body);
+        expect_body(&a, body);
+    }
+    call(&a, "BEGIN", "transaction:t\n\n");
+    call(&a, "UNSUBSCRIBE", "id:1\n\n");
+    call(&a, "BEGIN", "transaction:later\n\n"); /* It does not keep the second message. */
+    call(&a, "ACK", "id:1\ntransaction:t\n\n");
+    call(&a, "COMMIT", "transaction:t\n\n");
+    call(&b, "SUBSCRIBE", "id:1\ndestination:after\n\n");
+    expect_body(&b, "2");
+    expect_nothing(&b);
+    stomp_client_send(&a, "ACK\nid:2\n\n");
+    expect_error(&a, "UNSUBSCRIBE");
+}
+
+/* A full disk has half of its reserve left. */
+static void set_disks_full(bool is_full)
+{
+    for (unsigned i = 0; i < cluster.count; i++) {
+        struct env_disk_usage usage;
+        assert_int_equal(env_disk_usage(local_nodes_env(&cluster, i), cluster.configs[i].data_dir, &usage),
+                         0);
+        uint64_t used = usage.size_bytes - usage.free_bytes;
+        sim_disk_capacity(cluster.hosts[i], is_full ? used + used / 64 : UINT64_C(1) << 40);
+    }
+    run_loop_for(cluster.env, 10000); /* The nodes measure their disks. */
+}
+
+static void test_full_disk_delays_a_sender_but_not_a_consumer(void **state)
+{
+    (void)state;
+    call(&a, "SEND", "destination:full\n\n1");
+    set_disks_full(true);
+    stomp_client_send(&a, "SEND\ndestination:full\n\n2");
+    stomp_client_send(&a, "SEND\ndestination:full\nreceipt:r\n\n3");
+    call(&b, "SUBSCRIBE", "id:1\ndestination:full\nack:client\n\n");
+    expect_body(&b, "1");
+    call(&b, "ACK", "id:1\n\n");
+    run_loop_for(cluster.env, 60000);
+    expect_nothing(&a);
+    expect_nothing(&b);
+    set_disks_full(false);
+    expect(&a, "RECEIPT");
+    expect_body(&b, "2");
+    expect_body(&b, "3");
+    expect_nothing(&b);
+}
+
 static void test_old_version_with_equal_message_ids_gets_distinct_ones(void **state)
 {
     (void)state;
@@ -460,6 +545,8 @@ int main(void)
         TEST(test_temporary_destinations_count_as_client_state),
         TEST(test_error_follows_the_earlier_receipts),
         TEST(test_commit_after_unsubscribe_settles_the_message),
+        TEST(test_ack_in_a_transaction_frees_the_prefetch_until_an_abort),
+        TEST(test_open_transaction_can_ack_after_unsubscribe),
         TEST(test_old_version_with_equal_message_ids_gets_distinct_ones),
         TEST(test_subscription_without_its_binding_is_completed),
         TEST(test_shared_subscription_with_a_consumer_is_not_replaced),
@@ -468,6 +555,7 @@ int main(void)
         TEST(test_receipt_waits_for_a_quorum),
         TEST(test_abort_after_unsubscribe_waits_for_earlier_acks),
         TEST(test_stopping_node_sends_pending_receipts),
+        TEST(test_full_disk_delays_a_sender_but_not_a_consumer),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
