@@ -411,6 +411,11 @@ static void apply_state(struct amqp1_delivery *d, uint64_t transaction_id, enum 
         l->consumer->planned++;
         if (is_settled)
             settle_endpoint(d, 0);
+        if (l->consumer->planned == PREFETCH_MAX) /* The receiver would deliver nothing more. */
+            amqp1_link_fail(
+                l, "amqp:resource-limit-exceeded",
+                "open transactions must settle fewer than %d messages of a link; commit more often",
+                PREFETCH_MAX);
     }
 }
 
