@@ -482,6 +482,7 @@ bool amqp1_adopt(struct amqp1_frontend *f, struct connection *base, const void *
         return false;
     memset((char *)c + sizeof(*base), 0, sizeof(*c) - sizeof(*base));
     base->protocol = &protocol;
+    base->session.frontend = "amqp-1.0";
     c->frontend = f;
     c->slot_bytes = AMQP1_DELIVERY_BYTES;
     list_init(&c->requests);

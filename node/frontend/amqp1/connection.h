@@ -107,6 +107,7 @@ struct amqp1_session {
     pn_session_t *pn;
     uint16_t channel;
     bool is_ending, has_remote_end;
+    bool has_abandoned; /* A link has ended with deliveries that the client had not settled. */
     struct list links;
 
     struct publisher *publisher; /* NULL before the first message. */
@@ -230,6 +231,9 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
  * possibly immediately. It may fail the link instead. */
 void amqp1_link_resolve(struct amqp1_link *l, const struct amqp1_field *terminus,
                         const struct amqp1_field *capabilities, void (*resolved)(struct amqp1_link *l));
+/* For a terminus whose messages are deleted with the link. Returns false, and fails the link, if the client
+ * has asked to keep it for longer. */
+bool amqp1_link_check_expiry(struct amqp1_link *l);
 /* Bracket a call of destination.h, during which the connection's input is held. amqp1_link_resume returns
  * NULL if it has failed the link because of `status`. */
 struct destination_req *amqp1_link_suspend(struct amqp1_link *l);

@@ -147,7 +147,6 @@ static void publish(struct amqp1_link *l, pn_delivery_t *d, struct publication *
     struct pending_message *m = memory_alloc(sizeof(*m));
     *m = (struct pending_message){
         .link = l, .pn = d, .is_for_exchange = l->destination.kind == DESTINATION_EXCHANGE};
-    publication->is_mandatory |= m->is_for_exchange && !l->is_presettled;
     list_push(&s->pending, &m->node);
     l->pending++;
     c->pending_messages++;
@@ -190,6 +189,9 @@ static void send_imported(struct amqp1_link *l, pn_delivery_t *d)
     amqp1_import_add_header(import, destination_origin(l->connection->destinations, &l->destination));
     struct publication publication = {.record = import->record, .delay_ms = import->delay_ms};
     destination_route(&l->destination, &publication);
+    /* The client learns of a missing route from the transfer's outcome or from the commit. */
+    publication.is_mandatory |=
+        l->destination.kind == DESTINATION_EXCHANGE && (!l->is_presettled || l->transaction_id != 0);
     if (l->transaction_id != 0)
         amqp1_transaction_send(l, d, &publication);
     else

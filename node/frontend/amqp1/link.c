@@ -10,6 +10,11 @@
 
 /* ---- attach ---- */
 
+static pn_terminus_t *own_terminus(struct amqp1_link *l)
+{
+    return l->kind == AMQP1_OUTGOING ? pn_link_source(l->pn) : pn_link_target(l->pn);
+}
+
 void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
 {
     struct amqp1_connection *c = s->connection;
@@ -55,6 +60,9 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
     /* Proton takes a terminus without an address for a missing one. */
     if (frame->fields[ATTACH_SOURCE].code != 0)
         pn_terminus_set_type(pn_link_source(l->pn), PN_SOURCE);
+    /* Links cannot be resumed, so only a durable subscription outlives its link. */
+    pn_terminus_set_expiry_policy(own_terminus(l), PN_EXPIRE_WITH_LINK);
+    pn_terminus_set_timeout(own_terminus(l), 0);
     pn_link_set_snd_settle_mode(l->pn, pn_link_remote_snd_settle_mode(l->pn));
     if (is_outgoing)
         amqp1_outgoing_attach(l, frame);
@@ -62,9 +70,19 @@ void amqp1_link_attach(struct amqp1_session *s, const struct amqp1_frame *frame)
         amqp1_incoming_attach(l, frame);
 }
 
-static pn_terminus_t *own_terminus(struct amqp1_link *l)
+bool amqp1_link_check_expiry(struct amqp1_link *l)
 {
-    return l->kind == AMQP1_OUTGOING ? pn_link_source(l->pn) : pn_link_target(l->pn);
+    pn_terminus_t *wanted =
+        l->kind == AMQP1_OUTGOING ? pn_link_remote_source(l->pn) : pn_link_remote_target(l->pn);
+    pn_expiry_policy_t policy = pn_terminus_get_expiry_policy(wanted);
+    /* Clients send session-end, the protocol's default, without meaning it. */
+    if ((policy == PN_EXPIRE_WITH_LINK || policy == PN_EXPIRE_WITH_SESSION) &&
+        pn_terminus_get_timeout(wanted) == 0)
+        return true;
+    amqp1_link_fail(l, "amqp:not-implemented",
+                    "this terminus and its messages end with the link; use the expiry-policy link-detach "
+                    "without a timeout, a named queue, or a durable subscription");
+    return false;
 }
 
 struct destination_req *amqp1_link_suspend(struct amqp1_link *l)
@@ -111,6 +129,8 @@ void amqp1_link_resolve(struct amqp1_link *l, const struct amqp1_field *terminus
     bool is_topic =
         amqp1_field_has(capabilities, "topic") || amqp1_field_has(capabilities, "temporary-topic");
     if (amqp1_field_number(&terminus[TERMINUS_DYNAMIC]) != 0) {
+        if (!amqp1_link_check_expiry(l))
+            return;
         l->resolved = resolved;
         destination_create_temporary(l->connection->destinations, amqp1_link_suspend(l),
                                      is_topic ? DESTINATION_TEMPORARY_TOPIC : DESTINATION_TEMPORARY_QUEUE,

@@ -12,6 +12,7 @@
 #define SELECTOR_FILTER      UINT64_C(0x0000468C00000004)
 #define NO_LOCAL_FILTER      UINT64_C(0x0000468C00000003)
 #define STREAM_OFFSET_FILTER "rabbitmq:stream-offset-spec"
+#define LATE_OUTCOME         "a message was acknowledged after its link had ended; receive it again"
 
 enum { DISPOSITION_ROLE, DISPOSITION_FIRST, DISPOSITION_LAST, DISPOSITION_SETTLED, DISPOSITION_STATE };
 enum { FLOW_CREDIT = 6, FLOW_PROPERTIES = 10 };
@@ -458,13 +459,20 @@ void amqp1_outgoing_disposition(struct amqp1_session *s, const struct amqp1_fram
     uint64_t transaction_id = amqp1_transaction_of_state(&state);
     enum message_outcome outcome = outcome_of(&state);
     const char *error = error_of(&state, text);
-    for (pn_event_t *event; (event = amqp1_next_event(c, PN_DELIVERY)) != NULL;) {
+    uint64_t unknown =
+        (uint32_t)(amqp1_field_number(&fields[last]) - amqp1_field_number(&fields[DISPOSITION_FIRST])) +
+        UINT64_C(1);
+    for (pn_event_t *event; (event = amqp1_next_event(c, PN_DELIVERY)) != NULL; unknown--) {
         struct amqp1_delivery *d = pn_delivery_get_context(pn_event_delivery(event));
         if (d != NULL)
             apply_state(d, transaction_id, outcome, error);
         else
-            amqp1_transaction_doom(c, transaction_id, "a message was acknowledged after its link had failed");
+            amqp1_transaction_doom(c, transaction_id, LATE_OUTCOME);
     }
+    /* Proton forgets the deliveries of a freed link, like those that are settled. Only the latter may be
+     * named again without harm. */
+    if (unknown > 0 && s->has_abandoned)
+        amqp1_transaction_doom(c, transaction_id, LATE_OUTCOME);
 }
 
 /* ---- attach ---- */
@@ -546,8 +554,9 @@ static void on_subscribed(struct destination_req *req, int status)
         pn_terminus_set_type(source, PN_SOURCE);
         pn_terminus_set_address(source, address);
         pn_terminus_set_durability(source, PN_DELIVERIES);
-        pn_terminus_set_expiry_policy(source, PN_EXPIRE_NEVER);
     }
+    if (k->options.is_durable && !l->is_dynamic)
+        pn_terminus_set_expiry_policy(pn_link_source(l->pn), PN_EXPIRE_NEVER);
     if (is_stream ? s->selector != NULL : k->has_stream_start) {
         amqp1_link_fail(l, "amqp:not-implemented",
                         is_stream ? "a selector does not apply to a stream"
@@ -583,6 +592,8 @@ static void subscribe(struct amqp1_link *l)
             amqp1_link_fail(l, "amqp:not-implemented", "the no-local filter applies only to a topic");
             return;
         }
+    } else if (!o->is_durable && !amqp1_link_check_expiry(l)) {
+        return;
     }
     if ((o->is_durable || o->is_shared) && o->name == NULL)
         amqp1_link_fail(l, "amqp:invalid-field",
@@ -717,6 +728,7 @@ void amqp1_outgoing_stop(struct amqp1_link *l)
         if (d->pn != NULL) {
             pn_delivery_set_context(d->pn, NULL);
             k->abandoned++;
+            l->session->has_abandoned = true;
             l->connection->deliveries++;
         }
         d->pn = NULL;

@@ -433,7 +433,7 @@ static void list_consumers(struct api_call *call)
         BOOLEAN("hidden", OPTIONAL,                                                                          \
                 "True for another user's client, unless the caller may describe the cluster."),              \
         INTEGER("node", OPTIONAL, "The node that serves the client."),                                       \
-        STRING("protocol", OPTIONAL, "native, kafka, amqp, sqs, nats, stomp, pulsar or http."),              \
+        STRING("protocol", OPTIONAL, "native, kafka, amqp, amqp-1.0, sqs, nats, stomp, pulsar or http."),    \
         STRING("user", OPTIONAL, "The client's user."),                                                      \
         STRING("peer", OPTIONAL,                                                                             \
                "The client's host and port. For requests, the port is that of one of them."),                \

@@ -166,7 +166,7 @@ static const struct field connections_parameters[] = {
 static const struct field connection_fields[] = {
     STRING("id", REQUIRED, "An id that is not used again."),
     INTEGER("node", REQUIRED, "The node to which the client is connected."),
-    STRING("protocol", REQUIRED, "native, kafka, amqp, sqs, nats, stomp or pulsar."),
+    STRING("protocol", REQUIRED, "native, kafka, amqp (0-9-1), amqp-1.0, sqs, nats, stomp or pulsar."),
     STRING("listener", REQUIRED, "The listener's name."),
     STRING("peer", REQUIRED, "The client's host and port."),
     STRING("user", REQUIRED, "The client's user."),

@@ -1,6 +1,7 @@
 /* Tests the connections, links, limits and logins of AMQP 1.0 on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp1/connection.h"
+#include "node/service/monitor/clients.h"
 #include "node/service/queues/definitions.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/amqp_node.h"
@@ -364,6 +365,124 @@ static void test_shared_subscription_outlives_a_node_unless_it_had_the_last_cons
     }
 }
 
+static void declare_transaction(void)
+{
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+}
+
+static void commit(uint64_t id, const char *outcome)
+{
+    amqp1_wire_control(out, COORDINATOR, next_id++, id, false);
+    EXPECT(DISPOSITION, outcome);
+}
+
+static void test_acknowledgement_after_detach_fails_its_transaction(void **state)
+{
+    (void)state;
+    send_message("in");
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "in");
+    SEND(DETACH, "[Io]", RECEIVER, true);
+    EXPECT(DETACH, "closed=true]");
+    EXPECT(DISPOSITION, "role=false, first=0, settled=true"); /* It may cross the acknowledgement. */
+    declare_transaction();
+    amqp1_wire_accept(out, 0, 1);
+    commit(1, "amqp:transaction:rollback");
+    assert_int_equal(ready_messages(), 1);
+
+    amqp1_wire_attach(out, OTHER, true, "q");
+    amqp1_wire_flow(out, OTHER, 0, 1, false);
+    EXPECT(TRANSFER, "in");
+    declare_transaction();
+    amqp1_wire_accept(out, 1, 2);
+    commit(2, "state=@accepted");
+}
+
+static void test_repeated_acknowledgement_does_not_fail_its_transaction(void **state)
+{
+    (void)state;
+    send_message("in");
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_flow(out, RECEIVER, 0, 1, false);
+    EXPECT(TRANSFER, "in");
+    declare_transaction();
+    amqp1_wire_accept(out, 0, 1);
+    amqp1_client_expect_nothing(c, 50);
+    amqp1_wire_accept(out, 0, 1);
+    commit(1, "state=@accepted");
+}
+
+static void test_message_that_an_exchange_cannot_route_fails_its_transaction(void **state)
+{
+    (void)state;
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/key");
+    amqp1_wire_attach(out, OTHER + 1, false, "topic://nobody");
+    for (uint64_t id = 1; id <= 3; id++) {
+        if (id == 3)
+            amqp_client_bind(&node.client, "q", "amq.direct", "key");
+        declare_transaction();
+        amqp1_wire_send(out, id == 2 ? OTHER + 1 : OTHER, next_id++, id, amqp_text_of("m"));
+        EXPECT(DISPOSITION, "outcome=@accepted");
+        commit(id, id == 1 ? "amqp:transaction:rollback" : "state=@accepted");
+    }
+    assert_int_equal(ready_messages(), 1);
+}
+
+static void test_expiry_of_terminus_is_corrected_or_rejected(void **state)
+{
+    static const struct {
+        bool receives;
+        const char *address; /* NULL for a dynamic terminus. */
+        uint32_t durable;
+        const char *policy;
+        uint32_t timeout;
+        const char *applied; /* NULL if the link is rejected. */
+    } cases[] = {
+        {true, "q", 0, "never", 77, "link-detach"},
+        {false, "q", 0, "never", 77, "link-detach"},
+        {true, "topic://t", 0, "session-end", 0, "link-detach"},
+        {true, "topic://t", 2, "link-detach", 77, "never"},
+        {true, NULL, 0, "session-end", 0, "link-detach"},
+        {true, "topic://t", 0, "never", 0, NULL},
+        {true, "topic://t", 0, "link-detach", 77, NULL},
+        {true, NULL, 2, "never", 0, NULL},
+        {false, NULL, 0, "connection-close", 0, NULL},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        restart(0);
+        if (cases[i].receives)
+            SEND(ATTACH, "[SIonnDL[SIsIo]DL[]]", "expiring", OTHER, true, D(SOURCE), cases[i].address,
+                 cases[i].durable, cases[i].policy, cases[i].timeout, cases[i].address == NULL, D(TARGET));
+        else
+            SEND(ATTACH, "[SIonnDL[]DL[SIsIo]nnI]", "expiring", OTHER, false, D(SOURCE), D(TARGET),
+                 cases[i].address, cases[i].durable, cases[i].policy, cases[i].timeout,
+                 cases[i].address == NULL, 0);
+        if (cases[i].applied == NULL) {
+            EXPECT(DETACH, "expiry-policy");
+            continue;
+        }
+        EXPECT(ATTACH, cases[i].applied);
+        assert_null(strstr(c->text, "timeout=77"));
+    }
+}
+
+static void test_list_of_clients_shows_the_version(void **state)
+{
+    unsigned old = 0, new = 0;
+    (void)state;
+    LIST_FOR_EACH (item, &node.cluster.nodes[0]->server.service->clients) {
+        const char *protocol = LIST_ITEM(item, struct client_entry, node)->session->frontend;
+        old += strcmp(protocol, "amqp") == 0;
+        new += strcmp(protocol, "amqp-1.0") == 0;
+    }
+    assert_int_not_equal(old, 0);
+    assert_int_equal(new, 1);
+}
+
 static void test_rejected_message_fails_its_transaction(void **state)
 {
     struct bytes garbage = {0};
@@ -689,6 +808,11 @@ int main(void)
         ON_ONE_NODE(test_transaction_takes_more_messages_than_one_credit),
         ON_THREE_NODES(test_shared_subscription_ends_with_its_last_consumer),
         ON_THREE_NODES(test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer),
+        ON_ONE_NODE(test_acknowledgement_after_detach_fails_its_transaction),
+        ON_ONE_NODE(test_repeated_acknowledgement_does_not_fail_its_transaction),
+        ON_ONE_NODE(test_message_that_an_exchange_cannot_route_fails_its_transaction),
+        ON_ONE_NODE(test_expiry_of_terminus_is_corrected_or_rejected),
+        ON_ONE_NODE(test_list_of_clients_shows_the_version),
         ON_ONE_NODE(test_rejected_message_fails_its_transaction),
         ON_ONE_NODE(test_link_that_fails_while_a_message_waits_fails_its_transaction),
         ON_ONE_NODE(test_transactional_acquisition_is_rejected),
