@@ -189,7 +189,7 @@
     X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a moment of the window needs")                      \
     X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \
-    X(QUEUE_TXN_ACKS_LOST, "an election undoes the acknowledgement of a committed transaction")              \
+    X(QUEUE_TXN_ACKS_LOST, "the end of a consumer undoes its acknowledgement in a committed transaction")    \
     X(CONSUMER_SELECTOR_IGNORED, "a consumer gets a message that its selector excludes")                     \
     X(KEY_AFFINITY_IGNORED, "two consumers hold messages of one key although they asked for affinity")       \
     X(AMQP1_ACCEPTED_EARLY, "an AMQP 1.0 transfer is accepted before it is stored")                          \
