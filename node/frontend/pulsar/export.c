@@ -81,42 +81,14 @@ static void append_item(struct bytes *batch, const Pulsar__BatchItem *item)
     pulsar__batch_item__pack(item, out + 4);
 }
 
-/* Sends the message at its id's index of a batch, whose earlier messages are empty and acknowledged. */
-static bool send_in_batch(struct pulsar_connection *c, Pulsar__Delivery delivery, Pulsar__Metadata m,
-                          const void *payload)
-{
-    size_t index = (size_t)delivery.id->batch_index;
-    struct bytes batch = {0};
-    Pulsar__BatchItem item = PULSAR__BATCH_ITEM__INIT;
-    for (size_t i = 0; i < index; i++)
-        append_item(&batch, &item);
-    item.payload_size = (int32_t)m.uncompressed_size;
-    item.properties = m.properties;
-    item.n_properties = m.n_properties;
-#define MOVE(field) item.has_##field = m.has_##field, item.field = m.field, m.has_##field = false
-    MOVE(key), MOVE(key_is_base64), MOVE(ordering_key), MOVE(event_time_ms), MOVE(value_is_null);
-#undef MOVE
-    item.has_sequence_id = true;
-    item.sequence_id = m.sequence_id;
-    append_item(&batch, &item);
-    if (m.uncompressed_size > 0)
-        bytes_append(&batch, payload, m.uncompressed_size);
-    m.n_properties = 0;
-    m.has_batch_size = true;
-    m.batch_size = (int32_t)index + 1;
-    m.uncompressed_size = (uint32_t)batch.size;
-    delivery.n_ack_set = index / 64 + 1;
-    delivery.ack_set = memory_zalloc(delivery.n_ack_set * sizeof *delivery.ack_set);
-    delivery.ack_set[index / 64] = (int64_t)(UINT64_C(1) << index % 64);
-    bool fits =
-        pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, &delivery, &m, batch.data, batch.size);
-    free(delivery.ack_set);
-    bytes_close(&batch);
-    return fits;
-}
+struct exported {
+    Pulsar__Metadata metadata; /* The caller frees its `properties`, and `key`. */
+    const unsigned char *payload;
+    unsigned char version[PULSAR_VERSION_SIZE];
+    char omitted[24], *key;
+};
 
-bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
-                          const Pulsar__Delivery *delivery, const struct record *record)
+static void export_record(const struct pulsar_topic *topic, const struct record *record, struct exported *e)
 {
     Pulsar__Metadata m = PULSAR__METADATA__INIT;
     const struct record_header *producer = message_header(record, HEADER_PULSAR_PRODUCER);
@@ -129,7 +101,6 @@ bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic
     m.has_deliver_at_ms = m.deliver_at_ms != 0;
     m.has_value_is_null = m.value_is_null = record->value == NULL;
 
-    unsigned char version_bytes[PULSAR_VERSION_SIZE];
     int64_t version = number_or(record, HEADER_PULSAR_SCHEMA, -1);
     size_t prefix = 0;
     if (record->value_size >= PULSAR_AVRO_PREFIX_SIZE && record->value[0] == 0 &&
@@ -137,21 +108,90 @@ bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic
         version = load_be32(record->value + 1);
         prefix = PULSAR_AVRO_PREFIX_SIZE;
     }
-    store_be64(version_bytes, (uint64_t)version);
+    store_be64(e->version, (uint64_t)version);
     m.has_schema_version = version >= 0;
-    m.schema_version = field_of(version_bytes, sizeof version_bytes);
+    m.schema_version = field_of(e->version, sizeof e->version);
     m.has_uncompressed_size = true;
     m.uncompressed_size = (uint32_t)(record->value_size - prefix);
 
-    char count[24], *key = export_keys(record, &m);
-    export_properties(record, &m, count);
-    const unsigned char *payload = prefix > 0 ? record->value + prefix : record->value;
-    bool fits = delivery->id->batch_index > 0
-                    ? send_in_batch(c, *delivery, m, payload)
-                    : pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &m, payload,
-                                          m.uncompressed_size);
+    e->key = export_keys(record, &m);
+    export_properties(record, &m, e->omitted);
+    e->payload = prefix > 0 ? record->value + prefix : record->value;
+    e->metadata = m;
+}
+
+void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *topic,
+                      const struct record *record, size_t index)
+{
+    struct exported e;
+    export_record(topic, record, &e);
+    Pulsar__Metadata *m = &e.metadata;
+    Pulsar__BatchItem item = PULSAR__BATCH_ITEM__INIT;
+    for (; batch->size < index; batch->size++)
+        append_item(&batch->items, &item);
+    item.payload_size = (int32_t)m->uncompressed_size;
+    item.properties = m->properties;
+    item.n_properties = m->n_properties;
+    m->n_properties = 0;
+#define MOVE(field) item.has_##field = m->has_##field, item.field = m->field, m->has_##field = false
+    MOVE(key), MOVE(key_is_base64), MOVE(ordering_key), MOVE(event_time_ms), MOVE(value_is_null);
+#undef MOVE
+    item.has_sequence_id = true;
+    item.sequence_id = m->sequence_id;
+    append_item(&batch->items, &item);
+    if (m->uncompressed_size > 0)
+        bytes_append(&batch->items, e.payload, m->uncompressed_size);
+    batch->size++;
+    if (batch->records++ == 0)
+        pulsar__metadata__pack(m, bytes_extend(&batch->metadata, pulsar__metadata__get_packed_size(m)));
+    while (batch->ack_set.size / sizeof(int64_t) <= index / 64)
+        bytes_append(&batch->ack_set, &(int64_t){0}, sizeof(int64_t));
+    ((uint64_t *)(void *)batch->ack_set.data)[index / 64] |= UINT64_C(1) << index % 64;
+    free(m->properties);
+    free(e.key);
+}
+
+bool pulsar_batch_send(struct pulsar_batch *batch, struct pulsar_connection *c, Pulsar__Delivery delivery)
+{
+    Pulsar__Metadata *m = pulsar__metadata__unpack(NULL, batch->metadata.size, batch->metadata.data);
+    bool fits = m != NULL;
+    if (fits) {
+        m->has_batch_size = true;
+        m->batch_size = (int32_t)batch->size;
+        m->uncompressed_size = (uint32_t)batch->items.size;
+        delivery.n_ack_set = batch->ack_set.size / sizeof(int64_t);
+        delivery.ack_set = (int64_t *)(void *)batch->ack_set.data;
+        fits = pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, &delivery, m, batch->items.data,
+                                   batch->items.size);
+        pulsar__metadata__free_unpacked(m, NULL);
+    }
+    c->frontend->counters[PULSAR_DELIVERIES] += fits ? batch->records : 0;
+    pulsar_batch_clear(batch);
+    return fits;
+}
+
+void pulsar_batch_clear(struct pulsar_batch *batch)
+{
+    bytes_close(&batch->items);
+    bytes_close(&batch->metadata);
+    bytes_close(&batch->ack_set);
+    *batch = (struct pulsar_batch){0};
+}
+
+bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
+                          const Pulsar__Delivery *delivery, const struct record *record)
+{
+    if (delivery->id->batch_index > 0) {
+        struct pulsar_batch batch = {0};
+        pulsar_batch_add(&batch, topic, record, (size_t)delivery->id->batch_index);
+        return pulsar_batch_send(&batch, c, *delivery);
+    }
+    struct exported e;
+    export_record(topic, record, &e);
+    bool fits = pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &e.metadata, e.payload,
+                                    e.metadata.uncompressed_size);
     c->frontend->counters[PULSAR_DELIVERIES] += fits;
-    free(m.properties);
-    free(key);
+    free(e.metadata.properties);
+    free(e.key);
     return fits;
 }

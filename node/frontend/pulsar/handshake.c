@@ -138,3 +138,9 @@ void pulsar_renew_login(struct pulsar_connection *c, const Pulsar__Auth *respons
     if (response->credentials != NULL)
         log_in(c, response->credentials->method, response->credentials->data);
 }
+
+bool pulsar_is_go_client(const struct pulsar_connection *c)
+{
+    const char *client = c->base.session.client_id;
+    return strstr(client, "Pulsar-Go") != NULL || strstr(client, "Pulsar Go") != NULL;
+}

@@ -8,7 +8,7 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
-enum { OWN_HEADERS_MAX = 8, NUMBER_SIZE = 24 };
+enum { OWN_HEADERS_MAX = 9, NUMBER_SIZE = 24 };
 
 #define MALFORMED "the message is malformed, or has too many properties"
 
@@ -61,7 +61,8 @@ struct importer {
     struct sequencer *sequencer;
     const Pulsar__Metadata *metadata;
     bool is_compacted;
-    struct arena arena; /* Holds what one message needs. */
+    uint32_t batch_size; /* Not 0 for the first record of a batch. */
+    struct arena arena;  /* Holds what one message needs. */
     struct bytes value;
     struct record_header *headers;
     struct record record;
@@ -139,9 +140,10 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
     if (im->headers == NULL)
         return MALFORMED;
     im->number_count = 0;
-    im->record = (struct record){.value = item->value_is_null ? NULL : payload,
-                                 .value_size = item->value_is_null ? 0 : size,
-                                 .headers = im->headers};
+    /* Pulsar's compaction deletes a key whose value is empty, and some clients cannot send null. */
+    bool is_null = item->value_is_null || (im->is_compacted && size == 0);
+    im->record = (struct record){
+        .value = is_null ? NULL : payload, .value_size = is_null ? 0 : size, .headers = im->headers};
     for (size_t i = 0; i < item->n_properties; i++) {
         const Pulsar__Property *p = item->properties[i];
         const struct record_header h = {(const char *)data_of(p->key), p->key.len, data_of(p->value),
@@ -157,6 +159,8 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
     add_header(im, HEADER_PULSAR_PRODUCER, data_of(m->producer_name), m->producer_name.len);
     add_number(im, HEADER_PULSAR_SEQUENCE, item->sequence_id);
     add_number(im, HEADER_CREATED, m->publish_time_ms);
+    if (im->batch_size > 1)
+        add_number(im, HEADER_PULSAR_BATCH, im->batch_size);
     if (item->event_time_ms != 0)
         add_number(im, HEADER_PULSAR_EVENT_TIME, item->event_time_ms);
     if (m->deliver_at_ms > 0)
@@ -166,7 +170,7 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
     return sequencer_add(im->sequencer, &im->record) ? NULL : ""; /* The group has its reason already. */
 }
 
-static const char *import_batch(struct importer *im, struct reader *payload, uint64_t *last_id)
+static const char *import_batch(struct importer *im, struct reader *payload, struct pulsar_import *import)
 {
     for (int32_t i = 0; i < im->metadata->batch_size; i++) {
         arena_reset(&im->arena);
@@ -179,8 +183,14 @@ static const char *import_batch(struct importer *im, struct reader *payload, uin
             return MALFORMED;
         if (!item->has_sequence_id)
             item->sequence_id = im->metadata->sequence_id + (uint64_t)i;
-        if (item->sequence_id > *last_id)
-            *last_id = item->sequence_id;
+        if (item->sequence_id > import->last_id)
+            import->last_id = item->sequence_id;
+        im->batch_size = (uint32_t)i == import->skipped ? (uint32_t)(im->metadata->batch_size - i) : 0;
+        if (im->batch_size > 1 && import->stored_id >= 0 &&
+            item->sequence_id <= (uint64_t)import->stored_id) {
+            import->skipped++;
+            continue;
+        }
         const char *fault = import_message(im, item, bytes, (size_t)item->payload_size);
         if (fault != NULL)
             return fault;
@@ -189,9 +199,9 @@ static const char *import_batch(struct importer *im, struct reader *payload, uin
 }
 
 const char *pulsar_import(struct sequencer *s, const Pulsar__Metadata *m, const unsigned char *payload,
-                          size_t size, bool is_compacted, uint64_t *last_id)
+                          size_t size, struct pulsar_import *import)
 {
-    struct importer im = {.sequencer = s, .metadata = m, .is_compacted = is_compacted};
+    struct importer im = {.sequencer = s, .metadata = m, .is_compacted = import->is_compacted};
     const Pulsar__BatchItem only = {.n_properties = m->n_properties,
                                     .properties = m->properties,
                                     .has_key = m->has_key,
@@ -207,7 +217,7 @@ const char *pulsar_import(struct sequencer *s, const Pulsar__Metadata *m, const 
     reader_init(&reader, payload, size);
     arena_init(&im.arena, PULSAR_METADATA_MEMORY_MAX);
     const char *fault =
-        m->has_batch_size ? import_batch(&im, &reader, last_id) : import_message(&im, &only, payload, size);
+        m->has_batch_size ? import_batch(&im, &reader, import) : import_message(&im, &only, payload, size);
     arena_close(&im.arena);
     bytes_close(&im.value);
     return fault;

@@ -10,10 +10,13 @@
 #define HEADER_PULSAR_SEQUENCE   "flotilla-pulsar-sequence"
 #define HEADER_PULSAR_EVENT_TIME "flotilla-pulsar-event-time"
 #define HEADER_PULSAR_SCHEMA     "flotilla-pulsar-schema"
+/* On the first record of a producer's batch of several messages. It has their number. */
+#define HEADER_PULSAR_BATCH "flotilla-pulsar-batch"
 /* Present if the record's key is an ordering key. It has the message's key, which may be null. */
-#define HEADER_PULSAR_KEY    "flotilla-pulsar-key"
-#define HEADER_PULSAR_BINARY "flotilla-pulsar-binary-key" /* Present if the client sent the key as base64.   \
-                                                           */
+#define HEADER_PULSAR_KEY "flotilla-pulsar-key"
+#define HEADER_PULSAR_BINARY                                                                                 \
+    "flotilla-pulsar-binary-key" /* Present if the client sent the key as base64.                            \
+                                  */
 #define HEADER_OMITTED "flotilla-omitted-headers"
 
 /* A schema version is the registry's id, plus this unless the schema is Avro. It has 8 bytes on the wire. */
@@ -31,9 +34,17 @@ const char *pulsar_check_metadata(const Pulsar__Metadata *metadata);
 /* Writes exactly metadata->uncompressed_size bytes to `out`, or returns false. [any thread] */
 bool pulsar_expand(const Pulsar__Metadata *metadata, const unsigned char *data, size_t size,
                    unsigned char *out);
-/* Adds each message of an uncompressed payload to the sequencer's group, and raises `*last_id` to the highest
- * sequence id. Returns NULL, or why the group must fail. */
+
+struct pulsar_import {
+    bool is_compacted;
+    int64_t stored_id; /* A batch's leading messages up to this sequence id are left out, except its last. */
+    uint64_t last_id;  /* It is raised to the highest sequence id. */
+    uint32_t skipped;  /* The result: how many messages were left out. */
+};
+
+/* Adds the messages of an uncompressed payload to the sequencer's group. Returns NULL, or why the group must
+ * fail. */
 const char *pulsar_import(struct sequencer *s, const Pulsar__Metadata *metadata, const unsigned char *payload,
-                          size_t size, bool is_compacted, uint64_t *last_id);
+                          size_t size, struct pulsar_import *import);
 
 #endif

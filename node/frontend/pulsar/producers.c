@@ -30,11 +30,19 @@ struct pulsar_producer {
     struct sequencer *sequencer;
     struct fair_hold memory;
     struct list sends;
+    /* The last id of the name's previous producer, or -1. This producer's own ids prove nothing about single
+     * messages, because batches by key interleave them. */
+    int64_t inherited_id;
     Pulsar__ProducerSuccess success;
     unsigned char version[PULSAR_VERSION_SIZE];
-    bool is_open, is_closing, is_compacted, is_named;
+    bool is_new, is_open, is_closing, is_compacted, is_named;
     UT_hash_handle hh, by_name;
     char name[]; /* The topic, the partition, the user and the producer's name, which is `success.name`. */
+};
+
+struct send_state {
+    uint64_t highest_sequence_id;
+    uint32_t skipped; /* See struct pulsar_import. */
 };
 
 struct expansion {
@@ -96,21 +104,17 @@ void pulsar_producers_detach(struct pulsar_connection *c)
 
 static void send_receipt(struct pulsar_producer *p, const struct request *r, int64_t offset)
 {
+    const struct send_state *state = r->state;
+    offset = offset >= state->skipped ? offset - state->skipped : -1; /* The client adds the batch index. */
     Pulsar__MessageId id = pulsar_message_id(&p->topic, offset);
     Pulsar__SendReceipt receipt = PULSAR__SEND_RECEIPT__INIT;
     id.ledger = offset < 0 ? UINT64_MAX : id.ledger; /* Pulsar's id for a duplicate. */
     receipt.producer_id = p->id;
     receipt.sequence_id = r->correlation;
     receipt.has_highest_sequence_id = true;
-    receipt.highest_sequence_id = *(const uint64_t *)r->state;
+    receipt.highest_sequence_id = state->highest_sequence_id;
     receipt.id = &id;
     pulsar_send(p->connection, PULSAR__COMMAND__TYPE__SEND_RECEIPT, &receipt);
-}
-
-static bool is_go_client(const struct pulsar_connection *c)
-{
-    const char *client = c->base.session.client_id;
-    return strstr(client, "Pulsar-Go") != NULL || strstr(client, "Pulsar Go") != NULL;
 }
 
 /* After all other codes, a client reconnects and sends the message again until it times out. */
@@ -158,7 +162,7 @@ static void on_completed(void *data, const struct group_result *result)
     }
     /* No SEND_ERROR makes Go's client fail a message. It fails all pending ones, of which none is stored
      * after this one, if it cannot open the producer because of a quota. */
-    if (result->status != 0 && is_go_client(c)) {
+    if (result->status != 0 && pulsar_is_go_client(c)) {
         pulsar_note_dismissal(c, &c->producers->dismissal, p->id, result->message);
         dismiss(p);
         return;
@@ -185,15 +189,18 @@ static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pu
     struct connection *base = &p->connection->base;
     struct request *r = request_create(base, &p->sends, slice_none(), 0);
     r->correlation = send->sequence_id;
-    *(uint64_t *)request_state(r, sizeof(uint64_t)) = send->highest_sequence_id;
-    struct group_end end = {.id = send->sequence_id, .fingerprint = checksum};
+    struct send_state *state = request_state(r, sizeof *state);
+    struct pulsar_import import = {
+        .is_compacted = p->is_compacted, .stored_id = p->inherited_id, .last_id = send->sequence_id};
+    struct group_end end = {.fingerprint = checksum};
     if (fault == NULL) {
         size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
         request_hold(r, reader_left(&payload) + pulsar__metadata__get_packed_size(metadata) +
                             count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len));
-        fault = pulsar_import(p->sequencer, metadata, payload.at, reader_left(&payload), p->is_compacted,
-                              &end.id);
+        fault = pulsar_import(p->sequencer, metadata, payload.at, reader_left(&payload), &import);
     }
+    *state = (struct send_state){send->highest_sequence_id, import.skipped};
+    end.id = import.last_id;
     end.status = fault != NULL ? ERR_INVALID_ARGUMENT : 0;
     end.message = fault;
     sequencer_end_group(p->sequencer, &end);
@@ -306,6 +313,7 @@ static void on_opened(void *data, int status, const char *message, int64_t last_
     p->is_open = true;
     p->success.request_id = p->request_id;
     p->success.last_sequence_id = last_id;
+    p->inherited_id = p->is_new ? last_id : -1;
     p->success.has_ticket = true;
     p->success.ticket = ticket;
     pulsar_send(p->connection, PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS, &p->success);
@@ -397,6 +405,7 @@ void pulsar_producer_open(const struct pulsar_call *call, const struct topic_met
         return;
     }
     p->is_compacted = (topic->config.cleanup & TOPIC_CLEANUP_COMPACT) != 0;
+    p->is_new = !options.is_resending && options.ticket == 0;
     p->is_named = namesake == NULL;
     HASH_ADD(hh, c->producers->by_id, id, sizeof p->id, p);
     if (p->is_named)

@@ -108,4 +108,20 @@ Pulsar__Code pulsar_code_of(int status);
 bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record);
 
+bool pulsar_is_go_client(const struct pulsar_connection *c);
+
+/* Collects records of one producer's batch, to deliver them as one entry. It starts zeroed. */
+struct pulsar_batch {
+    struct bytes items, metadata; /* The metadata is packed, and is that of the first record. */
+    struct bytes ack_set;         /* Of int64_t. An index without a record is empty and acknowledged. */
+    size_t size, records;
+};
+
+/* `index` is at least batch->size. */
+void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *topic,
+                      const struct record *record, size_t index);
+/* Sends and clears a batch that has a record. Returns false if it is too large. */
+bool pulsar_batch_send(struct pulsar_batch *batch, struct pulsar_connection *c, Pulsar__Delivery delivery);
+void pulsar_batch_clear(struct pulsar_batch *batch);
+
 #endif

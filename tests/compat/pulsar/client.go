@@ -227,11 +227,15 @@ var features = map[string]func(test){
 	"readers": func(t test) {
 		ids := append(t.send(single, 0, 5), t.send(batched, 5, 10)...)
 		same(t.readAll(pulsar.EarliestMessageID(), false), span(0, 10))
-		// The client does not send a batch index, so only a consumer's id names a later message of a batch.
-		ids[7] = t.receive(t.consumer(pulsar.ConsumerOptions{}), 10)[7].ID()
-		for _, i := range []int{2, 5, 7} {
+		for _, i := range []int{2, 5, 7, 9} {
 			same(t.readAll(ids[i], false), span(i+1, 10))
 			same(t.readAll(ids[i], true), span(i, 10))
+		}
+		reader := must(t.client.CreateReader(pulsar.ReaderOptions{Topic: t.topic, StartMessageID: pulsar.EarliestMessageID(), ReceiverQueueSize: 2}))
+		ok(reader.Seek(ids[7]))
+		t.send(single, 10, 15)
+		for i := 8; i < 15; i++ {
+			same(values([]pulsar.Message{must(reader.Next(t.ctx))}), []int{i})
 		}
 	},
 	"seek": func(t test) {

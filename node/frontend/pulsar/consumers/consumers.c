@@ -43,6 +43,17 @@ struct consumer {
         int64_t entry;
         int32_t index;
     } start;
+
+    /* Go's reader sends no batch index, and drops the earlier messages itself. If it starts at a producer's
+     * batch, it therefore gets the offsets [entry, end) as one entry. */
+    struct {
+        int64_t entry, end;
+        bool is_undecided; /* `end` is unknown until the first delivery. */
+        struct pulsar_batch batch;
+        uint32_t advanced_permits;
+        struct topic_call last_id; /* If `has_last_id`, its response waits for `end`. */
+        bool has_last_id;
+    } first;
 };
 
 struct pulsar_consumers {
@@ -74,6 +85,7 @@ static void destroy(struct consumer *k)
     HASH_DEL(k->connection->consumers->by_id, k);
     list_remove(&k->paused);
     fair_hold_close(&k->memory);
+    pulsar_batch_clear(&k->first.batch);
     free(k);
 }
 
@@ -97,12 +109,19 @@ static void disconnect(struct consumer *k)
 
 /* ---- message ids ---- */
 
+static bool is_go_reader(const struct consumer *k)
+{
+    return !k->is_durable && pulsar_is_go_client(k->connection);
+}
+
 static Pulsar__MessageId id_of(const struct consumer *k, int64_t offset)
 {
     bool is_start = k->start.index > 0 && offset == k->start.entry + k->start.index;
-    Pulsar__MessageId id = pulsar_message_id(&k->topic, is_start ? k->start.entry : offset);
-    id.has_batch_index = is_start;
-    id.batch_index = is_start ? k->start.index : -1;
+    bool is_in_first = offset >= k->first.entry && offset < k->first.end;
+    int64_t entry = is_start ? k->start.entry : is_in_first ? k->first.entry : offset;
+    Pulsar__MessageId id = pulsar_message_id(&k->topic, entry);
+    id.has_batch_index = is_start || is_in_first;
+    id.batch_index = id.has_batch_index ? (int32_t)(offset - entry) : -1;
     return id;
 }
 
@@ -143,7 +162,9 @@ static void send_last_id(const struct consumer *k, const struct topic_call *call
 {
     Pulsar__LastIdResponse response = PULSAR__LAST_ID_RESPONSE__INIT;
     Pulsar__MessageId last = id_of(k, call->last_offset);
-    Pulsar__MessageId acknowledged = pulsar_message_id(&k->topic, call->offset - 1);
+    /* Clients compare the two, so a position behind transaction markers must not exceed the last message. */
+    Pulsar__MessageId acknowledged =
+        pulsar_message_id(&k->topic, min_i64(call->offset - 1, call->last_offset));
     response.request_id = call->id;
     response.last = &last;
     response.acknowledged = &acknowledged;
@@ -225,23 +246,76 @@ static void reject_oversized(struct consumer *k, int64_t offset)
     tidy(k);
 }
 
-static void on_deliver(void *data, const struct record *record, uint32_t redeliveries)
+/* Sends the record, or without one the first batch. Returns false if that has ended the consumer. */
+static bool deliver(struct consumer *k, const struct record *record, uint32_t redeliveries)
 {
-    struct consumer *k = data;
     struct pulsar_connection *c = k->connection;
     Pulsar__Delivery delivery = PULSAR__DELIVERY__INIT;
-    Pulsar__MessageId id = id_of(k, record->offset);
+    int64_t offset = record != NULL ? record->offset : k->first.entry;
+    Pulsar__MessageId id = record != NULL ? id_of(k, offset) : pulsar_message_id(&k->topic, offset);
     delivery.consumer_id = k->id;
     delivery.id = &id;
     delivery.has_redelivery_count = redeliveries > 0;
     delivery.redelivery_count = redeliveries;
     delivery.has_epoch = k->has_epoch;
     delivery.epoch = k->epoch;
-    if (!pulsar_send_delivery(c, &k->topic, &delivery, record)) {
-        reject_oversized(k, record->offset);
-    } else if (connection_output_full(&c->base)) {
+    if (record != NULL ? !pulsar_send_delivery(c, &k->topic, &delivery, record)
+                       : !pulsar_batch_send(&k->first.batch, c, delivery)) {
+        reject_oversized(k, offset);
+        return false;
+    }
+    if (connection_output_full(&c->base) && list_empty(&k->paused)) {
         topic_consumer_pause(k->source, true);
         list_push(&c->consumers->paused, &k->paused);
+    }
+    return true;
+}
+
+static void find_first_batch(struct consumer *k, const struct record *record)
+{
+    int64_t size;
+    k->first.is_undecided = false;
+    if (record->offset == k->first.entry &&
+        message_header_number(message_header(record, HEADER_PULSAR_BATCH), &size) && size > 1 &&
+        size <= PULSAR_BATCH_MESSAGES_MAX) {
+        k->first.end = record->offset + size;
+        k->first.advanced_permits = (uint32_t)size - 1;
+        topic_consumer_add_credit(k->source, k->first.advanced_permits);
+    }
+    if (k->first.has_last_id)
+        send_last_id(k, &k->first.last_id);
+}
+
+static void on_deliver(void *data, const struct record *record, uint32_t redeliveries)
+{
+    struct consumer *k = data;
+    struct pulsar_batch *batch = &k->first.batch;
+    if (k->first.is_undecided)
+        find_first_batch(k, record);
+    bool is_in_first = record->offset >= k->first.entry && record->offset < k->first.end;
+    size_t index = is_in_first ? (size_t)(record->offset - k->first.entry) : 0;
+    bool continues = is_in_first && index >= batch->size;
+    if (batch->records > 0 && !continues && !deliver(k, NULL, 0))
+        return;
+    if (!is_in_first) {
+        deliver(k, record, redeliveries);
+        return;
+    }
+    pulsar_batch_add(batch, &k->topic, record, index);
+    if (record->offset + 1 == k->first.end || batch->items.size > PULSAR_DELIVERY_MAX_BYTES)
+        deliver(k, NULL, 0);
+}
+
+/* The client keeps the last id, so that must be the id under which the message will arrive. */
+static void complete_last_id(struct consumer *k, const struct topic_call *call)
+{
+    if (!k->first.is_undecided || call->last_offset <= k->first.entry || call->offset > k->first.entry) {
+        send_last_id(k, call);
+    } else if (k->first.has_last_id) {
+        fail_call(k, call, ERR_QUEUE_LOADING, "the consumer is not ready; retry later");
+    } else {
+        k->first.last_id = *call;
+        k->first.has_last_id = true;
     }
 }
 
@@ -262,7 +336,7 @@ static void complete_call(struct consumer *k, const struct topic_call *call)
     } else if (call->kind == TOPIC_CHECK_ALONE) {
         unsubscribe(k, call->id, true);
     } else if (call->tag == PULSAR__COMMAND__TYPE__LAST_ID) {
-        send_last_id(k, call);
+        complete_last_id(k, call);
     } else if (call->tag == PULSAR__COMMAND__TYPE__STATS) {
         send_stats(k, call);
     } else {
@@ -332,6 +406,9 @@ static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct 
     }
     o->start = offset == INT64_MAX ? STREAM_START_NEXT : STREAM_START_OFFSET;
     o->start_at = max_i64(offset, 0);
+    k->first.entry = offset;
+    k->first.is_undecided =
+        is_go_reader(k) && !has_index && offset >= 0 && offset < INT64_MAX - PULSAR_BATCH_MESSAGES_MAX;
     if (has_index && id->batch_index <= BATCH_INDEX_MAX) {
         k->start.entry = (int64_t)id->entry;
         k->start.index = id->batch_index;
@@ -493,12 +570,21 @@ static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
 
 /* ---- other commands ---- */
 
+static void add_permits(struct consumer *k, uint32_t permits)
+{
+    uint32_t repaid = (uint32_t)min_u64(permits, k->first.advanced_permits);
+    k->first.advanced_permits -= repaid;
+    topic_consumer_add_credit(k->source, permits - repaid);
+}
+
 static void seek(struct consumer *k, const Pulsar__Seek *command)
 {
     struct topic_call call = {TOPIC_SEEK, command->request_id, PULSAR__COMMAND__TYPE__SEEK,
                               .is_time = command->id == NULL};
     call.position = call.is_time ? (int64_t)min_u64(command->publish_time_ms, INT64_MAX)
                                  : max_i64(first_offset_of(command->id), 0);
+    if (!call.is_time && is_go_reader(k) && call.position < INT64_MAX) /* See `first` in struct consumer. */
+        call.position = min_i64(call.position, max_i64((int64_t)command->id->entry, 0));
     if (call.is_time && !command->has_publish_time_ms)
         pulsar_send_error(k->connection, call.id, PULSAR__CODE__NOT_ALLOWED, "a seek needs an id or a time");
     else
@@ -538,7 +624,7 @@ void pulsar_consumers_execute(struct pulsar_connection *c, const Pulsar__Command
     switch (command->type) {
     case PULSAR__COMMAND__TYPE__FLOW:
         if ((k = find_consumer(c, command->flow->consumer_id)) != NULL)
-            topic_consumer_add_credit(k->source, command->flow->permits);
+            add_permits(k, command->flow->permits);
         break;
     case PULSAR__COMMAND__TYPE__ACK:
         acknowledge(c, command->ack);

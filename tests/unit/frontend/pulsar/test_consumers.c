@@ -605,6 +605,90 @@ static void test_last_id_skips_markers_and_aborted_records(void **state)
     assert_int_equal(last_id(a)->last->entry, 0);
     flow(a, 10);
     EXPECT(a, 0);
+    Pulsar__MessageId latest = id_of(INT64_MAX);
+    subscribe(b, reader_at(&latest), 0);
+    assert_int_equal(last_id(b)->acknowledged->entry, 0);
+}
+
+static void open_producer(struct pulsar_client *c, const char *topic)
+{
+    Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
+    producer.topic = PULSAR_TEXT(topic);
+    assert_non_null(call(c, TYPE(PRODUCER), &producer)->producer_success);
+}
+
+/* Sends one batch of empty messages with a key. */
+static void send_empty(struct pulsar_client *c, unsigned count)
+{
+    struct bytes payload = {0}, frame = {0};
+    Pulsar__BatchItem item = PULSAR__BATCH_ITEM__INIT;
+    item.has_key = true;
+    item.key = (ProtobufCBinaryData){1, (uint8_t[]){'k'}};
+    size_t size = pulsar__batch_item__get_packed_size(&item);
+    for (unsigned i = 0; i < count; i++) {
+        bytes_put_u32(&payload, (uint32_t)size);
+        pulsar__batch_item__pack(&item, bytes_extend(&payload, size));
+    }
+    pulsar_put_send(&frame, 0, 0, count, &payload);
+    pulsar_client_write(c, &frame);
+    bytes_close(&payload);
+    assert_non_null(receive(c)->send_receipt);
+}
+
+static void test_empty_value_in_a_compacted_topic_is_a_tombstone(void **state)
+{
+    uint8_t id[16];
+    (void)state;
+    local_nodes_connect(cluster, 0, &admin);
+    create_configured_topic(&admin, "table", 1, 3, "'cleanup.policy': 'compact'", id);
+    client_close(&admin);
+    for (unsigned i = 0; i < 2; i++) {
+        Pulsar__Subscribe s = reader_at(NULL);
+        s.topic = PULSAR_TEXT(i == 0 ? "table" : "t");
+        open_producer(&clients[i], s.topic);
+        send_empty(&clients[i], 1);
+        subscribe(&clients[i], s, 1);
+        expect_delivery(&clients[i], 0);
+        assert_int_equal(clients[i].frame.metadata->value_is_null, i == 0);
+    }
+}
+
+static void test_go_reader_gets_the_batch_at_its_start_as_one_entry(void **state)
+{
+    (void)state;
+    open_producer(b, "t");
+    send_empty(b, 3);
+    pulsar_client_close(a);
+    pulsar_client_connect(a, local_nodes_env(cluster, leader), PULSAR_TEST_PORT, NULL);
+    Pulsar__Connect connect = PULSAR__CONNECT__INIT;
+    connect.client_version = PULSAR_TEXT("Pulsar-Go-v0.20.0");
+    connect.has_protocol_version = true;
+    connect.protocol_version = 20;
+    assert_non_null(call(a, TYPE(CONNECT), &connect)->connected);
+    Pulsar__MessageId id = id_of(0);
+    subscribe(a, reader_at(&id), 0);
+    pulsar_client_send(a, TYPE(LAST_ID), &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT);
+    expect_silence(a);
+    flow(a, 1);
+    assert_int_equal(receive(a)->last_id_response->last->batch_index, 2);
+    assert_int_equal(expect_delivery(a, 0)->ack_set[0], 7);
+    assert_int_equal(a->frame.metadata->batch_size, 3);
+    send_empty(b, 2);
+    flow(a, 3); /* The batch has taken two of them in advance. */
+    EXPECT(a, 3);
+    assert_int_equal(last_id(a)->last->entry, 4);
+
+    id.has_batch_index = true;
+    id.batch_index = 1;
+    seek(a, &id, 0);
+    id = id_of(0);
+    subscribe(a, reader_at(&id), 10);
+    EXPECT(a, 0, 3, 4);
+    seek(a, NULL, INT64_MAX);
+    subscribe(a, reader_at(&id), 10);
+    assert_int_equal(last_id(a)->last->entry, 4); /* No delivery will come. */
+    subscribe(b, reader_at(&id), 10);
+    EXPECT(b, 0, 1, 2, 3, 4);
 }
 
 /* The sanitizers check this one. */
@@ -673,6 +757,8 @@ int main(void)
         TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
         TEST(test_client_cannot_declare_the_queue_of_a_readers_seek),
         TEST(test_last_id_skips_markers_and_aborted_records),
+        TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
+        TEST(test_go_reader_gets_the_batch_at_its_start_as_one_entry),
         TEST(test_node_stops_with_pending_requests),
         TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset),
     };

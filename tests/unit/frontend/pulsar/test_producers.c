@@ -204,6 +204,21 @@ static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **st
     expect_stored(3);
 }
 
+static void test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new(void **state)
+{
+    (void)state;
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    send_batch(&first, 0, 0, 3);
+    expect_receipt(&first, 0, 0);
+    open_producer(&second, 0);
+    send_batch(&second, 0, 0, 1);
+    send_batch(&second, 1, 1, 4);
+    expect_receipt(&second, 0, -1);
+    expect_receipt(&second, 1, 1);
+    expect_stored(5);
+}
+
 static void test_overtaken_producer_stays_fenced_after_a_reconnect(void **state)
 {
     open_cluster(*state);
@@ -456,6 +471,8 @@ int main(void)
         cmocka_unit_test_teardown(test_repetition_through_another_node_is_stored_once, tear_down),
         cmocka_unit_test_teardown(test_restarted_producer_loses_nothing_with_old_ids, tear_down),
         cmocka_unit_test_teardown(test_dedup_window_drops_old_ids_after_restart_of_all_nodes, tear_down),
+        cmocka_unit_test_teardown(test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new,
+                                  tear_down),
         cmocka_unit_test_prestate_setup_teardown(test_overtaken_producer_stays_fenced_after_a_reconnect, NULL,
                                                  tear_down, PULSAR_TEXT("")),
         cmocka_unit_test_prestate_setup_teardown(test_overtaken_producer_stays_fenced_after_a_reconnect, NULL,
