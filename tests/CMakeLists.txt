@@ -434,6 +434,9 @@ test(bench/features LONG HEAVY NEEDS bench_cluster ${PROGRAMS} COMMAND bench/fea
 test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
      COMMAND bench/backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)
 test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/nats/run --build ${BUILD} --seconds 0.3)
+foreach(name jms pulsar)
+  test(bench/${name} LONG HEAVY NEEDS ${PROGRAMS} sync_meter COMMAND bench/brokers/run ${name} --build ${BUILD} --seconds 0.3 --warm-up 0)
+endforeach()
 
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)

@@ -13,6 +13,7 @@ from secure import check
 
 install = maven("pulsar/server/pom.xml", "jars-pulsar-server", "pulsar-broker")
 START_TIMEOUT_S = 400
+QUICK_JVM = ("-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 OPENED = ["java.base/" + package for package in "java.io java.lang java.net java.nio java.util.zip jdk.internal.misc jdk.internal.platform "
           "sun.net sun.nio.ch".split()] + ["java.management/sun.management", "jdk.management/com.sun.management.internal"]
 SETTINGS = """clusterName=standalone
@@ -27,7 +28,9 @@ managedLedgerDefaultAckQuorum=1
 diskUsageThreshold=0.99
 diskUsageWarnThreshold=0.99
 loadBalancerEnabled=false
-brokerDeduplicationEnabled=true
+journalSyncData=true
+"""
+LIKE_FLOTILLA = """brokerDeduplicationEnabled=true
 acknowledgmentAtBatchIndexLevelEnabled=true
 defaultRetentionTimeInMinutes=60
 defaultRetentionSizeInMB=-1
@@ -36,19 +39,21 @@ brokerDeleteInactiveTopicsEnabled=false
 
 
 class PulsarServer:
-    """One node, which deduplicates and retains messages as Flotilla does. `environment` has PULSAR_URL."""
+    """One node, which syncs its journal, and by default deduplicates and retains messages as Flotilla does.
 
-    def __init__(self):
+    `environment` has PULSAR_URL. `variables` are for the server's process."""
+
+    def __init__(self, jvm_options=QUICK_JVM, variables=(), settings=LIKE_FLOTILLA):
         self.directory = tempfile.mkdtemp(prefix="flotilla-pulsar-")
         port, self.http_port = free_port(), free_port()
         self.environment = dict(os.environ, PULSAR_URL="pulsar://127.0.0.1:%d" % port)
         with open(os.path.join(self.directory, "standalone.conf"), "w") as file:
-            file.write(SETTINGS % (port, self.http_port))
+            file.write(SETTINGS % (port, self.http_port) + settings)
         with open(os.path.join(self.directory, "log"), "w") as log:
             self.process = subprocess.Popen(
-                ["java", "-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *("--add-opens=%s=ALL-UNNAMED" % name for name in OPENED),
+                ["java", *jvm_options, *("--add-opens=%s=ALL-UNNAMED" % name for name in OPENED),
                  "-cp", os.path.join(CACHE, "java", "jars-pulsar-server", "*"), "org.apache.pulsar.PulsarStandaloneStarter",
-                 "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, stdout=log, stderr=log)
+                 "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, env=os.environ | dict(variables), stdout=log, stderr=log)
         try:
             self.wait_until_ready()
         except BaseException:
