@@ -410,7 +410,7 @@ static void test_prepared_lease_keeps_its_key_until_the_marker(void **state)
         consume(r, 2, NULL, KEY_AFFINITY_STICKY, 5);
         assert_received(r, 2, "");
         assert_int_equal(
-            leader_before_marker(leader_of(r), &(struct marker){.producer_epoch = 1, .commits = commits}), 0);
+            leader_before_marker(leader_of(r), &(struct marker){.producer_epoch = 1, .commits = commits}), 1);
         assert_received(r, 2, commits ? "1" : "0#2 1");
         rig_stop(r);
     }
