@@ -1,6 +1,7 @@
 #include "node/frontend/pulsar/call.h"
 #include "node/frontend/pulsar/consumers/consumers.h"
 #include "node/service/addresses.h"
+#include "node/service/backup/backup_state.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -89,6 +90,16 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
                               call->topic.name, strlen(call->topic.name), topic);
 }
 
+uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct pulsar_topic *topic)
+{
+    const struct service *s = c->base.session.service;
+    const struct topic_meta *meta = metadata_topic(view_metadata(s), topic->name);
+    if (meta == NULL)
+        return topic->ledger;
+    /* The lineage of an older release has 64 random bits, and clients need a positive number. */
+    return (meta->partitions[0].raft_group_id + backup_state_lineage(s)) % INT64_MAX;
+}
+
 /* ---- the last step ---- */
 
 static void send_partitions(const struct pulsar_call *call, const struct topic_meta *topic)
@@ -118,6 +129,7 @@ static void execute(struct pulsar_call *call)
         fail_on_topic(call, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE, NULL);
         return;
     }
+    call->topic.ledger = pulsar_ledger(c, &call->topic);
     call->is_busy = true; /* The command may close the connection. */
     if (call->command->type == PULSAR__COMMAND__TYPE__PARTITIONS)
         send_partitions(call, topic);

@@ -16,6 +16,7 @@ enum { PULSAR_TOPIC_SIZE = 250, PULSAR_NAME_SIZE = 320 }; /* Both include the te
 struct pulsar_topic {
     char name[PULSAR_TOPIC_SIZE]; /* Ours. */
     uint32_t partition;
+    uint64_t ledger; /* From pulsar_ledger, once the topic is found. */
     bool has_suffix; /* False if the client has named no partition. `partition` is then 0. */
     /* True if the client decodes values with the Avro schemas of the registry; see pulsar_send_delivery. */
     bool reads_avro;
@@ -30,20 +31,21 @@ bool pulsar_topic_format(const char *name, char out[PULSAR_NAME_SIZE]);
 static inline Pulsar__MessageId pulsar_message_id(const struct pulsar_topic *topic, int64_t offset)
 {
     Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
+    id.ledger = topic->ledger;
     id.entry = (uint64_t)offset;
     id.has_partition = topic->has_suffix;
     id.partition = topic->has_suffix ? (int32_t)topic->partition : -1;
     return id;
 }
 
-/* Returns the offset that an id names: -1 for the earliest id, and INT64_MAX for the latest. A producer's
- * batch has the entry of its first record. */
-static inline int64_t pulsar_message_offset(const Pulsar__MessageId *id)
+/* Returns the offset that an id names: INT64_MAX for the latest id, and -1 for the earliest and for any id of
+ * another ledger. A producer's batch has the entry of its first record. */
+static inline int64_t pulsar_message_offset(const struct pulsar_topic *topic, const Pulsar__MessageId *id)
 {
     int64_t entry = (int64_t)id->entry, index = id->batch_index > 0 ? id->batch_index : 0;
-    if ((int64_t)id->ledger < 0 || entry < 0)
+    if (entry < 0 || (id->ledger != topic->ledger && id->ledger != INT64_MAX))
         return -1;
-    return id->ledger > 0 || entry > INT64_MAX - index ? INT64_MAX : entry + index;
+    return id->ledger == INT64_MAX || entry > INT64_MAX - index ? INT64_MAX : entry + index;
 }
 
 #endif

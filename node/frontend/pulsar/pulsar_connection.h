@@ -101,6 +101,13 @@ bool pulsar_report_dismissal(struct pulsar_connection *c, struct pulsar_dismissa
  * final error that Pulsar has no code for. */
 Pulsar__Code pulsar_code_of(int status);
 
+/* ---- call.c ---- */
+
+/* Returns the ledger of the ids in the topic that now has this name, or `topic->ledger` if there is none. It
+ * rises when offsets are used again: in a new topic of the name, and after a restore that can lose records.
+ */
+uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct pulsar_topic *topic);
+
 /* ---- export.c ---- */
 
 /* Sends any record as one message, which is no batch unless its id has a positive batch index. The caller

@@ -38,6 +38,7 @@ struct client {
     unsigned pending_count;
 
     Pulsar__Subscribe__Type type;
+    uint64_t ledger;
     int64_t processed_end;
     struct {
         bool is_set;
@@ -148,6 +149,7 @@ static void subscribe(struct client *c)
     request.topic = PULSAR_TEXT(OWN_TOPIC);
     request.subscription = PULSAR_TEXT("s");
     Pulsar__MessageId start = PULSAR__MESSAGE_ID__INIT;
+    start.ledger = c->ledger;
     start.entry = (uint64_t)c->processed_end;
     request.type = c->type;
     request.has_epoch = request.has_is_durable = true;
@@ -177,6 +179,7 @@ static void process_waiting(struct client *c)
     if (!c->waiting.is_set)
         return;
     c->waiting.is_set = false;
+    id.ledger = c->ledger;
     id.entry = (uint64_t)c->waiting.offset;
     ack.n_ids = 1;
     ack.ids = (Pulsar__MessageId *[]){&id};
@@ -205,6 +208,7 @@ static void on_delivery(struct client *c, const struct pulsar_frame *frame)
     const Pulsar__Delivery *delivery = frame->command->delivery;
     int64_t offset = (int64_t)delivery->id->entry;
     unsigned number = message_history_receive(h, TO_PULSAR, frame->payload, frame->payload_size, false);
+    c->ledger = delivery->id->ledger;
     note_offset(c, number, offset);
     message_history_count(h, "protocol_pulsar_deliveries");
     grant(c, 1);

@@ -629,7 +629,8 @@ static void test_planned_switchover_loses_nothing_and_continues_archive(void **s
     succeed(&other, "promoteStandby", "{}");
     await_switch(&other);
     assert_false(status_of(&other).is_final);
-    assert_int_not_equal(metadata_archive(cluster_metadata(other.nodes[0]->cluster))->lineage, 0);
+    assert_in_range(metadata_archive(cluster_metadata(other.nodes[0]->cluster))->lineage, 1,
+                    UINT64_C(1) << 44);
     expect_last_batch(&other, "next", 2 * RECORDS);
 }
 

@@ -131,7 +131,7 @@ static bool is_unacknowledged(const Pulsar__MessageId *id, size_t index)
 }
 
 /* Returns the offset of the first message that the id's ack set leaves, or else that of the id. */
-static int64_t first_offset_of(const Pulsar__MessageId *id)
+static int64_t first_offset_of(const struct consumer *k, const Pulsar__MessageId *id)
 {
     Pulsar__MessageId first = *id;
     for (size_t i = 0; i < id->n_ack_set && i < IDS_MAX / 64; i++) {
@@ -140,7 +140,7 @@ static int64_t first_offset_of(const Pulsar__MessageId *id)
             break;
         }
     }
-    return pulsar_message_offset(&first);
+    return pulsar_message_offset(&k->topic, &first);
 }
 
 /* ---- responses ---- */
@@ -227,6 +227,12 @@ static void unsubscribe(struct consumer *k, uint64_t request_id, bool is_forced)
 static void on_opened(void *data)
 {
     struct consumer *k = data;
+    if (pulsar_ledger(k->connection, &k->topic) != k->topic.ledger) { /* This node may have been behind. */
+        pulsar_send_error(k->connection, k->subscribe_request, PULSAR__CODE__NOT_READY,
+                          "the topic has been created again; retry");
+        destroy(k);
+        return;
+    }
     k->state = OPEN;
     pulsar_send_success(k->connection, k->subscribe_request);
 }
@@ -396,7 +402,9 @@ static const char *check_subscribe(const Pulsar__Subscribe *s)
 static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct topic_consumer_options *o)
 {
     const Pulsar__MessageId *id = s->is_durable ? NULL : s->start;
-    int64_t offset = id != NULL ? pulsar_message_offset(id) : s->starts_at_earliest ? -1 : INT64_MAX;
+    int64_t offset = id != NULL              ? pulsar_message_offset(&k->topic, id)
+                     : s->starts_at_earliest ? -1
+                                             : INT64_MAX;
     bool has_index = id != NULL && id->batch_index > 0 && offset >= 0 && offset < INT64_MAX;
     o->batch_offset = has_index ? (int64_t)id->entry : -1; /* Some clients leave the index out of a seek. */
     if (!s->is_durable && s->rollback_s > 0) {
@@ -469,7 +477,8 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                                              .subscription = s->is_durable ? k->subscription : NULL,
                                              .name = k->name,
                                              .reader_name = s->subscription,
-                                             .reader_id = s->consumer_id,
+                                             /* A seek must not apply to another ledger. */
+                                             .reader_id = s->consumer_id + topic->ledger,
                                              .partition = topic->partition,
                                              .sharing = types[s->type].sharing,
                                              .priority = s->priority_level > 0 ? -s->priority_level : 0,
@@ -498,8 +507,8 @@ void pulsar_subscription_create(struct pulsar_connection *c, const struct pulsar
 /* Only a producer's id has a batch. Returns 0 or an error. `budget` limits the messages of one command. */
 static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool is_cumulative, size_t *budget)
 {
-    int64_t offset = pulsar_message_offset(id);
-    if (k->start.index > 0 && (int64_t)id->entry == k->start.entry)
+    int64_t offset = pulsar_message_offset(&k->topic, id);
+    if (offset >= 0 && k->start.index > 0 && (int64_t)id->entry == k->start.entry)
         return topic_consumer_acknowledge(k->source, k->start.entry + k->start.index, is_cumulative);
     if (id->n_ack_set == 0 || offset < 0 || offset >= INT64_MAX - IDS_MAX)
         return topic_consumer_acknowledge(k->source, offset, is_cumulative);
@@ -562,7 +571,7 @@ static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
         return;
     }
     for (size_t i = 0; i < command->n_ids; i++) {
-        int64_t offset = pulsar_message_offset(command->ids[i]);
+        int64_t offset = pulsar_message_offset(&k->topic, command->ids[i]);
         if (offset < INT64_MAX)
             topic_consumer_redeliver(k->source, offset, offset + 1);
     }
@@ -582,7 +591,7 @@ static void seek(struct consumer *k, const Pulsar__Seek *command)
     struct topic_call call = {TOPIC_SEEK, command->request_id, PULSAR__COMMAND__TYPE__SEEK,
                               .is_time = command->id == NULL};
     call.position = call.is_time ? (int64_t)min_u64(command->publish_time_ms, INT64_MAX)
-                                 : max_i64(first_offset_of(command->id), 0);
+                                 : max_i64(first_offset_of(k, command->id), 0);
     if (!call.is_time && is_go_reader(k) && call.position < INT64_MAX) /* See `first` in struct consumer. */
         call.position = min_i64(call.position, max_i64((int64_t)command->id->entry, 0));
     if (call.is_time && !command->has_publish_time_ms)

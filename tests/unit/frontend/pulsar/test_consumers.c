@@ -1,4 +1,6 @@
 /* Tests Pulsar's subscriptions and readers on three simulated nodes. */
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/metadata_archive.h"
 #include "node/service/metadata_view.h"
 #include "proto/queue/message.h"
 #include "proto/queue/subscription_label.h"
@@ -21,19 +23,21 @@ static struct visitor visitor;
 static struct test_publisher publisher;
 static struct pulsar_client clients[2], *const a = &clients[0], *const b = &clients[1];
 static unsigned leader;
+static uint64_t ledger; /* Of the last delivery, or at first that of "t". */
 
 static int set_up(void **state)
 {
-    uint8_t id[16];
+    uint8_t t_id[16], id[16];
     (void)state;
     local_nodes_open_simulated(cluster, 1, 3, pulsar_enable);
     local_nodes_connect(cluster, 0, &admin);
-    create_topic(&admin, "t", 1, 3, id);
+    create_topic(&admin, "t", 1, 3, t_id);
     create_topic(&admin, "wide", 2, 3, id);
     leader = find_leader(&admin, "t", 0, 0) - 1;
     client_close(&admin);
     visitor_init(&visitor, cluster, (leader + 1) % 3, NULL);
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    ledger = metadata_topic_by_id(view_metadata(visitor.session.service), t_id)->partitions[0].raft_group_id;
     pulsar_client_open(a, cluster, (leader + 1) % 3);
     pulsar_client_open(b, cluster, (leader + 2) % 3);
     return 0;
@@ -109,6 +113,7 @@ static Pulsar__Subscribe reader_at(Pulsar__MessageId *start)
 static Pulsar__MessageId id_of(int64_t entry)
 {
     Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
+    id.ledger = entry == INT64_MAX ? INT64_MAX : ledger;
     id.entry = (uint64_t)entry;
     return id;
 }
@@ -138,6 +143,7 @@ static const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t 
     const Pulsar__Delivery *delivery = receive(c)->delivery;
     assert_non_null(delivery);
     assert_int_equal(delivery->id->entry, entry);
+    ledger = delivery->id->ledger;
     return delivery;
 }
 
@@ -691,6 +697,66 @@ static void test_go_reader_gets_the_batch_at_its_start_as_one_entry(void **state
     EXPECT(b, 0, 1, 2, 3, 4);
 }
 
+static void on_deleted(struct cluster_op *op)
+{
+    assert_int_equal(op->status, 0);
+    op->data = op;
+}
+
+static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **state)
+{
+    uint8_t topic_id[16];
+    struct cluster_op op = {0};
+    (void)state;
+    subscribe(a, reader_at(NULL), 10);
+    open_producer(b, "t");
+    publish(2);
+    EXPECT(a, 0, 1);
+    Pulsar__MessageId old = id_of(1);
+    cluster_delete_topic(visitor.session.service->cluster, &op, "t", 0, on_deleted);
+    AWAIT(op.data != NULL);
+    assert_non_null(receive(a)->close_consumer);
+    local_nodes_connect(cluster, 0, &admin);
+    create_topic(&admin, "t", 1, 3, topic_id);
+    find_leader(&admin, "t", 0, 0);
+    client_close(&admin);
+    publish(3);
+    subscribe(a, reader_at(&old), 10);
+    EXPECT(a, 0, 1, 2);
+    assert_true(ledger > old.ledger && last_id(a)->last->ledger == ledger);
+    close_consumer(a);
+
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 0, 1, 2);
+    assert_true(acknowledge_id(a, old, true));
+    redeliver(a, -1, 0);
+    EXPECT(a, 0, 1, 2);
+    seek(a, &old, 0);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 0, 1, 2);
+
+    struct bytes payload = {0}, frame = {0};
+    bytes_put_u32(&payload, 0);
+    pulsar_put_send(&frame, 0, 0, 0, &payload);
+    pulsar_client_write(b, &frame);
+    bytes_close(&payload);
+    assert_non_null(receive(b)->close_producer); /* Its receipt would have the old ledger. */
+    open_producer(b, "t");
+    send_empty(b, 1);
+    assert_int_equal(b->frame.command->send_receipt->id->ledger, ledger);
+}
+
+static void test_ids_from_before_a_restore_precede_all_messages(void **state)
+{
+    (void)state;
+    publish(2);
+    Pulsar__MessageId old = id_of(1);
+    ((struct archive_meta *)metadata_archive(view_metadata(visitor.session.service)))->lineage++;
+    subscribe(a, reader_at(&old), 10);
+    EXPECT(a, 0, 1);
+    assert_true(ledger > old.ledger);
+}
+
 /* The sanitizers check this one. */
 static void test_node_stops_with_pending_requests(void **state)
 {
@@ -759,6 +825,8 @@ int main(void)
         TEST(test_last_id_skips_markers_and_aborted_records),
         TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
         TEST(test_go_reader_gets_the_batch_at_its_start_as_one_entry),
+        TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
+        TEST(test_ids_from_before_a_restore_precede_all_messages),
         TEST(test_node_stops_with_pending_requests),
         TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset),
     };
