@@ -533,6 +533,16 @@ static const char *find_conflict(const struct served_queue *q, const Flotilla__Q
     return NULL;
 }
 
+static bool claims_unsettled(const struct served_queue *q, const Flotilla__QueueAttach *attach)
+{
+    for (size_t i = 0; i < attach->n_held; i++) {
+        const Flotilla__LeaseRange *held = attach->held[i];
+        if (queue_state_next_unsettled(q->state, held->first) < held->first + held->count)
+            return true;
+    }
+    return false;
+}
+
 /* Returns 0, or the error with which the attach fails. It may set `reason`. `h` is NULL for a new holder. */
 static int check_attach(const struct served_queue *q, const struct holder *h,
                         const Flotilla__QueueAttach *attach, const char **reason)
@@ -542,6 +552,11 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         return ERR_INVALID_ARGUMENT;
     if (attach->is_consumer && (q->state->flags & QUEUE_DOOMED) != 0 && unused_is_doomed(q))
         return ERR_UNKNOWN_QUEUE;
+    /* A seek may have evicted it, and its acknowledgements would then settle later deliveries. */
+    if (h == NULL && attach->is_evictable && claims_unsettled(q, attach)) {
+        *reason = "the consumer has lost its messages while it was unreachable; subscribe again";
+        return ERR_LEASE_LOST;
+    }
     if (h == NULL && hs->all.count >= HOLDERS_MAX)
         return ERR_OVERLOADED;
     /* The router repeats the request, so the result depends on whether the owner returns. */
@@ -633,11 +648,24 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
     holder_update(q, h);
 }
 
+static bool settles_any_delivery(const Flotilla__QueueSettle *settle)
+{
+    for (size_t i = 0; i < settle->n_settlements; i++)
+        for (size_t j = 0; j < settle->settlements[i]->n_ranges; j++)
+            if (settle->settlements[i]->ranges[j]->delivery == 0)
+                return true;
+    return false;
+}
+
 static void on_settle(struct served_queue *q, const struct holder *h, const struct holder_id *id,
                       const struct recipient *from, const Flotilla__QueueSettle *settle)
 {
     if (!settlements_are_valid(settle->settlements, settle->n_settlements)) {
         respond(q, from, ERR_INVALID_ARGUMENT, "a settlement has an unknown outcome or an invalid range");
+        return;
+    }
+    if (h == NULL && settles_any_delivery(settle)) { /* check_attach decides whether it still counts. */
+        respond(q, from, ERR_NOT_LEADER, "the holder is not attached");
         return;
     }
     struct queue_plan *plan = &q->leader->plan;

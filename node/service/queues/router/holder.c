@@ -600,6 +600,7 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
 {
     (void)payload;
     struct holder *h = container_of(req, struct holder, attach);
+    h->owner->has_dropped_settlements |= result->error == ERR_LEASE_LOST && !list_empty(&h->settlements);
     if (result->error == ERR_OVERLOADED && !h->was_attached) {
         fail(h, result->error, log_result_text(result));
     } else if (check_result(h, result)) {

@@ -30,7 +30,8 @@ struct holder_owner {
     char *selector; /* Owned by the receiver; may be NULL. */
     int32_t priority;
     bool is_topic_consumer;
-    uint64_t settle_position; /* Counts the holders' requests to settle. */
+    bool has_dropped_settlements; /* A leader has rejected a holder that came back with some. */
+    uint64_t settle_position;     /* Counts the holders' requests to settle. */
 
     void (*changed)(struct holder_owner *owner); /* Reports that holder_advance or a delivery may be due. */
     void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);

@@ -332,7 +332,7 @@ static int status_of(const struct receiver *r, const struct receiver_req *req)
 {
     if (req->kind == REQUEST_FLUSH && r->end_status != 0 && r->end_status != ERR_UNKNOWN_QUEUE)
         return r->end_status;
-    return r->leave_status;
+    return r->owner.has_dropped_settlements ? ERR_LEASE_LOST : r->leave_status;
 }
 
 /* Requests complete in the order of their calls. */

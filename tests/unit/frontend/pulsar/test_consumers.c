@@ -491,6 +491,47 @@ static void test_seek_disconnects_all_consumers(void **state)
     assert_int_equal(local_nodes_metric(cluster, node, "flotilla_pulsar_consumer_disconnects_total"), 2);
 }
 
+/* With `resets`, the node repeats the acknowledgement on a new link. Otherwise the old link delivers it. */
+static void acknowledge_across_a_seek(bool resets)
+{
+    publish(2);
+    subscribe(a, SUBSCRIPTION(SHARED), 2);
+    EXPECT(a, 0, 1);
+    subscribe(b, SUBSCRIPTION(SHARED), 0);
+    struct sim_host *absent = cluster->hosts[(leader + 1) % 3];
+    sim_link_cut(absent, cluster->hosts[leader]);
+    sim_link_cut(cluster->hosts[leader], absent);
+    if (resets)
+        sim_link_reset(absent, cluster->hosts[leader]);
+    Pulsar__MessageId id = id_of(0);
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    ack.n_ids = 1;
+    ack.ids = (Pulsar__MessageId *[]){&id};
+    pulsar_client_send(a, TYPE(ACK), &ack);
+    seek(b, &id, 0);
+    subscribe(b, SUBSCRIPTION(SHARED), 10);
+    expect_delivery(b, 0);
+    expect_delivery(b, 1);
+    sim_heal_all(cluster->sim);
+    sim_run_for(cluster->sim, 10 * NS_PER_S);
+    redeliver(b, -1, 0);
+    expect_delivery(b, 0);
+    expect_delivery(b, 1);
+    assert_non_null(receive(a)->close_consumer);
+}
+
+static void test_acknowledgement_repeated_after_a_seek_has_no_effect(void **state)
+{
+    (void)state;
+    acknowledge_across_a_seek(true);
+}
+
+static void test_acknowledgement_overtaken_by_a_seek_has_no_effect(void **state)
+{
+    (void)state;
+    acknowledge_across_a_seek(false);
+}
+
 static void test_unsubscribe_needs_all_partitions_and_no_other_consumer(void **state)
 {
     (void)state;
@@ -817,6 +858,8 @@ int main(void)
         TEST(test_cumulative_acknowledgement_skips_what_a_priority_has_overtaken),
         TEST(test_ordered_consumer_that_loses_a_message_is_disconnected),
         TEST(test_seek_disconnects_all_consumers),
+        TEST(test_acknowledgement_repeated_after_a_seek_has_no_effect),
+        TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_option_that_cannot_be_honoured_is_rejected),
         TEST(test_reader_continues_across_an_election_and_redelivers),
