@@ -84,6 +84,9 @@ void topic_consumer_pause(struct topic_consumer *c, bool paused);
  * ERR_UNSUPPORTED for a cumulative one in a shared subscription, or ERR_OVERLOADED if the client should
  * repeat it later. */
 int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is_cumulative);
+/* Returns true if the last cumulative acknowledgement has skipped so many delayed or reordered messages that
+ * the consumer is about to stall at its limit of unacknowledged ones. */
+bool topic_consumer_skips_too_many(const struct topic_consumer *c);
 /* Delivers the unacknowledged messages in [first, end) again. To keep the order, an exclusive or a failover
  * consumer gets all of its unacknowledged messages again, before any other. */
 void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end);

@@ -107,6 +107,15 @@ static void disconnect(struct consumer *k)
     k->state = ENDED;
 }
 
+/* The client's next attempt to subscribe fails with the text. It may free the consumer. */
+static void dismiss(struct consumer *k, const char *text)
+{
+    pulsar_note_dismissal(k->connection, &k->connection->consumers->dismissal, k->id, text);
+    topic_consumer_pause(k->source, true);
+    disconnect(k);
+    tidy(k);
+}
+
 /* ---- message ids ---- */
 
 static bool is_go_reader(const struct consumer *k)
@@ -246,10 +255,7 @@ static void reject_oversized(struct consumer *k, int64_t offset)
              " of partition %u of topic '%s' exceeds the 16 MiB that Pulsar's "
              "clients can receive; consume it with another protocol, or move the subscription past it",
              offset, k->topic.partition, k->topic.name);
-    pulsar_note_dismissal(k->connection, &k->connection->consumers->dismissal, k->id, text);
-    topic_consumer_pause(k->source, true);
-    disconnect(k);
-    tidy(k);
+    dismiss(k, text);
 }
 
 /* Sends the record, or without one the first batch. Returns false if that has ended the consumer. */
@@ -557,6 +563,11 @@ static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
         start_call(k, (struct topic_call){TOPIC_FLUSH, ack->request_id, .tag = PULSAR__COMMAND__TYPE__ACK});
     else if (rejection != NULL && k != NULL && k->state == OPEN && code == PULSAR__CODE__NOT_READY)
         pulsar_fail(c, "too many acknowledgements wait for their partition's leader");
+    if (rejection == NULL && (k = find_consumer(c, ack->consumer_id)) != NULL && k->state == OPEN &&
+        topic_consumer_skips_too_many(k->source))
+        dismiss(
+            k, "cumulative acknowledgements have skipped too many delayed or reordered messages; acknowledge "
+               "them individually, or use a new subscription whose first consumer is Exclusive or Failover");
 }
 
 static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)

@@ -381,6 +381,41 @@ static void test_cumulative_acknowledgement_skips_a_message_that_was_delayed(voi
     EXPECT(a, 0);
 }
 
+static void test_consumer_whose_acknowledgements_skip_too_much_gets_an_error(void **state)
+{
+    enum { COUNT = 32770 };
+    struct record_header due = {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)"1", 1};
+    (void)state;
+    subscribe(a, SUBSCRIPTION(SHARED), 0);
+    close_consumer(a);
+    for (unsigned i = 1; i <= COUNT; i++) {
+        test_publish_one(&publisher, (struct publication){.routing_key = "",
+                                                          .topic = {.name = "t"},
+                                                          .record = {.headers = &due, .header_count = 1}});
+        if (publisher.sent < RECORDED_MAX && i < COUNT)
+            continue;
+        test_publisher_confirm(&publisher);
+        publisher_destroy(publisher.publisher);
+        test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    }
+    Pulsar__Subscribe s = SUBSCRIPTION(EXCLUSIVE);
+    subscribe(a, s, COUNT);
+    for (unsigned i = 0; i < COUNT; i++)
+        expect_delivery(a, i);
+    assert_true(acknowledge(a, COUNT - 3, true));
+    Pulsar__MessageId id = id_of(COUNT - 1);
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    ack.is_cumulative = true;
+    ack.n_ids = 1;
+    ack.ids = (Pulsar__MessageId *[]){&id};
+    pulsar_client_send(a, TYPE(ACK), &ack);
+    assert_non_null(call(a, TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT)->close_consumer);
+    assert_non_null(receive(a)->pong);
+    const Pulsar__Error *error = call(a, TYPE(SUBSCRIBE), &s)->error;
+    assert_non_null(error);
+    assert_non_null(strstr(error->text, "individually"));
+}
+
 static void test_failover_successor_gets_what_a_connected_predecessor_holds(void **state)
 {
     (void)state;
@@ -852,6 +887,7 @@ int main(void)
         TEST(test_acknowledgement_counts_from_any_consumer_unless_it_is_early),
         TEST(test_delay_applies_only_to_shared_consumers),
         TEST(test_cumulative_acknowledgement_skips_a_message_that_was_delayed),
+        TEST(test_consumer_whose_acknowledgements_skip_too_much_gets_an_error),
         TEST(test_failover_successor_gets_what_a_connected_predecessor_holds),
         TEST(test_late_cumulative_acknowledgement_skips_a_waiting_message),
         TEST(test_cumulative_acknowledgement_skips_a_message_that_the_client_drops),

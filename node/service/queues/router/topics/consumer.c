@@ -370,15 +370,18 @@ void topic_consumer_pause(struct topic_consumer *c, bool paused)
         stream_reader_pause(c->reader, paused);
 }
 
-/* Acknowledges the held messages in [first, end) that are not marked. */
-static void acknowledge_held(struct topic_consumer *c, int64_t first, int64_t end)
+/* Acknowledges the held messages in [first, end) that are not marked. Returns the number of the others. */
+static uint64_t acknowledge_held(struct topic_consumer *c, int64_t first, int64_t end)
 {
+    uint64_t count = 0;
     for (struct lease_range skipped; first < end; first = skipped.first + skipped.count) {
         lease_set_find(&c->marked, first, end, &skipped);
         if (first < skipped.first)
             receiver_settle_range(c->receiver, c->options.partition, first, skipped.first, OUTCOME_DONE,
                                   NULL);
+        count += skipped.count;
     }
+    return count;
 }
 
 int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is_cumulative)
@@ -399,9 +402,11 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     uint32_t partition = c->options.partition;
     bool is_held = receiver_holds(c->receiver, partition, offset, offset + 1);
     unmark(c, offset, offset + 1);
-    acknowledge_held(
+    uint64_t skipped = acknowledge_held(
         c, first,
         offset + 1 + (is_cumulative && env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_ACK_TOO_FAR)));
+    if (is_cumulative)
+        c->skipped = skipped;
     /* The leader does not know which messages to skip. */
     bool covers_others = c->ignores_delays && c->marked.size == 0 && offset >= c->dropped_end;
     if (is_cumulative && offset < INBOX_FIRST_OFFSET)
@@ -409,6 +414,12 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     return is_held
                ? 0
                : receiver_acknowledge_any(c->receiver, partition, covers_others ? first : offset, offset + 1);
+}
+
+/* A client that acknowledges rarely stalls before all of its messages are skipped ones. */
+bool topic_consumer_skips_too_many(const struct topic_consumer *c)
+{
+    return c->skipped > PREFETCH_MAX / 2;
 }
 
 void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)

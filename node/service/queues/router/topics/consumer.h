@@ -42,6 +42,7 @@ struct topic_consumer {
     int64_t dropped_end; /* An ordered consumer's client may drop the messages below it. */
     /* A reader's unacknowledged messages, or those of a receiver that a cumulative acknowledgement skips. */
     struct lease_set marked;
+    uint64_t skipped; /* By the last cumulative acknowledgement of a receiver. */
 };
 
 void topic_consumer_unref(struct topic_consumer *c);
