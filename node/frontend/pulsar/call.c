@@ -90,14 +90,10 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
                               call->topic.name, strlen(call->topic.name), topic);
 }
 
-uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct pulsar_topic *topic)
+uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic)
 {
-    const struct service *s = c->base.session.service;
-    const struct topic_meta *meta = metadata_topic(view_metadata(s), topic->name);
-    if (meta == NULL)
-        return topic->ledger;
     /* The lineage of an older release has 64 random bits, and clients need a positive number. */
-    return (meta->partitions[0].raft_group_id + backup_state_lineage(s)) % INT64_MAX;
+    return (topic->partitions[0].raft_group_id + backup_state_lineage(c->base.session.service)) % INT64_MAX;
 }
 
 /* ---- the last step ---- */
@@ -129,7 +125,7 @@ static void execute(struct pulsar_call *call)
         fail_on_topic(call, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE, NULL);
         return;
     }
-    call->topic.ledger = pulsar_ledger(c, &call->topic);
+    call->topic.ledger = pulsar_ledger(c, topic);
     call->is_busy = true; /* The command may close the connection. */
     if (call->command->type == PULSAR__COMMAND__TYPE__PARTITIONS)
         send_partitions(call, topic);

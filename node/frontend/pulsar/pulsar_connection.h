@@ -103,10 +103,10 @@ Pulsar__Code pulsar_code_of(int status);
 
 /* ---- call.c ---- */
 
-/* Returns the ledger of the ids in the topic that now has this name, or `topic->ledger` if there is none. It
- * rises when offsets are used again: in a new topic of the name, and after a restore that can lose records.
- */
-uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct pulsar_topic *topic);
+struct topic_meta;
+/* Returns the ledger of the topic's message ids. It rises when offsets are used again: in a new topic of the
+ * name, and after a restore that can lose records. */
+uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic);
 
 /* ---- export.c ---- */
 

@@ -4,6 +4,7 @@
 
 #include "node/base/hash.h"
 #include "node/frontend/pulsar/message.h"
+#include "node/service/metadata_view.h"
 #include "node/service/pools.h"
 #include "node/service/queues/topic_consumer.h"
 #include "proto/error.h"
@@ -236,7 +237,11 @@ static void unsubscribe(struct consumer *k, uint64_t request_id, bool is_forced)
 static void on_opened(void *data)
 {
     struct consumer *k = data;
-    if (pulsar_ledger(k->connection, &k->topic) != k->topic.ledger) { /* This node may have been behind. */
+    const struct topic_meta *topic;
+    view_topic_by_name(&k->connection->base.session, ACL_DESCRIBE, k->topic.name, strlen(k->topic.name),
+                       &topic);
+    /* This node may have been behind. */
+    if (topic != NULL && pulsar_ledger(k->connection, topic) != k->topic.ledger) {
         pulsar_send_error(k->connection, k->subscribe_request, PULSAR__CODE__NOT_READY,
                           "the topic has been created again; retry");
         destroy(k);
