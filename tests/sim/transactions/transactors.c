@@ -1,4 +1,5 @@
 #include "tests/sim/transactions/transactors.h"
+#include "node/base/assert.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_transaction.h"
 #include "proto/util/memory.h"
@@ -22,8 +23,7 @@ struct tracked_transaction {
 
 struct held {
     struct message_ref ref;
-    unsigned char body[MESSAGE_BODY_SIZE_MAX];
-    size_t body_size;
+    struct bytes body; /* The records of other workloads can exceed MESSAGE_BODY_SIZE_MAX. */
 };
 
 struct transactor {
@@ -92,19 +92,28 @@ void transactors_check_messages(struct queue_verifier *v)
 
 static struct receipt receipt_of(const struct transactor *t, const struct held *h)
 {
-    return (struct receipt){t->queue, h->ref, h->body, h->body_size, NULL};
+    return (struct receipt){t->queue, h->ref, h->body.data, h->body.size, NULL};
 }
 
 static void on_delivery(void *data, const struct delivery *delivery)
 {
     struct transactor *t = data;
+    ASSERT(t->held_count < HELD_MAX);
     struct held *h = &t->held[t->held_count++];
-    h->ref = delivery->ref;
-    h->body_size = delivery->record.value_size;
-    memcpy(h->body, delivery->record.value, h->body_size);
+    *h = (struct held){.ref = delivery->ref};
+    bytes_append(&h->body, delivery->record.value, delivery->record.value_size);
     struct receipt receipt = receipt_of(t, h);
     if (!t->verifier->is_stopped)
         deliveries_received(t->verifier, &receipt);
+}
+
+static void drop_planned(struct transactor *t)
+{
+    for (unsigned i = 0; i < t->planned; i++)
+        bytes_close(&t->held[i].body);
+    t->held_count -= t->planned;
+    memmove(t->held, t->held + t->planned, t->held_count * sizeof t->held[0]);
+    t->planned = 0;
 }
 
 static void close_receiver(struct transactor *t)
@@ -112,7 +121,8 @@ static void close_receiver(struct transactor *t)
     if (t->receiver != NULL)
         receiver_close(t->receiver, NULL, NULL);
     t->receiver = NULL;
-    t->held_count = t->planned = 0;
+    t->planned = t->held_count;
+    drop_planned(t);
 }
 
 static void on_ended(void *data, int status, const char *message)
@@ -136,13 +146,6 @@ static void open_receiver(struct transactor *t)
                                                                         .data = t,
                                                                         .deliver = on_delivery,
                                                                         .ended = on_ended});
-}
-
-static void drop_planned(struct transactor *t)
-{
-    t->held_count -= t->planned;
-    memmove(t->held, t->held + t->planned, t->held_count * sizeof t->held[0]);
-    t->planned = 0;
 }
 
 /* ---- transactions ---- */
