@@ -341,6 +341,7 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             break;
         }
         struct append_outcome rejection = rejection_of(result, i);
+        rejection.is_dead_letter = result->error == 0;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
             req_array_push(&b->reqs, req, original_in_batch(i));
         else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)

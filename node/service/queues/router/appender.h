@@ -14,6 +14,7 @@ struct append_outcome {
     const char *text; /* Explains an error. */
     enum stream_rejection rejection;
     bool is_duplicate;
+    bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
     bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
     int64_t offset;      /* As in struct publish_result. */
 };

@@ -251,6 +251,44 @@ static void test_transient_queue_follows_the_decision(void **state)
     assert_true(commit() == 0 && ready(transient) == 1 && ready(f.queue_id) == 2);
 }
 
+static void on_declared(struct definition_req *req, int status)
+{
+    (void)req;
+    result = status;
+}
+
+static void declare_full_transient(const char *name, const char *overflow)
+{
+    const struct queue_setting settings[] = {
+        {"max-length", "0"}, {"overflow", overflow}, {"dead-letter", "queue"}, {"dead-letter-queue", "q"}};
+    struct definition_req req = {0};
+    result = PENDING;
+    queue_declare(&client->session, &req,
+                  &(struct queue_declaration){.vhost = VHOST_DEFAULT,
+                                              .name = name,
+                                              .is_transient = true,
+                                              .is_exclusive = true,
+                                              .settings = settings,
+                                              .setting_count = 4},
+                  on_declared);
+    AWAIT(result != PENDING);
+    assert_int_equal(result, 0);
+}
+
+static void test_single_write_that_becomes_a_dead_letter_is_no_rollback(void **state)
+{
+    (void)state;
+    declare_full_transient("rejects", "reject-publish");
+    declare_full_transient("forwards", "reject-publish-dlx");
+    send("rejects", 0);
+    assert_int_equal(commit(), ERR_QUEUE_FULL);
+    send("forwards", 1);
+    commit();
+    router_fixture_run(&f, 2000);
+    assert_int_equal(ready(f.queue_id), 1);
+    assert_int_equal(result, ERR_OUTCOME_UNKNOWN);
+}
+
 static void test_attached_queue_takes_part_with_its_topic_and_its_inbox(void **state)
 {
     (void)state;
@@ -524,6 +562,7 @@ int main(void)
         TEST(test_rejected_acknowledgement_fails_the_commit),
         TEST(test_aborted_id_is_not_a_duplicate),
         TEST(test_transient_queue_follows_the_decision),
+        TEST(test_single_write_that_becomes_a_dead_letter_is_no_rollback),
         TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
         TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
         TEST(test_open_commit_holds_its_place_and_delays_a_dead_letter),

@@ -250,7 +250,11 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
 {
     struct commit *c = container_of(req, struct commit, append);
     c->has_written |= outcome->status == 0 && outcome->offset >= 0 && !outcome->is_duplicate;
-    if (outcome->status != 0 && outcome->status != ERR_CANCELED)
+    /* Only a write outside the coordinator's transaction can end like this. No rollback could undo it. */
+    if (outcome->is_dead_letter)
+        fail(c, ERR_OUTCOME_UNKNOWN,
+             "the queue has reached its length limit, and has dead-lettered the message");
+    else if (outcome->status != 0 && outcome->status != ERR_CANCELED)
         fail(c, outcome->status, outcome->text);
     if (--c->pending_appends == 0)
         wake(c);
