@@ -161,6 +161,7 @@ struct amqp1_delivery {
     struct list node, transaction_node;
     pn_delivery_t *pn; /* NULL once it is settled. */
     struct message_ref ref;
+    bool has_failed_before;
     enum message_outcome planned;  /* 0 outside a transaction. */
     enum message_outcome reported; /* Set while the client waits for the outcome's commit. */
 };
@@ -268,8 +269,9 @@ void amqp1_outgoing_update(struct amqp1_link *l);
 void amqp1_outgoing_disposition(struct amqp1_session *s, const struct amqp1_frame *frame);
 /* Continues the busy links after amqp1_write. */
 void amqp1_outgoing_write(struct amqp1_connection *c);
-/* Completes a delivery whose transaction has ended. */
-void amqp1_outgoing_discharge(struct amqp1_delivery *d, bool is_committed);
+/* Completes a delivery whose transaction has ended. `status` is the result of the commit, or ERR_CANCELED
+ * after a rollback. */
+void amqp1_outgoing_discharge(struct amqp1_delivery *d, int status);
 struct receiver *amqp1_outgoing_receiver(const struct amqp1_link *l);
 void amqp1_outgoing_stop(struct amqp1_link *l);
 /* Takes the next step of a stopped link's end. Returns true when no step remains. Until then, the link can be

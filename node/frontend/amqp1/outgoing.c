@@ -2,6 +2,7 @@
 #include "node/frontend/amqp1/connection.h"
 #include "node/service/destinations/address.h"
 #include "node/service/destinations/browser.h"
+#include "node/service/queues/queue_transaction.h"
 #include "node/service/queues/stream_reader.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
@@ -247,7 +248,8 @@ static void on_delivery(void *data, const struct delivery *delivery)
         return;
     }
     struct amqp1_delivery *d = memory_alloc(sizeof(*d));
-    *d = (struct amqp1_delivery){.link = l, .pn = pn, .ref = delivery->ref};
+    *d = (struct amqp1_delivery){
+        .link = l, .pn = pn, .ref = delivery->ref, .has_failed_before = delivery->failures > 0};
     list_init(&d->transaction_node);
     list_push(&k->deliveries, &d->node);
     pn_delivery_set_context(pn, d);
@@ -355,19 +357,22 @@ static void settle(struct amqp1_delivery *d, enum message_outcome outcome, const
     flush_reported(d->link);
 }
 
-void amqp1_outgoing_discharge(struct amqp1_delivery *d, bool is_committed)
+void amqp1_outgoing_discharge(struct amqp1_delivery *d, int status)
 {
     struct amqp1_link *l = d->link;
     enum message_outcome outcome = d->planned;
     d->planned = 0;
     l->consumer->planned--;
     list_remove(&d->transaction_node);
-    if (is_committed) {
+    if (status == 0) {
         settle_endpoint(d, outcome);
         destroy_delivery(d);
     } else if (d->pn == NULL || l->is_stopped) {
-        /* A rollback must never consume the message, whatever the default outcome is. */
-        settle(d, l->consumer->default_outcome == OUTCOME_RELEASE ? OUTCOME_RELEASE : OUTCOME_RETRY, NULL);
+        /* A rollback must never consume the message, whatever the default outcome is. The first failure
+         * always counts, because clients derive JMSRedelivered from the count. */
+        bool releases = l->consumer->default_outcome == OUTCOME_RELEASE ||
+                        (d->has_failed_before && queue_transaction_is_blameless(status));
+        settle(d, releases ? OUTCOME_RELEASE : OUTCOME_RETRY, NULL);
     }
     amqp1_link_wake(l);
 }

@@ -108,13 +108,13 @@ static void destroy(struct transaction *t)
     free(t);
 }
 
-static void end(struct transaction *t, bool is_committed)
+static void end(struct transaction *t, int status)
 {
-    if (!is_committed)
+    if (status != 0)
         queue_transaction_rollback(t->work);
     while (!list_empty(&t->deliveries))
         amqp1_outgoing_discharge(
-            LIST_ITEM(list_first(&t->deliveries), struct amqp1_delivery, transaction_node), is_committed);
+            LIST_ITEM(list_first(&t->deliveries), struct amqp1_delivery, transaction_node), status);
     destroy(t);
 }
 
@@ -145,7 +145,7 @@ static void on_committed(void *data, int status, const char *message)
     }
     l->pending--;
     respond(l, t->discharge, status != 0 ? message : NULL);
-    end(t, status == 0);
+    end(t, status);
 }
 
 static void declare(struct amqp1_link *l, pn_delivery_t *d, const struct amqp1_field *global_id)
@@ -195,7 +195,7 @@ static void discharge(struct amqp1_link *l, pn_delivery_t *d, uint64_t id, bool 
         amqp1_transaction_doom(l->connection, id, "a message of the transaction is incomplete");
     if (rolls_back || t->failure[0] != '\0') {
         strcpy(failure, t->failure);
-        end(t, false);
+        end(t, ERR_CANCELED);
         respond(l, d, rolls_back ? NULL : failure);
         return;
     }
@@ -234,7 +234,7 @@ void amqp1_transactions_abandon(struct amqp1_link *l)
         struct transaction *t = LIST_ITEM(node, struct transaction, node);
         node = node->next;
         if (t->controller == l && t->discharge == NULL)
-            end(t, false);
+            end(t, ERR_CANCELED);
     }
 }
 

@@ -38,6 +38,10 @@ struct queue_transaction *queue_transaction_create(const struct session *session
 /* Ends the callbacks. A pending commit still takes effect completely or not at all. */
 void queue_transaction_destroy(struct queue_transaction *t);
 
+/* Returns true if a commit has failed because of the cluster's state, such as a full disk or queue. Such a
+ * failure repeats for every message, so it should not use up their attempts. */
+bool queue_transaction_is_blameless(int status);
+
 /* None of the following functions may be called while a commit is pending. */
 
 /* Copies the message, which is routed at the commit. Returns 0, or ERR_TOO_LARGE or ERR_OVERLOADED if it

@@ -276,6 +276,41 @@ static void test_transaction_outlives_its_consumer(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
+/* Accepts the next delivery, and commits that together with a message to `handle`. */
+static void fail_to_move(uint32_t delivery, uint32_t handle, const char *error)
+{
+    amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
+    EXPECT(DISPOSITION, "@declared");
+    amqp1_wire_accept(out, delivery, delivery + 1);
+    amqp1_wire_send(out, handle, next_id++, delivery + 1, amqp_text_of("moved"));
+    EXPECT(DISPOSITION, "@accepted");
+    amqp1_wire_control(out, COORDINATOR, next_id++, delivery + 1, false);
+    EXPECT(DISPOSITION, error);
+}
+
+static void test_commits_that_fail_on_a_full_disk_use_only_one_attempt(void **state)
+{
+    struct env_disk_usage usage;
+    uint32_t delivery = 0;
+    (void)state;
+    send_message("m");
+    amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/unbound");
+    amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
+    amqp1_wire_flow(out, RECEIVER, 0, 100, false);
+    EXPECT(TRANSFER, "first-acquirer=true");
+    assert_int_equal(
+        env_disk_usage(local_nodes_env(&node.cluster, 0), node.cluster.configs[0].data_dir, &usage), 0);
+    uint64_t used = usage.size_bytes - usage.free_bytes;
+    sim_disk_capacity(node.cluster.hosts[0], used + used / 64);
+    run_loop_for(node.cluster.env, 10000); /* The node measures its disk. */
+    while (delivery < 12) {
+        fail_to_move(delivery++, SENDER, "disk");
+        EXPECT(TRANSFER, "delivery-count=1]");
+    }
+    fail_to_move(delivery, OTHER, "rollback");
+    EXPECT(TRANSFER, "delivery-count=2]");
+}
+
 static void test_transaction_takes_more_messages_than_one_credit(void **state)
 {
     (void)state;
@@ -805,6 +840,7 @@ int main(void)
         ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
         ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
         ON_ONE_NODE(test_transaction_outlives_its_consumer),
+        ON_ONE_NODE(test_commits_that_fail_on_a_full_disk_use_only_one_attempt),
         ON_ONE_NODE(test_transaction_takes_more_messages_than_one_credit),
         ON_THREE_NODES(test_shared_subscription_ends_with_its_last_consumer),
         ON_THREE_NODES(test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer),

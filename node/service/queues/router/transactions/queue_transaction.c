@@ -347,3 +347,9 @@ void queue_transaction_destroy(struct queue_transaction *t)
     free(t->vhost);
     free(t);
 }
+
+bool queue_transaction_is_blameless(int status)
+{
+    return error_class_of(status) == ERROR_RETRIABLE || status == ERR_TRANSACTION_FAILED ||
+           status == ERR_STORAGE_QUOTA_EXCEEDED || status == ERR_NOT_PRIMARY || status == ERR_MIGRATING;
+}
