@@ -11,7 +11,8 @@
 enum role { PRODUCER, MOVER, CONSUMER, ROLES };
 enum { SENDER, RECEIVER, COORDINATOR }; /* Handles. */
 enum { WINDOW = 4, MOVE_BATCH = 4, IDLE_TIMEOUT_MS = 800, HEARTBEAT_MS = 10000, SEEDS_ONE_IN = 3 };
-enum { HEADER_SECTION = 0x70, DATA_SECTION = 0x75, FIRST_ACQUIRER = 3 };
+enum { HEADER_SECTION = 0x70, DATA_SECTION = 0x75, FIRST_ACQUIRER = 3, DELIVERY_COUNT, HEADER_FIELDS };
+enum { FAILURES_MAX = 4 };
 
 struct client {
     struct client_socket socket;
@@ -28,6 +29,9 @@ struct client {
         bool is_draining;
     } s;
     enum role role;
+    /* Set from a message with FAILURES_MAX until the next commit. While commits fail, the mover gets the same
+     * messages hundreds of times, and its own rollbacks and departures would rightly dead-letter them. */
+    bool is_careful;
 };
 
 struct amqp1_clients {
@@ -64,12 +68,12 @@ static void on_transfer(struct client *c, const struct amqp1_frame *frame)
 {
     struct message_history *h = c->socket.history;
     uint32_t id = (uint32_t)amqp1_field_number(&frame->fields[1]);
-    struct amqp1_field section = {0}, header[FIRST_ACQUIRER + 1] = {0};
+    struct amqp1_field section = {0}, header[HEADER_FIELDS] = {0};
     struct reader r;
     reader_init(&r, frame->payload.data, frame->payload.size);
     while (section.descriptor != DATA_SECTION && amqp1_field_read(&r, &section))
         if (section.descriptor == HEADER_SECTION)
-            amqp1_field_split(&section, header, FIRST_ACQUIRER + 1);
+            amqp1_field_split(&section, header, HEADER_FIELDS);
     struct amqp_text body = amqp1_field_text(&section);
     c->s.received++;
     if (c->role == MOVER && c->s.transaction == 0)
@@ -82,9 +86,10 @@ static void on_transfer(struct client *c, const struct amqp1_frame *frame)
         amqp1_wire_flow(&c->out, RECEIVER, c->s.received, WINDOW, false);
         return;
     }
+    c->is_careful |= amqp1_field_number(&header[DELIVERY_COUNT]) >= FAILURES_MAX;
     amqp1_wire_send(&c->out, SENDER, c->s.next_id++, c->s.transaction, body);
     if (++c->s.moved == MOVE_BATCH) {
-        control(c, draw(c, 16) == 0);
+        control(c, draw(c, 16) == 0 && !c->is_careful);
     } else if (!c->s.is_draining) {
         c->s.is_draining = true;
         amqp1_wire_flow(&c->out, RECEIVER, c->s.received, MOVE_BATCH - c->s.moved, true);
@@ -104,6 +109,7 @@ static void on_disposition(struct client *c, const struct amqp1_field *fields)
     if (c->role != MOVER || c->s.control_id < first || c->s.control_id > last)
         return;
     if (fields[4].descriptor != AMQP1_DECLARED) {
+        c->is_careful &= fields[4].descriptor != AMQP1_ACCEPTED;
         control(c, false);
         return;
     }
@@ -127,12 +133,12 @@ static bool on_frame(struct client *c, const struct amqp1_frame *frame)
         on_disposition(c, fields);
     if (frame->kind == AMQP1_FLOW && amqp1_field_number(&fields[8]) && c->s.transaction != 0) {
         c->s.received = (uint32_t)amqp1_field_number(&fields[5]);
-        control(c, draw(c, 16) == 0);
+        control(c, draw(c, 16) == 0 && !c->is_careful);
     }
     if (frame->kind != AMQP1_TRANSFER)
         return true;
     on_transfer(c, frame);
-    if (c->socket.history->has_ended || draw(c, 32) != 0)
+    if (c->socket.history->has_ended || draw(c, 32) != 0 || c->is_careful)
         return true;
     amqp1_wire_frame(&c->out, AMQP1_CLOSE, NULL, "[]");
     c->s.is_closing = true;
