@@ -152,6 +152,10 @@ bool raft_group_caught_up(const struct raft_group *g)
         return false;
     if (libraft_state(g->libraft) == LIBRAFT_LEADER)
         return g->leader.is_ready;
+    /* Held messages may announce a newer term and further commits, and a slow disk can delay them for long.
+     */
+    if (raft_inbox_is_holding(&g->inbox))
+        return false;
     /* A leader's commit index may be too low until it has committed an entry of its own term. */
     return raft_group_leader(g) != 0 && !g->catchup &&
            libraft_applied_index(g->libraft) >= g->inbox.leader_commit &&

@@ -231,6 +231,32 @@ static void test_deposed_leader_limits_queued_messages_while_its_disk_stalls(voi
     check_catches_up();
 }
 
+/* The held messages would tell the follower how much it lacks, so its last commit index proves nothing. */
+static void test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term(void **state)
+{
+    (void)state;
+    const unsigned old = leader->id - 1, other = NODES - old - victim;
+    const struct raft_group *g = cluster->nodes[victim].groups[0].group;
+    sim_run_for(simulated.sim, 200 * MS);
+    assert_true(raft_group_caught_up(g));
+    sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
+    sim_disk_latency(simulated.hosts[other], 5 * MS, 5 * MS);
+    assert_true(cluster_propose(cluster, leader, 0, PAYLOAD));
+    sim_run_for(simulated.sim, 3 * MS);
+    assert_true(libraft_is_writing(g->libraft));
+    simulated_kill(&simulated, old); /* It has not announced the commit of that entry. */
+    simulated_start(&simulated, old);
+    simulated_await_open(&simulated, old);
+    assert_true(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
+    simulated_propose(&simulated, 10, 100);
+    assert_true(raft_inbox_is_holding(&g->inbox));
+    assert_false(raft_group_caught_up(g));
+    sim_disk_latency(simulated.hosts[victim], FAST_NS, FAST_NS);
+    sim_run_for(simulated.sim, 2 * stalled_ns);
+    check_catches_up();
+    assert_true(raft_group_caught_up(g));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -243,6 +269,7 @@ int main(void)
         cmocka_unit_test_teardown(test_follower_with_full_disk_limits_memory_across_many_groups,
                                   simulated_tear_down),
         TEST(test_deposed_leader_limits_queued_messages_while_its_disk_stalls),
+        TEST(test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
