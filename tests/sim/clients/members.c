@@ -400,6 +400,16 @@ bool members_have_processed(const struct members *m, int64_t ends[HISTORY_TOPICS
     return true;
 }
 
+int64_t members_processed_count(const struct members *m)
+{
+    int64_t count = 0;
+    for (unsigned g = 0; g < MEMBERS_GROUPS; g++)
+        for (unsigned t = 0; t < GROUP_TOPICS && has_members(m, g); t++)
+            for (unsigned p = 0; p < m->workload->partitions[t]; p++)
+                count += group_history_prefix(&m->groups[g], t, p);
+    return count;
+}
+
 /* ---- initialization ---- */
 
 unsigned members_of_seed(uint64_t seed)

@@ -66,5 +66,7 @@ void members_end(struct members *m);
 bool members_are_settled(const struct members *m, char *why, size_t why_size);
 /* Returns true if every group has processed all records before `ends`. */
 bool members_have_processed(const struct members *m, int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS]);
+/* Returns the sum of the offsets up to which the groups have processed their partitions. */
+int64_t members_processed_count(const struct members *m);
 
 #endif

@@ -1,4 +1,6 @@
 /* The last phases of a run: heals the faults, waits for the convergence, and audits the result. */
+#include "node/remote/internal.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/relay.h"
@@ -16,7 +18,7 @@
 #include "tests/sim/webhooks/webhook_workload.h"
 #include <stdio.h>
 
-enum { HEAL_MS = 1000, AUDIT_MS = 20000 };
+enum { HEAL_MS = 1000, AUDIT_MS = 20000, GROUP_STALL_MS = 1000 };
 
 static bool all_members_are_up(struct sim_cluster *c, char *why, size_t why_size)
 {
@@ -89,15 +91,35 @@ static void lift_throttles(struct run *r)
     }
 }
 
+/* Likewise for the caches of remote logs. The smallest ones (create.c) fit one download, so a node's readers
+ * share about 40 KiB/s: each block of 1 KiB needs its listings again, one after another. */
+static void lift_remote_caches(struct run *r)
+{
+    CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
+        n->config.remote_cache_bytes = max_u64(n->config.remote_cache_bytes, 4 * REMOTE_BLOCK_BYTES);
+        struct remote_store *store = cluster_node_is_up(n) ? n->node->service.remote : NULL;
+        if (store != NULL)
+            store->cache.budget_bytes = max_u64(store->cache.budget_bytes, n->config.remote_cache_bytes);
+    }
+}
+
 static void converge(struct run *r)
 {
     char why[256] = "";
     uint64_t begin_ms = run_now_ms(r), end_ms = begin_ms + RUN_CONVERGE_MS;
-    uint64_t lift_ms = begin_ms + RUN_CONVERGE_MS / 4;
+    uint64_t lift_ms = begin_ms + RUN_CONVERGE_MS / 4, processed_ms = begin_ms;
+    int64_t processed = 0;
     run_note(r, "converge");
     while (run_now_ms(r) < end_ms && run_step(r)) {
+        if (members_processed_count(&r->members) > processed) {
+            processed = members_processed_count(&r->members);
+            processed_ms = run_now_ms(r);
+        }
         if (run_now_ms(r) >= lift_ms) {
             lift_throttles(r);
+            /* A cache of any size must serve its readers, so groups that have stalled get no help. */
+            if (r->remote != NULL && run_now_ms(r) - processed_ms < GROUP_STALL_MS)
+                lift_remote_caches(r);
             lift_ms += RUN_CONVERGE_MS / 4; /* A node may have been starting with the low limit. */
         }
         run_restart_failed(r);
