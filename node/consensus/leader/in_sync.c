@@ -32,9 +32,12 @@ static bool awaits_first_response(const struct raft_group *g, const struct follo
 static void update_follower(struct raft_group *g, struct follower *f, uint64_t now_ms)
 {
     bool is_responsive = raft_group_replica_in_sync(g, f->node_id);
-    bool has_reached = is_responsive && libraft_match_index(g->libraft, f->node_id) >= f->lag.target_index;
-    bool has_time =
-        is_responsive ? now_ms - f->lag.target_ms <= LAG_MAX_MS : awaits_first_response(g, f, now_ms);
+    uint64_t match = libraft_match_index(g->libraft, f->node_id);
+    bool has_reached = is_responsive && match >= f->lag.target_index;
+    /* A replica that has stored no entry yet cannot vote (recovery/uninitialized.h), so it gets no time to
+     * lag. */
+    bool may_lag = is_responsive && match > FIRST_INDEX;
+    bool has_time = may_lag ? now_ms - f->lag.target_ms <= LAG_MAX_MS : awaits_first_response(g, f, now_ms);
     if (has_reached || !has_time)
         f->lag = (struct follower_lag){
             .is_in_sync = has_reached, .target_index = libraft_commit_index(g->libraft), .target_ms = now_ms};

@@ -2,9 +2,12 @@
  * meanwhile do not accumulate in its memory. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/storage/log/log_internal.h"
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -257,6 +260,27 @@ static void test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term
     assert_true(raft_group_caught_up(g));
 }
 
+/* The follower answers heartbeats, but could not vote for a successor of the leader. */
+static void test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_nothing(void **state)
+{
+    *state = &simulated;
+    simulated_init(&simulated, NODES, 1);
+    simulated_start_all(&simulated);
+    simulated_await_open(&simulated, 2);
+    const struct log *log = raft_group_log(cluster->nodes[2].groups[0].group);
+    char segment[512];
+    snprintf(segment, sizeof segment, "%s/%020" PRIu64 ".log", log->directory,
+             log_active(log)->header.base_index);
+    sim_disk_stall_next_sync(simulated.hosts[2], segment, stalled_ns);
+    assert_true(simulated_run_until(&simulated, 20000, simulated_has_leader, &simulated));
+    const struct raft_group *g = cluster_leader(cluster, 0)->groups[0].group;
+    sim_run_for(simulated.sim, 3000ull * MS);
+    assert_true(raft_group_replica_in_sync(g, 3));
+    assert_true(raft_group_under_replicated(g));
+    sim_run_for(simulated.sim, stalled_ns);
+    assert_false(raft_group_under_replicated(g));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -270,6 +294,8 @@ int main(void)
                                   simulated_tear_down),
         TEST(test_deposed_leader_limits_queued_messages_while_its_disk_stalls),
         TEST(test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term),
+        cmocka_unit_test_teardown(test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_nothing,
+                                  simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
