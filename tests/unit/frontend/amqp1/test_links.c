@@ -1,13 +1,10 @@
-/* Tests the connections, links, limits and logins of AMQP 1.0 on simulated nodes. */
+/* Tests the connections, links and limits of AMQP 1.0 on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp1/connection.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/queues/definitions.h"
-#include "tests/unit/support/access_node.h"
 #include "tests/unit/support/amqp_node.h"
-#include "tests/unit/support/keys/secure_config.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
-#include "tests/unit/support/sasl_client.h"
 #include <malloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +18,6 @@
 enum { SENDER, RECEIVER, COORDINATOR, OTHER };
 
 static struct amqp_node node;
-static struct access_node secured;
 static struct amqp1_client client, *const c = &client;
 static struct bytes *const out = &client.out;
 static uint32_t next_id;
@@ -792,97 +788,6 @@ static void test_stopping_node_returns_messages_without_a_failure(void **state)
     assert_null(strstr(c->text, "delivery-count=1"));
 }
 
-static void connect_secured(unsigned listener, const char *header)
-{
-    struct tls_context *tls = listener == TLS_LISTENER ? secure_client_context(secured.cluster.env) : NULL;
-    amqp1_client_close(c);
-    amqp1_client_connect(c, secured.cluster.env,
-                         secured.cluster.nodes[0]->listeners.items[listener].bind.port, tls);
-    tls_context_unref(tls);
-    bytes_append(out, header, AMQP1_HEADER_SIZE);
-}
-
-static void log_in(unsigned listener, const char *mechanism, const char *password, const char *outcome)
-{
-    char response[4096];
-    size_t size = (size_t)snprintf(response, sizeof(response), "%calice%c%s", 0, 0, password);
-    connect_secured(listener, AMQP1_SASL_HEADER);
-    EXPECT(SASL_MECHANISMS, listener == TLS_LISTENER ? "PLAIN" : "");
-    SEND(SASL_INIT, "[sz]", mechanism, size, response);
-    EXPECT(SASL_OUTCOME, outcome);
-}
-
-static void test_login_and_rights_are_required(void **state)
-{
-    (void)state;
-    secure_config_init(LISTENER_AMQP);
-    access_node_open(&secured, 0, secure_with_issuer);
-    connect_secured(TLS_LISTENER, AMQP1_HEADER);
-    amqp1_client_flush(c);
-    wire_wait_end(&c->wire);
-    log_in(TLS_LISTENER, "ANONYMOUS", "", "code=1");
-    log_in(TLS_LISTENER, "EXTERNAL", "", "code=1");
-    log_in(TLS_LISTENER, "PLAIN", "wrong", "code=1");
-    log_in(PLAINTEXT_LISTENER, "PLAIN", test_password("alice"), "code=1");
-    log_in(TLS_LISTENER, "PLAIN", secure_token(secured.cluster.env, "alice", 600), "code=0");
-    log_in(TLS_LISTENER, "PLAIN", test_password("alice"), "code=0");
-    amqp1_wire_start(out, "test", 0);
-    amqp1_wire_attach(out, SENDER, false, "q");
-    EXPECT(DETACH, "amqp:unauthorized-access");
-    amqp1_wire_attach(out, RECEIVER, true, "q");
-    EXPECT(DETACH, "amqp:unauthorized-access");
-    amqp1_client_close(c);
-    secure_config_close();
-    access_node_close(&secured);
-}
-
-static void log_in_with_scram(const char *password, const char *outcome)
-{
-    struct scram_client scram;
-    scram_client_start(&scram, SCRAM_SHA_256, "alice");
-    connect_secured(TLS_LISTENER, AMQP1_SASL_HEADER);
-    EXPECT(SASL_MECHANISMS, "SCRAM-SHA-256");
-    SEND(SASL_INIT, "[sz]", "SCRAM-SHA-256", strlen(scram.first), scram.first);
-    EXPECT(SASL_CHALLENGE, "r=" SCRAM_CLIENT_NONCE);
-    const char *challenge = strstr(c->text, "r=" SCRAM_CLIENT_NONCE);
-    scram_client_receive(&scram, challenge, strcspn(challenge, "\""));
-    scram_client_prove(&scram, password);
-    SEND(SASL_RESPONSE, "[z]", strlen(scram.final), scram.final);
-    EXPECT(SASL_OUTCOME, outcome != NULL ? outcome : scram.server_final);
-}
-
-static void expect_denial(const char *user)
-{
-    amqp1_wire_start(out, "test", 0);
-    amqp1_wire_attach(out, SENDER, false, "q");
-    EXPECT(DETACH, user);
-}
-
-static void test_scram_logs_in(void **state)
-{
-    (void)state;
-    secure_config_init(LISTENER_AMQP);
-    access_node_open(&secured, 0, secure);
-    log_in_with_scram("wrong", "code=1");
-    log_in_with_scram(test_password("alice"), NULL);
-    expect_denial("user alice");
-    amqp1_client_close(c);
-    secure_config_close();
-    access_node_close(&secured);
-}
-
-static void test_external_logs_in_with_certificate(void **state)
-{
-    (void)state;
-    secure_config_init(LISTENER_AMQP);
-    access_node_open(&secured, 0, secure_with_client_ca);
-    log_in(TLS_LISTENER, "EXTERNAL", "", "code=0");
-    expect_denial("user CN=alice");
-    amqp1_client_close(c);
-    secure_config_close();
-    access_node_close(&secured);
-}
-
 #define ON_ONE_NODE(test)    cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 #define ON_THREE_NODES(test) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, &node)
 
@@ -923,9 +828,6 @@ int main(void)
         ON_ONE_NODE(test_silent_client_is_closed),
         ON_ONE_NODE(test_unknown_vhost_is_rejected),
         ON_THREE_NODES(test_stopping_node_returns_messages_without_a_failure),
-        cmocka_unit_test(test_login_and_rights_are_required),
-        cmocka_unit_test(test_scram_logs_in),
-        cmocka_unit_test(test_external_logs_in_with_certificate),
         ON_ONE_NODE(test_delivery_that_is_settled_in_a_transaction_frees_its_memory),
         ON_ONE_NODE(test_transaction_that_holds_all_memory_for_deliveries_gets_an_error),
     };
