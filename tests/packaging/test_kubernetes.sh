@@ -127,7 +127,8 @@ part_grow_and_shrink() {
     [ "$(uids flotilla-{0..2})" = "$founders" ] || fail "a change of size restarted a pod"
 }
 
-# The lab's volumes are larger than any claim, so only the claims change.
+# The lab's volumes are larger than any claim, so only the claims change. This must precede `kubectl rollout restart`,
+# whose annotation a new StatefulSet would lack.
 part_enlarge() {
     local all
     all=$(uids --selector app=flotilla)
@@ -253,8 +254,8 @@ show_state() {
 
 trap '[ $? -eq 0 ] || show_state' EXIT
 parts=("${@:2}")
-[ $# -gt 1 ] || parts=(install zones mistakes pod_down scaled_without_helm grow_and_shrink backup lost_majority restarted_survivor
-    repair outside cores traffic enlarge dead_host)
+[ $# -gt 1 ] || parts=(install zones mistakes enlarge pod_down scaled_without_helm grow_and_shrink backup lost_majority
+    restarted_survivor repair outside cores traffic dead_host)
 for part in "${parts[@]}"; do
     echo "$(date +%T) == $part"
     "part_$part"
