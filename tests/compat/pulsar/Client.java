@@ -560,7 +560,7 @@ public class Client {
         Consumer<Timestamp> consumer = client.newConsumer(schema).topic(topic).subscriptionName("typed").subscribe();
         client.newProducer(schema).topic(topic).create().send(time);
         same(next(consumer).getValue(), time);
-        fails("IncompatibleSchema", () -> client.newProducer(Schema.PROTOBUF(SourceContext.class)).topic(topic).create());
+        fails("IncompatibleSchema", () -> producer().create());
         // This one has enums, repeated fields and nested messages.
         client.newProducer(Schema.PROTOBUF(com.google.protobuf.Type.class)).topic(topic + "-nested").create();
     }
@@ -573,8 +573,7 @@ public class Client {
     void key_value() throws Exception {
         KeyValue<Integer, String> pair = new KeyValue<>(-7, "lamp");
         for (KeyValueEncodingType encoding : KeyValueEncodingType.values())
-            same(exchange(topic + encoding, Schema.KeyValue(Schema.INT32, Schema.STRING, encoding), pair,
-                Schema.KeyValue(Schema.STRING, Schema.STRING, encoding)).getNativeObject(), pair);
+            same(exchange(topic + encoding, Schema.KeyValue(Schema.INT32, Schema.STRING, encoding), pair, Schema.STRING).getNativeObject(), pair);
     }
 
     // ---- only for Flotilla ----
@@ -589,6 +588,11 @@ public class Client {
         String key = "data:application/x-pem-file;base64," + Base64.getEncoder().encodeToString(pem.getBytes(StandardCharsets.UTF_8));
         fails("(?i)encrypted", () -> producer().addEncryptionKey("k").defaultCryptoKeyReader(key).create().send("secret"));
         same(readAll(reader(MessageId.earliest).create()), List.of());
+        // Pulsar accepts these two changes, although the old consumers would misread the new messages.
+        client.newProducer(Schema.KeyValue(Schema.INT32, Schema.STRING)).topic(topic + "-pair").create();
+        fails("IncompatibleSchema", () -> client.newProducer(Schema.KeyValue(Schema.STRING, Schema.STRING)).topic(topic + "-pair").create());
+        client.newProducer(Schema.PROTOBUF(Timestamp.class)).topic(topic + "-message").create();
+        fails("IncompatibleSchema", () -> client.newProducer(Schema.PROTOBUF(SourceContext.class)).topic(topic + "-message").create());
     }
 
     void security() throws Exception {
