@@ -91,7 +91,8 @@ static void on_signal(int number, siginfo_t *info, void *context)
     if (info->si_code != SI_QUEUE || info->si_pid != getpid())
         return;
     struct watchdog *w = ((struct env_uv *)info->si_value.sival_ptr)->watchdog;
-    if (w == NULL || w->busy_since_ns == 0)
+    /* The thread may be reading the sample until it clears `sampled_ns`, and a signal can arrive late. */
+    if (w == NULL || w->busy_since_ns == 0 || w->sampled_ns != 0)
         return;
     int saved = errno;
     struct sample *s = &w->sample;
