@@ -81,7 +81,8 @@ func publish(js jetstream.JetStream, stream string, duration time.Duration, size
 func consume(stream jetstream.Stream, duration time.Duration) {
 	consumer := must(stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}))
 	start := time.Now()
-	messages := must(consumer.Messages())
+	// A busy NATS cluster can leave a pull unanswered. The client then repeats it, as an application's would.
+	messages := must(consumer.Messages(jetstream.PullExpiry(2*time.Second), jetstream.WithMessagesErrOnMissingHeartbeat(false)))
 	for count := uint64(1); ; count++ {
 		m := must(messages.Next())
 		checkSequence(must(m.Metadata()).Sequence.Stream, count)
