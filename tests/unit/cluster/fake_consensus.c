@@ -240,6 +240,7 @@ struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,
                                      const struct partition_meta *partition)
 {
     struct raft_group *g = memory_zalloc(sizeof *g);
+    list_init(&g->reads);
     g->world = w;
     g->node_id = node_id;
     g->id = partition->raft_group_id;
@@ -303,6 +304,12 @@ static void on_closed(struct env_task *task)
     struct raft_group *g = container_of(task, struct raft_group, task);
     void (*closed)(void *data) = g->closed;
     void *data = g->closed_data;
+    while (!list_empty(&g->reads)) {
+        struct read_index_req *req = LIST_ITEM(list_first(&g->reads), struct read_index_req, node);
+        list_remove(&req->node);
+        env_timer_stop(&g->world->env.env, &req->timer);
+        req->cb(req, ERR_NOT_LEADER);
+    }
     fake_group_destroy(g);
     closed(data);
 }
@@ -529,6 +536,7 @@ static void on_transfer(struct env_task *task)
 static void on_read_confirmed(struct env_timer *timer)
 {
     struct read_index_req *req = container_of(timer, struct read_index_req, timer);
+    list_remove(&req->node);
     req->cb(req, 0);
 }
 
@@ -536,6 +544,7 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status))
 {
     req->cb = cb;
+    list_push(&g->reads, &req->node);
     env_timer_start(&g->world->env.env, &req->timer, 0, on_read_confirmed);
     return 0;
 }

@@ -37,6 +37,7 @@ struct raft_group {
     uint32_t transfer_target;
     void (*transferred)(void *data, int status);
     void *transfer_data;
+    struct list reads; /* The pending calls of raft_group_read_index. */
 };
 
 struct fake_leader {
