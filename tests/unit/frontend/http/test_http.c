@@ -430,6 +430,8 @@ static void test_stop_closes_open_connections(void **state)
         env_run_once(f.env, true);
     env_stream_close(half.stream, NULL, NULL);
     env_stream_close(idle.stream, NULL, NULL);
+    fair_pool_close(&f.responses);
+    metrics_close(&f.metrics);
     env_destroy(f.env);
 }
 
