@@ -79,7 +79,7 @@ function(unit_tests layer)
     target_link_libraries(${target} PRIVATE ${ARGN} ${CMOCKA_LIBRARY})
     target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
     file(STRINGS ${directory}/${program} simulated
-         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|cluster_fixture.h|_kill_node|sim_host_(kill|crash)| crash[(]")
+         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|cluster_fixture.h|_kill_node|sim_host_(kill|crash)|remote/(fixture|readers).h")
     if(simulated)
       test(${name} SIMULATED COMMAND ${target})
     else()

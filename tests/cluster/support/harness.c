@@ -351,7 +351,8 @@ static bool settled(void *data)
 {
     struct scenario *s = data;
     check_none_lost(s);
-    return local_wait_ready(&s->cluster, 1000) && topic_settled(s);
+    /* One check takes several requests in a row, which are slow under a sanitizer. */
+    return local_wait_ready(&s->cluster, TIMEOUT_MS / 4) && topic_settled(s);
 }
 
 void scenario_wait_settled(struct scenario *s)
