@@ -79,7 +79,7 @@ function(unit_tests layer)
     target_link_libraries(${target} PRIVATE ${ARGN} ${CMOCKA_LIBRARY})
     target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
     file(STRINGS ${directory}/${program} simulated
-         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|cluster_fixture.h|_kill_node|sim_host_(kill|crash)|remote/(fixture|readers).h")
+         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|remote/readers.h|_kill_node|sim_host_(kill|crash)|(cluster_kill| crash|nemesis_init)\\(")
     if(simulated)
       test(${name} SIMULATED COMMAND ${target})
     else()
@@ -102,7 +102,12 @@ target_link_libraries(simulator PUBLIC sim_env app flotilla_client)
 add_executable(sim sim/main.c)
 target_link_libraries(sim PRIVATE simulator)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --ci --jobs 2) # also runs new seeds
+if(FLOTILLA_SANITIZE) # --ci would take more than an hour.
+  test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --seeds 25..56 --jobs 2 --no-reduce)
+  test(sim/cluster_backup LONG HEAVY SIMULATED COMMAND sim --backup --seeds 1..16 --jobs 2 --no-reduce)
+else()
+  test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --ci --jobs 2) # also runs new seeds
+endif()
 test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 1..24 --jobs 2)
 test(sim/cores_lost_majority LONG HEAVY SIMULATED
      COMMAND sim --cores 2 --scenario lost-majority --seeds 1..12 --nodes 3 --duration-ms 1500 --jobs 2 --no-reduce)

@@ -22,7 +22,14 @@
 #include <gcov.h>
 #endif
 
-enum { TAIL_BYTES = 6000, MAX_RUN_S = 240, PROGRESS_S = 10, BATCH_MAX = 128 };
+enum { TAIL_BYTES = 6000, PROGRESS_S = 10, BATCH_MAX = 128 };
+
+/* Ends a run that loops. The limit is on processor time, so that a busy machine fails no seed. */
+#ifdef __SANITIZE_ADDRESS__
+enum { MAX_RUN_S = 1200 };
+#else
+enum { MAX_RUN_S = 240 };
+#endif
 
 /* The outcome of a run, in memory shared with the child process that executes it. */
 struct outcome {
@@ -86,7 +93,7 @@ _Noreturn static void run_child(const struct suite *s, const struct job *job)
         const struct run_options options = options_of(s, job->first + i);
         struct outcome *outcome = &job->outcomes[i];
         heap_begin(heap_of(s, job->first + i));
-        alarm(MAX_RUN_S);
+        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = MAX_RUN_S}, NULL);
         run_seed(&options, &outcome->result);
         outcome->log_end = lseek(fileno(job->log), 0, SEEK_CUR);
         failed = outcome->result.violation[0] != '\0';
@@ -152,8 +159,8 @@ static void count_log_lines(FILE *log, long from, long end, struct counters *cou
 
 static void describe_death(char *out, size_t size, int status)
 {
-    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
-        snprintf(out, size, "the run took longer than %d s", MAX_RUN_S);
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGPROF)
+        snprintf(out, size, "the run took more than %d s of processor time", MAX_RUN_S);
     else if (WIFSIGNALED(status))
         snprintf(out, size, "the process was killed by signal %d", WTERMSIG(status));
     else
