@@ -7,6 +7,7 @@
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal_topic.h"
+#include "node/partition/producers/chain.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -116,6 +117,8 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
         removals_apply_entry(p, index, entry, size);
     else if (remote_is_entry(entry, size))
         tiering_apply_entry(p, entry, size);
+    else if (chain_is_entry(entry, size))
+        producer_table_apply_chain_entry(p->producers, entry, p->high_watermark, env_now_ns(p->broker->env));
     else if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
     retention_note_change(p);

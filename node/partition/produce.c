@@ -302,6 +302,16 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     return 0;
 }
 
+/* Proposes a chain's name check ahead of its batch, unless the table will still have it at that batch. */
+static int propose_name_check(struct partition *p, int64_t producer_id, uint64_t name_check)
+{
+    unsigned char entry[CHAIN_ENTRY_SIZE];
+    if (producer_table_name_check(p->producers, producer_id) == name_check && !p->expiry_is_proposed)
+        return 0;
+    chain_entry_encode(entry, producer_id, name_check);
+    return partition_propose_state(p, entry, sizeof entry);
+}
+
 static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
                    const struct batch_header *header)
 {
@@ -313,6 +323,8 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         status = check_migration(p, req, header);
     if (status == 0)
         status = check_admission(p, req, batch->size);
+    if (status == 0 && req->name_check != 0)
+        status = propose_name_check(p, header->producer_id, req->name_check);
     if (status == 0)
         status = removals_admit(p, req);
     const struct broker_options *options = &p->broker->options;
@@ -512,6 +524,12 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
     struct chain_end end;
     if (!producer_table_chain_end(p->producers, header->producer_id, &end))
         return produce_fail(req, ERR_EARLIER_BATCH_MISSING, "the producer's last batch is not committed yet");
+    uint64_t name_check = producer_table_name_check(p->producers, header->producer_id);
+    if (end.offset >= 0 && name_check != 0 && name_check != req->name_check &&
+        !env_sabotaged(p->broker->env, SABOTAGE_PULSAR_NAME_UNCHECKED))
+        return produce_fail(req, ERR_FENCED_PRODUCER,
+                            "the hash of this producer's name equals that of another in the partition; "
+                            "choose a different name");
     int status = 0;
     if (header->base_offset == CHAIN_QUERY_IF_WRITABLE &&
         ((status = check_role(p, req)) != 0 || (status = check_space(p, req)) != 0))

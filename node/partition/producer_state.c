@@ -171,6 +171,12 @@ bool producer_table_chain_end(const struct producer_table *t, int64_t producer_i
     return producer == NULL || list_empty(&producer->pending);
 }
 
+uint64_t producer_table_name_check(const struct producer_table *t, int64_t producer_id)
+{
+    const struct producer *producer = producer_find(t, producer_id);
+    return producer != NULL ? producer->committed.name_check : 0;
+}
+
 int64_t producer_table_next_writer(struct producer_table *t, uint64_t random)
 {
     uint64_t last = t->last_writer != 0 ? (uint64_t)t->last_writer : random;
@@ -418,6 +424,21 @@ void producer_table_apply_marker(struct producer_table *t, const struct marker *
     r->coordinator_epoch = marker->coordinator_epoch;
     r->last_offset = offset;
     relink(t, producer, -1, now_ns);
+}
+
+void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char entry[CHAIN_ENTRY_SIZE],
+                                      int64_t offset, uint64_t now_ns)
+{
+    int64_t id = (int64_t)load_be64(entry + 1);
+    if (!producer_is_chained(id))
+        return;
+    struct producer *producer = producer_find_or_create(t, id);
+    producer->committed.name_check = load_be64(entry + 9);
+    if (list_empty(&producer->order)) {
+        enter_epoch(&producer->committed, 0);
+        producer->committed.last_offset = offset;
+        relink(t, producer, -1, now_ns);
+    }
 }
 
 /* ---- open transactions ---- */

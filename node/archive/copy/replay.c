@@ -1,4 +1,5 @@
 #include "node/archive/copy/replay.h"
+#include "node/partition/producers/chain.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/error.h"
 #include "proto/marker.h"
@@ -181,7 +182,9 @@ static int apply_command(struct replay *r, const struct slice *batch)
     if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
         return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL,
                                    NULL);
-    return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
+    bool is_for_queues =
+        control.type == BATCH_CONTROL_STATE && !chain_is_entry(control.payload, control.payload_size);
+    return is_for_queues && r->queue_id != 0 ? apply_state(r, &control) : 0;
 }
 
 static int apply_entry(struct replay *r, const struct log_entry *entry)

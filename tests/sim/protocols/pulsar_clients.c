@@ -17,7 +17,8 @@ enum {
     SEND_MS = 400,
     PROCESS_MS = 100,
     REQUEST_TIMEOUT_MS = 5000,
-    PERMITS = 16
+    PERMITS = 16,
+    COLLIDING_ID = 1, /* Of the colliding producer and its request. All other ids are 0. */
 };
 enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, READER, ROLES };
 
@@ -84,12 +85,37 @@ static void open_producer(struct client *c)
 {
     Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
     producer.topic = PULSAR_TEXT(c->role == STREAM_PRODUCER ? STREAM : OWN_TOPIC);
-    producer.name = PULSAR_TEXT("p");
+    producer.name = PULSAR_TEXT(PULSAR_PRODUCER_NAME);
     producer.has_epoch = true;
     producer.epoch = c->epoch++;
     producer.has_ticket = c->ticket != 0;
     producer.ticket = c->ticket;
     send_command(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
+}
+
+/* This producer never sends, so any sequence id that it learns is another's. */
+static void open_colliding_producer(struct client *c)
+{
+    Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
+    producer.topic = PULSAR_TEXT(STREAM);
+    producer.name = PULSAR_TEXT(PULSAR_COLLIDING_NAME);
+    producer.producer_id = producer.request_id = COLLIDING_ID;
+    send_command(c, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
+}
+
+static void on_producer_opened(struct client *c, const Pulsar__ProducerSuccess *success)
+{
+    if (success->request_id == COLLIDING_ID) {
+        if (success->last_sequence_id >= 0)
+            message_history_fail(c->all->history, "a Pulsar producer has got another name's sequence id");
+        return;
+    }
+    c->is_ready = true;
+    c->ticket = success->ticket;
+    for (unsigned i = 0; i < c->pending_count; i++)
+        client_socket_send(&c->socket, c->pending[i].frame.data, c->pending[i].frame.size);
+    if (c->role == STREAM_PRODUCER)
+        open_colliding_producer(c);
 }
 
 /* OWN_PRODUCER has one batch in flight, because the node waits only so long for the rest of a repetition. */
@@ -254,10 +280,7 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
             open_producer(c);
         break;
     case PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS:
-        c->is_ready = true;
-        c->ticket = command->producer_success->ticket;
-        for (unsigned i = 0; i < c->pending_count; i++)
-            client_socket_send(&c->socket, c->pending[i].frame.data, c->pending[i].frame.size);
+        on_producer_opened(c, command->producer_success);
         break;
     case PULSAR__COMMAND__TYPE__SUCCESS:
         c->is_ready = true;
@@ -273,6 +296,8 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         on_delivery(c, frame);
         break;
     case PULSAR__COMMAND__TYPE__ERROR:
+        if (command->error->request_id == COLLIDING_ID)
+            break;
         if (command->error->code == PULSAR__CODE__PRODUCER_FENCED)
             message_history_fail(c->all->history, "the only Pulsar producer of its name was fenced");
         disconnect(c);

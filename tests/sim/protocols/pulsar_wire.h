@@ -11,6 +11,11 @@
 #define PULSAR_TEXT(text)  ((char *)(uintptr_t)(text))
 #define PULSAR_BYTES(text) ((ProtobufCBinaryData){strlen(text), (uint8_t *)(uintptr_t)(text)})
 
+/* A search has found these two names. For the anonymous user and a topic with dedup.window.ms, they have the
+ * same producer id (node/partition/producers/chain.h). */
+#define PULSAR_PRODUCER_NAME  "p85309"
+#define PULSAR_COLLIDING_NAME "p2662321"
+
 static inline void pulsar_put_sized(struct bytes *out, const void *message)
 {
     size_t size = protobuf_c_message_get_packed_size(message);

@@ -1,6 +1,7 @@
 /* Keeps the queue clients running on the machines and nodes that are up. */
 #include "tests/sim/queues/queue_workload.h"
 #include "node/cluster/cluster.h"
+#include "node/partition/producers/chain.h"
 #include "node/remote/remote_log.h"
 #include "node/storage/log/log.h"
 #include "proto/util/memory.h"
@@ -271,7 +272,8 @@ static int replay_entry(void *data, const struct log_entry *entry)
         if (batch_control_decode(bytes.data, bytes.size, &control) != 0)
             replay_apply_batch(model, entry->index, &bytes);
         else if (control.type == BATCH_CONTROL_STATE &&
-                 !remote_is_entry(control.payload, control.payload_size))
+                 !remote_is_entry(control.payload, control.payload_size) &&
+                 !chain_is_entry(control.payload, control.payload_size))
             replay_apply_state(model, entry->index, control.payload, control.payload_size);
     }
     slice_unref(&bytes);

@@ -1,5 +1,6 @@
 /* Implements the single-partition test fixture of helper_partition.h. */
 #include "tests/unit/partition/helper_partition.h"
+#include "node/partition/producers/chain.h"
 #include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -157,6 +158,9 @@ void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec
                                   .adds_partition = spec->adds_partition,
                                   .is_joined = spec->is_joined};
     struct slice batch = make_batch(spec);
+    p->req.name_check = spec->name_check;
+    if (producer_is_chained(spec->producer_id))
+        batch_stamp(batch.data, spec->previous_offset, -1);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);
     assert_int_equal(p->responses, 0); /* The callback must not run inside the call. */

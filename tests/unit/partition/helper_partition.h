@@ -60,6 +60,9 @@ struct batch_spec {
     const char *transactional_id; /* If set, the batch is transactional. */
     bool adds_partition;
     bool is_joined;
+    /* For a chained producer. */
+    uint64_t name_check;
+    int64_t previous_offset;
 };
 struct slice make_batch(const struct batch_spec *spec);
 static inline struct slice plain_batch(int32_t count)

@@ -38,7 +38,7 @@ static Pulsar__Producer producer_of(uint64_t epoch)
 {
     Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
     producer.topic = PULSAR_TEXT("persistent://public/default/t");
-    producer.name = PULSAR_TEXT("p");
+    producer.name = PULSAR_TEXT(PULSAR_PRODUCER_NAME);
     producer.has_epoch = true;
     producer.epoch = epoch;
     return producer;
@@ -187,13 +187,8 @@ static void test_restarted_producer_loses_nothing_with_old_ids(void **state)
     expect_stored(3);
 }
 
-static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **state)
+static void restart_all_nodes(void)
 {
-    (void)state;
-    open_cluster("'dedup.window.ms': '60000'");
-    open_producer(&first, 0);
-    send_batch(&first, UINT64_C(1) << 40, 0, 2);
-    expect_receipt(&first, UINT64_C(1) << 40, 0);
     pulsar_client_close(&first);
     pulsar_client_close(&second);
     client_close(&admin);
@@ -205,6 +200,38 @@ static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **st
     local_nodes_connect(&cluster, 0, &admin);
     pulsar_client_open(&first, &cluster, 2);
     pulsar_client_open(&second, &cluster, 1);
+}
+
+static void test_colliding_name_is_rejected_instead_of_sharing_sequence_ids(void **state)
+{
+    Pulsar__Producer colliding = producer_of(0);
+    (void)state;
+    colliding.name = PULSAR_TEXT(PULSAR_COLLIDING_NAME);
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    assert_non_null(
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PRODUCER, &colliding)->producer_success);
+    send_batch(&first, 100, 0, 1);
+    expect_receipt(&first, 100, 0);
+    send_batch(&second, 0, 9, 1);
+    expect_send_error(&second, "choose a different name");
+    restart_all_nodes();
+    const Pulsar__Error *error =
+        pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PRODUCER, &colliding)->error;
+    assert_non_null(error);
+    assert_non_null(strstr(error->text, "choose a different name"));
+    assert_int_equal(open_producer(&first, 0), 100);
+    expect_stored(1);
+}
+
+static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **state)
+{
+    (void)state;
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    send_batch(&first, UINT64_C(1) << 40, 0, 2);
+    expect_receipt(&first, UINT64_C(1) << 40, 0);
+    restart_all_nodes();
     assert_non_null(reconnect(&first, 2, ticket)->producer_success);
     pulsar_client_close(&first);
     pulsar_client_open(&first, &cluster, 0);
@@ -568,6 +595,7 @@ int main(void)
         cmocka_unit_test(test_names_map_both_ways_or_are_rejected),
         cmocka_unit_test_teardown(test_repetition_through_another_node_is_stored_once, tear_down),
         cmocka_unit_test_teardown(test_restarted_producer_loses_nothing_with_old_ids, tear_down),
+        cmocka_unit_test_teardown(test_colliding_name_is_rejected_instead_of_sharing_sequence_ids, tear_down),
         cmocka_unit_test_teardown(test_dedup_window_drops_old_ids_after_restart_of_all_nodes, tear_down),
         cmocka_unit_test_teardown(test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new,
                                   tear_down),

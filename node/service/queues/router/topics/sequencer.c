@@ -57,6 +57,7 @@ struct sequencer {
     struct env_timer poll;
     size_t max_batch_bytes;
     int64_t chain_id; /* The producer id without the writer. */
+    uint64_t name_check;
     /* The writer, and above it one more than the chain's last offset when the producer was created. */
     uint64_t ticket;
     bool is_strict;
@@ -364,6 +365,7 @@ static void send_batch(struct sequencer *s, struct batch_builder *builder, int64
 
     Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    append.name_check = s->name_check;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
     frame.append = &append;
     frame.queue_id = s->knows_end ? appender_newest_queue(s->client.router, s->client.log_id) : 0;
@@ -509,16 +511,17 @@ static void on_connected(struct log_client *c)
 
 /* ---- the interface ---- */
 
-static int64_t chain_id_of(const struct session *session, const char *name, bool is_strict)
+static void hash_name(struct sequencer *s, const char *user, const char *name)
 {
     unsigned char digest[crypto_hash_sha256_BYTES];
-    const char *const parts[] = {session->user, name, is_strict ? "strict" : ""};
+    const char *const parts[] = {user, name, s->is_strict ? "strict" : ""};
     crypto_hash_sha256_state hash;
     crypto_hash_sha256_init(&hash);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         crypto_hash_sha256_update(&hash, (const unsigned char *)parts[i], strlen(parts[i]) + 1);
     crypto_hash_sha256_final(&hash, digest);
-    return PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_WRITER_MAX);
+    s->chain_id = PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_WRITER_MAX);
+    s->name_check = load_be64(digest + 8) | 1; /* 0 means none. */
 }
 
 static void on_writable(void *data)
@@ -541,7 +544,7 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
         .routing_key = "",
         .topic = {.name = strcpy(s->topic, topic->name), .partition = (int32_t)partition}};
     s->is_strict = topic->config.dedup_window_ms > 0;
-    s->chain_id = chain_id_of(session, options->name, s->is_strict);
+    hash_name(s, session->user, options->name);
     s->ticket = s->options.ticket = writer_of(options->ticket) != 0 ? options->ticket : 0;
     s->options.is_resending |= s->ticket != 0;
     s->max_batch_bytes = topic->config.max_message_bytes;

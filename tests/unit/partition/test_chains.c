@@ -1,0 +1,91 @@
+/* Tests that a chained producer's name check lasts as long as its chain. */
+#include "node/partition/internal.h"
+#include "node/partition/producers/chain.h"
+#include "tests/unit/partition/helper_partition.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { OWNER = 3, OTHER = 5 };
+
+static void start_write(struct fixture *f, struct produce *p, uint64_t name_check, int64_t previous)
+{
+    produce(f, p,
+            &(struct batch_spec){.producer_id = PRODUCER_ID_FIRST_CHAINED,
+                                 .name_check = name_check,
+                                 .previous_offset = previous},
+            ACKS_ALL);
+}
+
+static void assert_write(struct fixture *f, uint64_t name_check, int64_t previous, int status, int64_t offset)
+{
+    struct produce p;
+    start_write(f, &p, name_check, previous);
+    commit_all(f);
+    assert_response(&p, status, offset);
+}
+
+static void propose_expiry(struct fixture *f)
+{
+    fake_env_advance(&f->env, f->broker->options.producer_expiry_ms);
+    producers_expire_idle(f->partition);
+}
+
+static void test_name_check_survives_snapshot_and_expires_with_its_chain(void **state)
+{
+    struct fixture *f = *state;
+    assert_write(f, OWNER, -1, 0, 0);
+    fixture_snapshot_and_restore(f);
+    assert_write(f, OTHER, 0, ERR_FENCED_PRODUCER, -1);
+    assert_write(f, OWNER, 0, 0, 1);
+    assert_int_equal(f->group->count, 3); /* Only the first batch needs a state entry. */
+    propose_expiry(f);
+    commit_all(f);
+    assert_write(f, OTHER, -1, 0, 2);
+}
+
+static void test_batch_behind_pending_expiry_keeps_name_check(void **state)
+{
+    struct fixture *f = *state;
+    assert_write(f, OWNER, -1, 0, 0);
+    propose_expiry(f);
+    assert_write(f, OWNER, 0, 0, 1);
+    assert_write(f, OTHER, 1, ERR_FENCED_PRODUCER, -1);
+}
+
+static void test_name_check_reserves_nothing_if_election_loses_its_batch(void **state)
+{
+    struct fixture *f = *state;
+    struct produce lost;
+    start_write(f, &lost, OTHER, -1);
+    fake_group_lose(f->group, 2, 1);
+    fake_group_lead(f->group);
+    fixture_run(f);
+    fixture_snapshot_and_restore(f);
+    assert_write(f, OWNER, -1, 0, 0);
+    assert_write(f, OTHER, 0, ERR_FENCED_PRODUCER, -1);
+}
+
+static void test_chain_of_earlier_format_gets_name_check_with_next_batch(void **state)
+{
+    struct fixture *f = *state;
+    assert_write(f, 0, -1, 0, 0);
+    assert_write(f, OWNER, 0, 0, 1);
+    assert_write(f, OTHER, 1, ERR_FENCED_PRODUCER, -1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_name_check_survives_snapshot_and_expires_with_its_chain,
+                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_batch_behind_pending_expiry_keeps_name_check, fixture_setup,
+                                        fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_name_check_reserves_nothing_if_election_loses_its_batch,
+                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_chain_of_earlier_format_gets_name_check_with_next_batch,
+                                        fixture_setup, fixture_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
