@@ -188,7 +188,8 @@ def test_certificate_is_verified():
         context.load_cert_chain(path, path + ".key")
         aws = Aws(tls=context)
         with node(aws, **keys) as log:
-            eventually(lambda: "check its TLS certificate and archive-ca-file" in log())
+            # The warning follows the fourth failed round. Each of their 36 connections loads the system's certificates.
+            eventually(lambda: "check its TLS certificate and archive-ca-file" in log(), timeout_s=180)
         assert not aws.used_keys
         with node(aws, "--archive-ca-file=" + path, **keys):
             eventually(aws.has_cut)
