@@ -223,11 +223,14 @@ static void update_topic(struct model_client *c, const struct kafka_metadata_res
     }
     struct model_topic *topic = &c->topics[t];
     model_count_error(c, KAFKA_API_METADATA, m->error_code);
-    if (m->error_code == KAFKA_ERR_LEADER_NOT_AVAILABLE) {
+    /* A new cluster creates this topic only when all of its nodes are in sync, or after a wait. */
+    bool may_be_missing = topic->partition_count == 0 && strcmp(topic->name, "__consumer_offsets") == 0;
+    if (m->error_code == KAFKA_ERR_LEADER_NOT_AVAILABLE ||
+        (m->error_code == KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION && may_be_missing)) {
         model_client_refresh_metadata(c);
         return;
     }
-    /* The topics exist before any client starts, so UNKNOWN_TOPIC_OR_PARTITION is always a bug. */
+    /* The other topics exist before any client starts, so UNKNOWN_TOPIC_OR_PARTITION is a bug. */
     if (m->error_code != KAFKA_ERR_NONE) {
         model_fail_on_error(c, KAFKA_API_METADATA, m->error_code);
         return;
