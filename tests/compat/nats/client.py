@@ -37,13 +37,6 @@ class Connection:
         if message.reply:
             await self.nc.publish(message.reply, message.data, headers=message.headers)
 
-    async def await_route(self, subject):
-        """A real NATS cluster may confirm a stream before every server knows its subjects. The header keeps the probe out."""
-        for _ in range(10 * TIMEOUT_S):
-            with contextlib.suppress(nats.errors.NoRespondersError):
-                return await self.nc.request(subject, timeout=TIMEOUT_S, headers={"Nats-Expected-Stream": "another"})
-            await asyncio.sleep(0.1)
-
     async def on_stored(self, message):
         self.received.append(describe(message))
 
@@ -132,7 +125,6 @@ class Connection:
                 return [ack.result().seq if ack.done() and not ack.exception() else 0 for ack in acks]
             case "bucket", name:
                 kv = await js.create_key_value(bucket=name, history=2, direct=True)
-                await self.await_route("$KV.%s.probe" % name)
                 await kv.update("a", b"2", await kv.create("a", b"1"))
                 await kv.put("a", b"3")
                 with contextlib.suppress(nats.js.errors.KeyWrongLastSequenceError):
@@ -143,7 +135,6 @@ class Connection:
                 return [entry.value.decode(), entry.revision, *(e.value.decode() for e in await kv.history("a")), *await kv.keys()]
             case "objects", name, size:
                 store = await js.create_object_store(name)
-                await self.await_route("$O.%s.C.probe" % name)
                 for key in "a", "a", "b":
                     await store.put(key, bytes(int(size)))
                 await store.delete("b")

@@ -291,11 +291,11 @@ def ordered(case):
 
 
 def key_value(case):
-    same(case.connect(2)("bucket", case.name), ["3", "3", "2", "3", "a"] * (2 if case.program.name == "go" else 1))
+    same(case.connect(len(case.urls))("bucket", case.name), ["3", "3", "2", "3", "a"] * (2 if case.program.name == "go" else 1))
 
 
 def object_store(case):
-    js = case.connect(2)
+    js = case.connect(len(case.urls))
     same(js("objects", case.name, 300000), ["300000", "a"] * (2 if case.program.name == "go" else 1))
     same(js("stream", "OBJ_" + case.name)[0], "5")  # Three chunks and two names.
     fails(lambda: js("store", "$O.%s.M.x" % case.name, "-", "late"), "sealed")
@@ -416,5 +416,6 @@ def kill_connected(*cases):
 
 CORE = [wildcards, queue_groups, request_reply, no_responders, auto_unsubscribe, drain]
 JETSTREAM = [in_progress, streams, consumers, duplicates, consume, metadata, filters, acknowledgements, max_deliver, max_ack_pending,
-             push, push_group, ordered, key_value, object_store]
+             push, push_group, ordered]
+STORES = [key_value, object_store]
 KILLS = [kill_leader, kill_connected]
