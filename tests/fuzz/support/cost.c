@@ -68,7 +68,8 @@ static void count_allocation(size_t size)
 {
     if (!meter.is_measuring)
         return;
-    check(HEAP, meter.heap_bytes += (int64_t)size);
+    meter.heap_bytes += (int64_t)size;
+    check(HEAP, meter.heap_bytes);
     check(ALLOCATIONS, ++meter.allocations);
 }
 
