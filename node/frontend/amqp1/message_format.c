@@ -78,7 +78,7 @@ static bool read_content(struct reader *r, uint8_t code, struct amqp1_value *v)
 {
     *v = (struct amqp1_value){.type = type_of_code[code], .code = code};
     v->bytes = amqp_read_text(r, is_fixed(code) ? fixed_width(code) : read_length(r, code));
-    if (code >= 0xc0) {
+    if (code >= 0xc0 && !r->failed) {
         struct reader items = amqp_iterate(v->bytes);
         v->count = read_length(&items, code);
         v->bytes = amqp_read_text(&items, reader_left(&items));
