@@ -35,6 +35,10 @@ enum amqp_login { AMQP_LOGIN_UNCHECKED, AMQP_LOGIN_CERTIFICATE, AMQP_LOGIN_PASSW
 
 struct amqp_channel;
 
+/* A queue does not store which connection has sent a message (decision 55). */
+#define AMQP_NO_LOCAL_CONFLICT                                                                               \
+    "a connection cannot both publish and consume with no-local; clear that flag, which RabbitMQ ignores"
+
 struct amqp_connection {
     struct connection base;
     struct amqp_frontend *frontend;
@@ -47,15 +51,16 @@ struct amqp_connection {
     uint32_t frame_max;
     uint16_t channel_max, heartbeat_s;
     bool accepts_cancel, accepts_blocked; /* The client's capabilities. */
-    bool qos_is_global;
+    bool qos_is_global, always_sets_no_local;
 
     struct amqp_channel **channels; /* By number; NULL where there is none. */
     unsigned channel_slots, channel_count;
-    struct list requests;    /* The methods that are running. */
-    struct request *opening; /* The connection.open that is running, or NULL. */
-    struct request *closing; /* Keeps the connection open during AMQP_CLOSING. */
-    bool client_is_closing;  /* True if the client has sent connection.close. */
-    bool may_own_queues;     /* True if the client has declared an exclusive queue. */
+    struct list requests;              /* The methods that are running. */
+    struct request *opening;           /* The connection.open that is running, or NULL. */
+    struct request *closing;           /* Keeps the connection open during AMQP_CLOSING. */
+    bool client_is_closing;            /* True if the client has sent connection.close. */
+    bool may_own_queues;               /* True if the client has declared an exclusive queue. */
+    bool has_published, uses_no_local; /* At most one is true; see AMQP_NO_LOCAL_CONFLICT. */
 
     /* Sums over the channels. */
     unsigned source_count, full_publishers, blocked_publishers;

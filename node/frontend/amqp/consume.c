@@ -202,13 +202,26 @@ static void on_queue_found(struct definition_req *req, int status)
     receiver_set_name(source->receiver, source->tag.data, source->tag.size);
 }
 
+static bool admit_no_local(struct amqp_call *call)
+{
+    struct amqp_connection *c = call->channel->connection;
+    if (!call->method.no_local || c->always_sets_no_local)
+        return true;
+    if (c->has_published) {
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, AMQP_NO_LOCAL_CONFLICT);
+        return false;
+    }
+    c->uses_no_local = true;
+    return true;
+}
+
 void amqp_handle_consume(struct amqp_call *call)
 {
     struct consuming *consuming = amqp_call_state(call, sizeof(*consuming), NULL);
     if (!amqp_call_name_queue(call) || !choose_tag(call, &consuming->tag) ||
         !read_integer(call, "x-priority", INT32_MIN, INT32_MAX, &consuming->priority) ||
         !read_integer(call, "x-consumer-timeout", 1, AMQP_DURATION_MAX_MS, &consuming->timeout_ms) ||
-        !read_dispatch(call, consuming))
+        !read_dispatch(call, consuming) || !admit_no_local(call))
         return;
     if (strcmp(call->queue, AMQP_REPLY_QUEUE) == 0)
         amqp_reply_consumer_open(call, &consuming->tag);

@@ -80,6 +80,8 @@ static void handle_start_ok(struct amqp_connection *c, const struct amqp_method 
     /* Celery raises its prefetch for each scheduled task that it holds, and expects that to apply to its
      * running consumers. It sets the flag `global` only for a server that is named RabbitMQ. */
     c->qos_is_global = amqp_text_is(product, "py-amqp");
+    /* Its applications cannot clear the flag, and expect their own messages. */
+    c->always_sets_no_local = amqp_text_is(field_of(m->properties, "client_api", AMQP_STRING), "EasyNetQ");
     amqp_sasl_log_in(c, m->mechanism, m->secret);
 }
 

@@ -272,6 +272,10 @@ void amqp_handle_publish(struct amqp_channel *ch, const struct amqp_method *m)
              !amqp_text_to_string(m->routing_key, p->routing_key))
         amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, m->kind,
                           "an exchange or a routing key must not contain a zero byte");
+    else if (ch->connection->uses_no_local)
+        amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, m->kind, AMQP_NO_LOCAL_CONFLICT);
+    else
+        ch->connection->has_published = true;
 }
 
 void amqp_publish_header(struct amqp_channel *ch, struct amqp_text payload)

@@ -240,6 +240,8 @@ static int log_in(struct amqp_client *c, const struct amqp_client_options *o)
                *password = or_else(o->password, "guest");
     struct bytes properties = {0}, secret = {0};
     amqp_put_string_field(&properties, "product", or_else(o->product, "test"));
+    if (o->client_api != NULL)
+        amqp_put_string_field(&properties, "client_api", o->client_api);
     size_t capabilities = amqp_nested_begin(&properties, "capabilities", AMQP_TABLE);
     amqp_put_boolean_field(&properties, "consumer_cancel_notify", !o->lacks_capabilities);
     amqp_put_boolean_field(&properties, "connection.blocked", !o->lacks_capabilities);

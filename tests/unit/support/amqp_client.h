@@ -35,7 +35,7 @@ struct amqp_client {
 /* Every field is optional. */
 struct amqp_client_options {
     const char *mechanism, *user, *password; /* The defaults are PLAIN, guest and guest. */
-    const char *vhost, *product;
+    const char *vhost, *product, *client_api;
     uint32_t frame_max;
     uint16_t heartbeat_s;
     bool lacks_capabilities;

@@ -155,6 +155,25 @@ static void test_invalid_message_closes_channel_and_later_ones_are_discarded(voi
     expect_error(406, AMQP_BASIC_PUBLISH, "larger than max size");
 }
 
+static void test_connection_cannot_both_publish_and_consume_with_no_local(void **state)
+{
+    (void)state;
+    const struct amqp_method *consume = METHOD(BASIC_CONSUME, Q, .no_local = true, .no_ack = true);
+    amqp_client_publish(other, "", "q", "remote");
+    assert_int_equal(amqp_client_try(other, consume), 406);
+    amqp_client_call(c, consume);
+    amqp_client_delivery(c, "remote");
+    amqp_client_open_channel(c, 2);
+    amqp_client_publish(c, "", "q", "local");
+    expect_error(406, AMQP_BASIC_PUBLISH, "no-local");
+    amqp_client_expect_nothing(c, 100);
+
+    amqp_node_reconnect(&node, c, &(struct amqp_client_options){.client_api = "EasyNetQ"});
+    amqp_client_call(c, consume);
+    amqp_client_publish(c, "", "q", "own");
+    amqp_client_delivery(c, "own");
+}
+
 static void test_method_in_wrong_state_gets_documented_error(void **state)
 {
     (void)state;
@@ -423,6 +442,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_invalid_method_gets_documented_error),
         TEST(test_invalid_message_closes_channel_and_later_ones_are_discarded),
+        TEST(test_connection_cannot_both_publish_and_consume_with_no_local),
         TEST(test_method_in_wrong_state_gets_documented_error),
         TEST(test_bad_frame_closes_only_its_connection),
         TEST(test_error_is_reported_although_client_closes_channel_first),
