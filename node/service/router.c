@@ -169,6 +169,14 @@ void router_retry_or_finish(struct partition_call *call, int status)
         call->ops->done(call, status);
 }
 
+bool router_delay(struct partition_call *call, uint64_t ms)
+{
+    if (call->service->draining || !waiter_is_within(&call->service->waits, &call->waiter, ms))
+        return false;
+    enqueue(call, ERR_CANCELED);
+    return true;
+}
+
 static int resolve_call(struct partition_call *call, struct partition **partition)
 {
     if (call->service->is_stopped)

@@ -59,5 +59,7 @@ void router_finish_later(struct partition_call *call, int status);
 /* Finishes the call like router_finish, unless `status` means that the partition lacked a leader or capacity
  * and the call may still wait. In that case the call is queued and runs again later. */
 void router_retry_or_finish(struct partition_call *call, int status);
+/* For ops->run: if the call arrived less than `ms` ago, queues it to run again, and returns true. */
+bool router_delay(struct partition_call *call, uint64_t ms);
 
 #endif

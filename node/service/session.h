@@ -27,9 +27,10 @@ struct session {
     char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
     bool is_internal;             /* See session_init_internal. */
-    bool is_lost;         /* Set by the frontend if the connection ends without the client's request. */
-    const char *frontend; /* Name of the listener's protocol, such as "kafka". */
-    const char *listener; /* Name of the listener that accepted the connection. */
+    bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
+    bool is_leaving; /* Set by the frontend if the client has disconnected, while its requests still run. */
+    const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
+    const char *listener;         /* Name of the listener that accepted the connection. */
     char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
     bool is_plaintext;            /* True if the client uses a listener without TLS. */
     bool is_local;                /* True if the client runs on this node's machine. */

@@ -263,6 +263,7 @@ static void report_input_error(struct connection *c)
 
 static void begin_leaving(struct connection *c)
 {
+    c->session.is_leaving = true;
     restart_stall_timer(c);
     connection_flush_later(c); /* The flush closes the connection if nothing is pending. */
     c->protocol->end_waits(c);

@@ -4,6 +4,7 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/service/groups/group_share.h"
 #include "node/service/metadata_view.h"
+#include "node/service/router.h"
 #include "node/service/share/share_groups.h"
 #include "node/service/share/share_offsets.h"
 #include "node/transaction/transaction_view.h"
@@ -163,6 +164,28 @@ static bool is_late_copy(const struct group_commit_req *req)
     return false;
 }
 
+static bool moves_back(const struct group_commit_req *req, struct partition *partition)
+{
+    struct offset_commit stored;
+    for (const struct offset_commit *o = req->offsets; o < req->offsets + req->count; o++)
+        if (offsets_find(partition, req->base.group, o->topic_id, o->partition, &stored) &&
+            o->offset < stored.offset)
+            return true;
+    return false;
+}
+
+/* A client that has disconnected may have committed again through another connection, so only a connected one
+ * can move an offset back (decision 16). Returns false if the call has been queued or has failed. */
+static bool admit_move_back(struct group_req *base)
+{
+    enum { END_OF_INPUT_WAIT_MS = 2 }; /* The end of the input is reported by the read after the request. */
+    if (!base->session->is_leaving)
+        return !router_delay(&base->call, END_OF_INPUT_WAIT_MS);
+    base->message = "a commit cannot move an offset back after its client has disconnected";
+    group_req_finish(base, ERR_CANCELED);
+    return false;
+}
+
 /* A transaction is verified before the member is checked. Otherwise the group could give the partitions to
  * another member while the batch waits for the verification, and that member would not find the pending
  * offsets. For the same reason, a commit that then has to wait for the group fails with a retriable error. */
@@ -174,6 +197,8 @@ static void run_commit(struct group_req *base, struct partition *partition, stru
         group_req_finish(base, ERR_INVALID_CONFIG);
         return;
     }
+    if (moves_back(req, partition) && !admit_move_back(base))
+        return;
     if (!group_req_may_grow(base, coordinator, SPACE_OFFSETS,
                             coordinator_commit_growth(coordinator, base->group, req->offsets, req->count)))
         return;

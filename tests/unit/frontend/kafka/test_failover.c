@@ -165,19 +165,29 @@ static void test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready(void **s
     }
 }
 
-static int16_t commit_offset(struct kafka_client *c, const char *name)
+static int32_t send_commit(struct kafka_client *c, const char *name, int64_t offset)
 {
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
     struct kafka_offset_commit_request_topic topic = kafka_offset_commit_request_topic_default;
     struct kafka_offset_commit_request request = kafka_offset_commit_request_default;
-    struct kafka_offset_commit_response response;
-    partition.committed_offset = COMMITTED;
+    partition.committed_offset = offset;
     topic.name = kafka_string_of(name);
     request.group_id = kafka_string_of("members");
     SET_ITEMS(topic.partitions, &partition, 1);
     SET_ITEMS(request.topics, &topic, 1);
-    kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 8, &request, &response);
+    return kafka_client_send(c, KAFKA_API_OFFSET_COMMIT, 8, &request);
+}
+
+static int16_t await_commit(struct kafka_client *c, int32_t correlation)
+{
+    struct kafka_offset_commit_response response;
+    kafka_client_wait(c, correlation, KAFKA_API_OFFSET_COMMIT, 8, &response);
     return response.topics.items[0].partitions.items[0].error_code;
+}
+
+static int16_t commit_offset(struct kafka_client *c, const char *name)
+{
+    return await_commit(c, send_commit(c, name, COMMITTED));
 }
 
 static void test_commit_to_new_coordinator_waits_until_it_is_ready(void **state)
@@ -276,6 +286,40 @@ static int16_t fetch_offset(struct kafka_client *c, const char *name)
     return response.error_code;
 }
 
+/* The commit arrives together with the end of its connection, as after a freeze or a partition. */
+static void abandon_commit(uint32_t coordinator, int64_t offset)
+{
+    struct kafka_client c;
+    open_node(&c, coordinator);
+    assert_int_equal(describe_group(&c), KAFKA_ERR_NONE);
+    send_commit(&c, topic_name, offset);
+    kafka_client_close(&c);
+    sim_run_for(cluster.sim, 100000000);
+}
+
+static void test_only_connected_client_moves_offset_back(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    uint32_t coordinator = start_with_client_elsewhere(&c, 1, query_coordinator);
+    kafka_client_close(&c);
+    open_node(&c, coordinator);
+    abandon_commit(coordinator, COMMITTED);
+    abandon_commit(coordinator, COMMITTED - 1);
+    assert_int_equal(fetch_offset(&c, topic_name), KAFKA_ERR_NONE);
+
+    assert_int_equal(await_commit(&c, send_commit(&c, topic_name, COMMITTED + 1)), KAFKA_ERR_NONE);
+    assert_int_equal(commit_offset(&c, topic_name), KAFKA_ERR_NONE);
+    assert_int_equal(fetch_offset(&c, topic_name), KAFKA_ERR_NONE);
+
+    /* The next commit does not overtake one that moves back. */
+    int32_t back = send_commit(&c, topic_name, 0), forth = send_commit(&c, topic_name, COMMITTED);
+    assert_int_equal(await_commit(&c, back), KAFKA_ERR_NONE);
+    assert_int_equal(await_commit(&c, forth), KAFKA_ERR_NONE);
+    assert_int_equal(fetch_offset(&c, topic_name), KAFKA_ERR_NONE);
+    stop(&c);
+}
+
 /* A disk failure stops the coordinator's metadata replica. The coordinator then holds committed offsets for a
  * new topic whose name it does not know. If it reported "no committed offset", consumers would reset to the
  * start or the end of the topic. */
@@ -358,6 +402,7 @@ int main(void)
         cmocka_unit_test(test_find_coordinator_does_not_return_crashed_node),
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
+        cmocka_unit_test(test_only_connected_client_moves_offset_back),
         cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
         cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
