@@ -109,7 +109,11 @@ static int authorize_call(struct partition_call *call)
 static void run_on_leader(struct partition_call *call, struct partition *partition)
 {
     struct transaction_op *op = container_of(call, struct transaction_op, call);
-    op->run(op, partition);
+    /* The client may have repeated the request on another coordinator, and begun its next transaction. */
+    if (op->session->is_leaving)
+        router_finish_later(call, ERR_CANCELED);
+    else
+        op->run(op, partition);
 }
 
 static const struct partition_call_ops routed_ops = {

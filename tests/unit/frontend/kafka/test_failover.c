@@ -30,14 +30,25 @@ static uint32_t query_leader(struct kafka_client *c)
     return (uint32_t)p->leader_id;
 }
 
-static uint32_t query_coordinator(struct kafka_client *c)
+static uint32_t find_coordinator(struct kafka_client *c, int8_t key_type)
 {
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
     struct kafka_find_coordinator_response response;
     request.key = kafka_string_of("members");
+    request.key_type = key_type;
     kafka_client_call(c, KAFKA_API_FIND_COORDINATOR, 2, &request, &response);
     assert_int_equal(response.error_code, 0);
     return (uint32_t)response.node_id;
+}
+
+static uint32_t query_coordinator(struct kafka_client *c)
+{
+    return find_coordinator(c, 0);
+}
+
+static uint32_t query_transaction_coordinator(struct kafka_client *c)
+{
+    return find_coordinator(c, 1);
 }
 
 static int32_t count_nodes(struct kafka_client *c)
@@ -320,6 +331,37 @@ static void test_only_connected_client_moves_offset_back(void **state)
     stop(&c);
 }
 
+/* InitProducerId stands for all requests here, because the epoch counts how many have run. */
+static void test_new_transaction_coordinator_drops_abandoned_request(void **state)
+{
+    (void)state;
+    enum { SYNC_NS = 20 * 1000000 };
+    struct kafka_init_producer_id_request request = kafka_init_producer_id_request_default;
+    struct kafka_init_producer_id_response response;
+    request.transactional_id = kafka_string_of("members");
+    request.transaction_timeout_ms = 10000;
+    struct kafka_client c, producer;
+    uint32_t dead = start_with_client_elsewhere(&c, 1, query_transaction_coordinator);
+    open_node(&producer, dead);
+    kafka_client_call(&producer, KAFKA_API_INIT_PRODUCER_ID, 1, &request, &response);
+    kafka_client_close(&producer);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_disk_latency(cluster.hosts[i], SYNC_NS, SYNC_NS);
+    local_nodes_kill_node(&cluster, dead - 1);
+    sim_run_for(cluster.sim, SYNC_NS);
+    for (unsigned i = 0; i < NODES - 1; i++) {
+        open_node(&producer, (dead + i) % NODES + 1);
+        kafka_client_send(&producer, KAFKA_API_INIT_PRODUCER_ID, 1, &request);
+        kafka_client_close(&producer);
+    }
+    sim_run_for(cluster.sim, 1000000000);
+    open_node(&producer, query_transaction_coordinator(&c));
+    kafka_client_call(&producer, KAFKA_API_INIT_PRODUCER_ID, 1, &request, &response);
+    assert_int_equal(response.producer_epoch, 1);
+    kafka_client_close(&producer);
+    stop(&c);
+}
+
 /* A disk failure stops the coordinator's metadata replica. The coordinator then holds committed offsets for a
  * new topic whose name it does not know. If it reported "no committed offset", consumers would reset to the
  * start or the end of the topic. */
@@ -403,6 +445,7 @@ int main(void)
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_only_connected_client_moves_offset_back),
+        cmocka_unit_test(test_new_transaction_coordinator_drops_abandoned_request),
         cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
         cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
