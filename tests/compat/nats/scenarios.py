@@ -7,6 +7,7 @@ import threading
 import time
 
 from driver import Connection, Message, eventually
+from nats_server import NatsCluster
 from program import fails, numbers, same
 from secure import check
 
@@ -398,6 +399,9 @@ def survive_kill(cases, kills_leader):
                 client.await_progress()
         finally:
             stopping.set()
+    if isinstance(cluster, NatsCluster):
+        # NATS may place a new ordered consumer on the killed server. nats.go retries with the same name, which keeps it there.
+        cluster.start()
     for client, run in zip(clients, runs):
         run.result()
         eventually(lambda: (client.subject, client.missing()), lambda result: not any(result[1]))
