@@ -2,6 +2,7 @@
 #include "tests/torture/kafka_client.h"
 
 #include "client/cli/demo/source.h"
+#include "proto/util/minmax.h"
 #include "tests/cluster/support/users.h"
 #include "tests/torture/torture.h"
 #include <fcntl.h>
@@ -31,7 +32,7 @@ static void *feeder_main(void *argument)
     struct kafka_client *client = argument;
     uint64_t start_ns = cli_now_ns();
     while (!client->load_ends && client->sent < client->verifier.produced.count) {
-        uint64_t due = (cli_now_ns() - start_ns) / 1000000 * KAFKA_RATE / 1000;
+        uint64_t due = (cli_now_ns() - start_ns) / 1000000 * client->rate / 1000;
         if (client->sent >= due) {
             cli_sleep_ms(FEED_INTERVAL_MS);
         } else if (feed_record(client, client->sent)) {
@@ -88,6 +89,7 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
     if (status != 0) {
         fail_msg("cannot start %s: %s", client->command[0], strerror(status));
     }
+    client->rate = min_u64(scenario->workload.rate, KAFKA_RATE_MAX);
     client->is_feeding = true;
     assert_int_equal(pthread_create(&client->listener, NULL, listener_main, client), 0);
     assert_int_equal(pthread_create(&client->feeder, NULL, feeder_main, client), 0);

@@ -7,7 +7,7 @@
 #include "tests/torture/driver.h"
 #include "tests/torture/kafka_verifier.h"
 
-enum { KAFKA_PARTITIONS = 24, KAFKA_RATE = 1000 /* Records per second. */ };
+enum { KAFKA_PARTITIONS = 24, KAFKA_RATE_MAX = 1000 /* Records per second. */ };
 
 struct kafka_client {
     /* Set before kafka_client_start. */
@@ -18,6 +18,7 @@ struct kafka_client {
     _Atomic uint64_t sent;
     _Atomic bool is_feeding;
     /* Private. */
+    uint64_t rate; /* Records per second. */
     char log_path[4200];
     struct driver driver;
     pthread_t feeder, listener;

@@ -2,13 +2,14 @@
 #include "tests/cluster/support/membership.h"
 #include "client/cli/util/operation.h"
 
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 180000 };
+enum { TIMEOUT_MS = 180000, PROGRESS_INTERVAL_MS = TIMEOUT_MS / 2 };
 
 static void append_login(const struct cli_profile *profile, FILE *command)
 {
@@ -16,6 +17,26 @@ static void append_login(const struct cli_profile *profile, FILE *command)
         const char *value = cli_profile_get(profile, &cli_profile_fields[i]);
         if (value[0] != '\0')
             fprintf(command, "%s='%s' ", cli_profile_fields[i].variable, value);
+    }
+}
+
+/* Waits until the command has closed its output. The duration of moves depends on the machine, so only a lack
+ * of progress is a failure. A command that still runs then ends when the harness stops the nodes. */
+static void await_command(struct scenario *s, FILE *output, const char *line)
+{
+    int64_t previous = INT64_MAX;
+    while (poll(&(struct pollfd){.fd = fileno(output)}, 1, PROGRESS_INTERVAL_MS) == 0) {
+        char error[256] = "";
+        json_t *report;
+        int status = cli_client_call(s->client, "getMoves", json_object(), false, PROGRESS_INTERVAL_MS,
+                                     &report, error, sizeof(error));
+        int64_t remaining =
+            cli_member_integer(report, "moving.count") + cli_member_integer(report, "queued.count");
+        if (status != 0 || remaining >= previous)
+            fail_msg("%s makes no progress; the nodes' logs are in %s:\n%s", line, s->cluster.directory,
+                     status != 0 ? error : json_dumps(report, 0));
+        previous = remaining;
+        json_decref(report);
     }
 }
 
@@ -29,7 +50,7 @@ void scenario_command(struct scenario *s, const char *format, ...)
     FILE *command = open_memstream(&line, &size);
     assert_non_null(command);
     append_login(&s->admin, command);
-    fprintf(command, "timeout %d '%s' ", TIMEOUT_MS / 1000, program);
+    fprintf(command, "'%s' ", program);
     va_start(arguments, format);
     vfprintf(command, format, arguments);
     va_end(arguments);
@@ -37,6 +58,7 @@ void scenario_command(struct scenario *s, const char *format, ...)
     fclose(command);
     FILE *pipe = popen(line, "r");
     assert_non_null(pipe);
+    await_command(s, pipe, line);
     output[fread(output, 1, sizeof(output) - 1, pipe)] = '\0';
     while (fgetc(pipe) != EOF)
         ;

@@ -5,7 +5,8 @@
 
 #include "tests/cluster/support/harness.h"
 
-/* Runs `flotilla ARGUMENTS` as the administrator. Its output is printed only if it fails. */
+/* Runs `flotilla ARGUMENTS` as the administrator. Its output is printed only if it fails. It may take three
+ * minutes, or longer while the number of remaining moves falls. */
 void scenario_command(struct scenario *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Starts a further node at `host`, waits until it is active, and returns its id. `replaces` may be 0. */
 unsigned scenario_add_node(struct scenario *s, const char *host, unsigned replaces);

@@ -200,7 +200,7 @@ static void publish(struct amqp_client *client)
     uint64_t start_ns = cli_now_ns();
     amqp_confirm_select(client->connection, CHANNEL);
     for (bool ok = call_succeeded(client); ok && !client->is_stopping;) {
-        bool is_due = window.next <= (cli_now_ns() - start_ns) / (1000000000 / PUBLISHER_RATE);
+        bool is_due = window.next <= (cli_now_ns() - start_ns) / (1000000000 / client->workload->rate);
         ok = is_due && window.next - window.oldest < UNCONFIRMED_MAX ? publish_next(client, &window)
                                                                      : read_confirmation(client, &window);
         amqp_maybe_release_buffers(client->connection);

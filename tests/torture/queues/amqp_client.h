@@ -16,7 +16,7 @@
 #define QUEUE_PREFIX      "jobs"
 #define DEAD_LETTER_QUEUE QUEUE_PREFIX ".dead"
 
-enum { WORK_QUEUES = 3, PUBLISHER_RATE = 200 /* Messages per second. */ };
+enum { WORK_QUEUES = 3, PUBLISHER_RATE_MAX = 200 /* Messages per second. */ };
 extern const char *const work_queues[WORK_QUEUES];
 
 /* The state that all clients share. */
@@ -24,6 +24,7 @@ struct amqp_workload {
     const struct local_cluster *cluster;
     struct cli_profile user; /* Empty if the cluster is open. */
     char password[USER_PASSWORD_SIZE];
+    uint64_t rate; /* Messages per second of each publisher. */
     struct queue_verifier verifier;
     _Atomic uint64_t next_number;
 };

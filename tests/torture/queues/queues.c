@@ -3,6 +3,7 @@
 
 #include "client/cli/queues/scan.h"
 #include "flotilla_queues.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 
 enum {
@@ -34,8 +35,9 @@ static void create_user(struct queues *q)
 void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes, const char *java_class_path)
 {
     *q = (struct queues){.scenario = scenario, .workload.cluster = &scenario->cluster};
+    q->workload.rate = min_u64(scenario->workload.rate / NODES, PUBLISHER_RATE_MAX);
     queue_verifier_init(&q->workload.verifier,
-                        (uint64_t)(minutes + SPARE_MINUTES) * 60 * NODES * PUBLISHER_RATE);
+                        (uint64_t)(minutes + SPARE_MINUTES) * 60 * NODES * PUBLISHER_RATE_MAX);
     if (scenario->cluster.secure) {
         create_user(q);
     }
