@@ -81,6 +81,22 @@ static bool have_all_switched(void)
     return true;
 }
 
+static void count_displaced_leaders(void *count, const struct topic_meta *topic)
+{
+    for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
+         p++)
+        *(unsigned *)count +=
+            cluster_leader(cluster->nodes[0]->cluster, p->raft_group_id, NULL) != p->replicas[0];
+}
+
+static bool leaders_are_preferred(void)
+{
+    unsigned displaced = 0;
+    metadata_each_stored_topic(cluster_metadata(cluster->nodes[0]->cluster), count_displaced_leaders,
+                               &displaced);
+    return displaced == 0;
+}
+
 /* Replaces the cluster with one that is restored two days later. */
 static void restore(int64_t at_ms)
 {
@@ -91,6 +107,7 @@ static void restore(int64_t at_ms)
     client_close(&client);
     AWAIT(have_all_switched());
     run_ms(ARCHIVED_MS);
+    AWAIT(leaders_are_preferred()); /* The tests' Kafka clients do not follow a leadership transfer. */
     local_nodes_connect(cluster, 0, &client);
 }
 
