@@ -14,7 +14,7 @@ struct holder_model {
     uint64_t attach_request; /* The attach whose result is pending, or 0. */
     uint64_t detached_ns;    /* Since when the holder is not known to be attached; 0 while it is. */
     int64_t credit;          /* Of the current attachment. */
-    bool may_lose_leases;
+    bool is_consumer, may_lose_leases;
     struct worker_terms terms;
 };
 
@@ -54,6 +54,9 @@ void holders_model_request(struct holder_models *hs, struct queue_peer from,
         h->attachment = frame->attachment;
         h->attach_request = frame->request_id;
         h->credit = 0;
+        /* A consumer that was cancelled while it had no leader reports that with its next attach. */
+        h->may_lose_leases |= h->is_consumer && !frame->attach->is_consumer;
+        h->is_consumer = frame->attach->is_consumer;
         h->terms = (struct worker_terms){-1, frame->attach->affinity, frame->attach->is_failover};
         for (int color = 0; color < COLORS; color++)
             if (strcmp(frame->attach->selector, color_selector(color)) == 0)
