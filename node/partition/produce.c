@@ -302,14 +302,40 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     return 0;
 }
 
-/* Proposes a chain's name check ahead of its batch, unless the table will still have it at that batch. */
-static int propose_name_check(struct partition *p, int64_t producer_id, uint64_t name_check)
+struct owner_change {
+    struct proposal proposal;
+    struct partition *partition;
+    struct producer_pending pending;
+};
+
+static void on_owner_changed(struct proposal *proposal, int status)
 {
-    unsigned char entry[CHAIN_ENTRY_SIZE];
-    if (producer_table_name_check(p->producers, producer_id) == name_check && !p->expiry_is_proposed)
+    struct owner_change *change = container_of(proposal, struct owner_change, proposal);
+    (void)status; /* The batch behind it reports a failure. */
+    producer_table_end(change->partition->producers, &change->pending);
+    partition_unref(change->partition);
+    free(change);
+}
+
+/* Proposes a chain's owner ahead of its batch, unless the table will still have it at that batch. The entry
+ * blocks the chain even if the batch is rejected, so that no batch of the previous owner follows it. */
+static int propose_owner(struct partition *p, int64_t producer_id, struct chain_owner owner)
+{
+    struct chain_owner known = producer_table_chain_owner(p->producers, producer_id);
+    if (known.name_check == owner.name_check && known.ticket == owner.ticket && !p->expiry_is_proposed)
         return 0;
-    chain_entry_encode(entry, producer_id, name_check);
-    return partition_propose_state(p, entry, sizeof entry);
+    unsigned char entry[CHAIN_ENTRY_SIZE];
+    chain_entry_encode(entry, producer_id, owner);
+    struct owner_change *change = memory_zalloc(sizeof *change);
+    int status = raft_group_propose_state(p->group, &change->proposal, entry, sizeof entry, on_owner_changed);
+    if (status != 0) {
+        free(change);
+        return status;
+    }
+    change->partition = p;
+    partition_ref(p);
+    producer_table_begin_chain_entry(p->producers, producer_id, &change->pending);
+    return 0;
 }
 
 static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
@@ -323,8 +349,8 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         status = check_migration(p, req, header);
     if (status == 0)
         status = check_admission(p, req, batch->size);
-    if (status == 0 && req->name_check != 0)
-        status = propose_name_check(p, header->producer_id, req->name_check);
+    if (status == 0 && req->chain_owner.name_check != 0)
+        status = propose_owner(p, header->producer_id, req->chain_owner);
     if (status == 0)
         status = removals_admit(p, req);
     const struct broker_options *options = &p->broker->options;
@@ -524,8 +550,8 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
     struct chain_end end;
     if (!producer_table_chain_end(p->producers, header->producer_id, &end))
         return produce_fail(req, ERR_EARLIER_BATCH_MISSING, "the producer's last batch is not committed yet");
-    uint64_t name_check = producer_table_name_check(p->producers, header->producer_id);
-    if (end.offset >= 0 && name_check != 0 && name_check != req->name_check &&
+    uint64_t name_check = producer_table_chain_owner(p->producers, header->producer_id).name_check;
+    if (end.offset >= 0 && name_check != 0 && name_check != req->chain_owner.name_check &&
         !env_sabotaged(p->broker->env, SABOTAGE_PULSAR_NAME_UNCHECKED))
         return produce_fail(req, ERR_FENCED_PRODUCER,
                             "the hash of this producer's name equals that of another in the partition; "
@@ -534,14 +560,9 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
     if (header->base_offset == CHAIN_QUERY_IF_WRITABLE &&
         ((status = check_role(p, req)) != 0 || (status = check_space(p, req)) != 0))
         return status;
-    if (header->base_offset != end.offset) {
-        int64_t writer = (header->producer_id & CHAIN_WRITER_MAX) == 0
-                             ? producer_table_next_writer(p->producers, env_random(p->broker->env))
-                             : 0;
+    if (header->base_offset != end.offset)
         return report_gap_if_leader(
-            p, req,
-            produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.writer, writer));
-    }
+            p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.ticket));
     if (end.offset < 0)
         status = producers_admit(p, req->message, sizeof req->message);
     return status != 0 ? status : propose(p, req, batch, header);

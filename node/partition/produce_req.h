@@ -8,6 +8,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Identifies a chained producer (producers/chain.h). Any other has zeros. */
+struct chain_owner {
+    uint64_t name_check, ticket;
+};
+
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
 /* What a batch does, for the storage quota of its log's owner. */
@@ -49,9 +54,9 @@ struct produce_req {
     /* Set if a client has encoded the records, which are then limited in their size and headers. The queue
      * router limits its messages itself, and a queue must be able to append what it holds. */
     bool is_from_client;
-    uint64_t name_check; /* Of a chained producer (producers/chain.h), or 0. */
-    bool is_copy;        /* The batch belongs to a migration (proto/kafka/migration.h). */
-    uint32_t owner;      /* For fair turns on the workers (env/decode_pool.h), or 0. */
+    struct chain_owner chain_owner;
+    bool is_copy;   /* The batch belongs to a migration (proto/kafka/migration.h). */
+    uint32_t owner; /* For fair turns on the workers (env/decode_pool.h), or 0. */
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of
      * a batch that the partition already has. */
     struct record_check *check;

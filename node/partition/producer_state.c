@@ -31,7 +31,6 @@ struct producer_table {
     size_t *node_count;
     int64_t inherited_ids;
     int64_t max_expired_id;
-    int64_t last_writer; /* It is 0 before the first one, and not replicated. */
 };
 
 static int32_t sequence_after(int32_t sequence)
@@ -80,7 +79,7 @@ void producer_table_destroy(struct producer_table *t)
 
 static int64_t key_of(int64_t id)
 {
-    return producer_is_chained(id) ? id & ~CHAIN_WRITER_MAX : id;
+    return producer_is_chained(id) ? id & ~CHAIN_ID_IGNORED_BITS : id;
 }
 
 /* Tries the producer of the last batch first. Appending any batch touches that entry anyway, while the hash
@@ -161,26 +160,20 @@ struct producer_position producer_table_position(const struct producer_table *t,
 bool producer_table_chain_end(const struct producer_table *t, int64_t producer_id, struct chain_end *end)
 {
     const struct producer *producer = producer_find(t, producer_id);
-    *end = (struct chain_end){-1, -1, -1};
+    *end = (struct chain_end){-1, -1, 0};
     if (producer != NULL && producer->committed.count > 0) {
         const struct producer_batch *last = &producer->committed.batches[producer->committed.count - 1];
         end->offset = last->base_offset + ((last->last_sequence - last->base_sequence) & INT32_MAX);
         end->mark = (int64_t)producer->committed.epoch << 31 | last->last_sequence;
-        end->writer = producer->committed.id & CHAIN_WRITER_MAX;
+        end->ticket = producer->committed.owner.ticket;
     }
     return producer == NULL || list_empty(&producer->pending);
 }
 
-uint64_t producer_table_name_check(const struct producer_table *t, int64_t producer_id)
+struct chain_owner producer_table_chain_owner(const struct producer_table *t, int64_t producer_id)
 {
     const struct producer *producer = producer_find(t, producer_id);
-    return producer != NULL ? producer->committed.name_check : 0;
-}
-
-int64_t producer_table_next_writer(struct producer_table *t, uint64_t random)
-{
-    uint64_t last = t->last_writer != 0 ? (uint64_t)t->last_writer : random;
-    return t->last_writer = 1 + (int64_t)(last % CHAIN_WRITER_MAX);
+    return producer != NULL ? producer->committed.owner : (struct chain_owner){0};
 }
 
 /* ---- checking sequences ---- */
@@ -350,6 +343,12 @@ void producer_table_begin_marker(struct producer_table *t, const struct marker *
         at->decision = marker->decision;
 }
 
+void producer_table_begin_chain_entry(struct producer_table *t, int64_t producer_id,
+                                      struct producer_pending *pending)
+{
+    add_pending(t, producer_id, 0, pending);
+}
+
 void producer_table_end(struct producer_table *t, struct producer_pending *pending)
 {
     struct producer *producer = pending->producer;
@@ -402,7 +401,6 @@ void producer_table_apply(struct producer_table *t, const struct batch_header *h
         return;
     struct producer *producer = producer_find_or_create(t, header->producer_id);
     struct producer_record *r = &producer->committed;
-    r->id = header->producer_id; /* A chain may have another writer now. */
     if (header->producer_epoch != r->epoch)
         enter_epoch(r, header->producer_epoch);
     if (header->base_sequence >= 0)
@@ -426,14 +424,16 @@ void producer_table_apply_marker(struct producer_table *t, const struct marker *
     relink(t, producer, -1, now_ns);
 }
 
-void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char entry[CHAIN_ENTRY_SIZE],
+void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, size_t size,
                                       int64_t offset, uint64_t now_ns)
 {
     int64_t id = (int64_t)load_be64(entry + 1);
     if (!producer_is_chained(id))
         return;
     struct producer *producer = producer_find_or_create(t, id);
-    producer->committed.name_check = load_be64(entry + 9);
+    producer->committed.owner.name_check = load_be64(entry + 9);
+    producer->committed.owner.ticket =
+        size == CHAIN_ENTRY_SIZE ? load_be64(entry + CHAIN_ENTRY_TICKET_AT) : 0;
     if (list_empty(&producer->order)) {
         enter_epoch(&producer->committed, 0);
         producer->committed.last_offset = offset;

@@ -52,7 +52,7 @@ struct producer_record {
     int64_t last_offset;                             /* Base offset of the last batch or marker. */
     int64_t first_offset;                            /* Of the open transaction, or -1. */
     int64_t decision;                                /* The highest of any marker, or -1. */
-    uint64_t name_check;                             /* Of a chain (producers/chain.h), or 0. */
+    struct chain_owner owner;
 };
 
 /* The state of a producer after its last batch or marker, whether that is pending or committed. */

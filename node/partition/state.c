@@ -44,7 +44,8 @@ static void encode_producer(void *data, const struct producer_record *r)
     record->producer_id = r->id;
     record->producer_epoch = r->epoch;
     record->began_at_zero = r->began_at_zero;
-    record->name_check = r->name_check;
+    record->name_check = r->owner.name_check;
+    record->ticket = r->owner.ticket;
     record->transactions = encode_transactions(e, r);
     record->batches = &e->batch_pointers[e->batch_count];
     record->n_batches = r->count;
@@ -142,7 +143,7 @@ static int decode_producer(struct producer_table *t, const Flotilla__ProducerRec
         .last_offset = -1,
         .first_offset = transactions != NULL ? transactions->first_offset : -1,
         .decision = transactions != NULL ? transactions->decision : -1,
-        .name_check = record->name_check,
+        .owner = {record->name_check, record->ticket},
     };
     for (size_t i = 0; i < record->n_batches; i++) {
         const Flotilla__ProducerBatch *batch = record->batches[i];

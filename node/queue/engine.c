@@ -435,7 +435,7 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
             (struct topic_append){.dedup_window_ms = request->dedup_window_ms, .batch = slice_ref(*batch)};
         bytes_append(&a->topic.screen.conditions, request->conditions.data, request->conditions.len);
         a->req.screen = &a->topic.screen;
-        a->req.name_check = request->name_check;
+        a->req.chain_owner = (struct chain_owner){request->name_check, request->ticket};
     }
     a->req.data = e;
     a->engine = e;

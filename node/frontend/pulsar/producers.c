@@ -51,7 +51,6 @@ struct expansion {
     Pulsar__Send send;
     struct arena arena;
     const Pulsar__Metadata *metadata;
-    uint32_t checksum;
     struct slice payload;
     unsigned char *plain; /* NULL if the payload is corrupt. */
 };
@@ -185,7 +184,7 @@ static void on_completed(void *data, const struct group_result *result)
 
 /* `fault` is NULL, or the reason to reject the message in its turn. */
 static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pulsar__Metadata *metadata,
-                   uint32_t checksum, struct reader payload, const char *fault)
+                   struct reader payload, const char *fault)
 {
     struct connection *base = &p->connection->base;
     struct request *r = request_create(base, &p->sends, slice_none(), 0);
@@ -193,7 +192,7 @@ static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pu
     struct send_state *state = request_state(r, sizeof *state);
     struct pulsar_import import = {
         .is_compacted = p->is_compacted, .stored_id = p->inherited_id, .last_id = send->sequence_id};
-    struct group_end end = {.fingerprint = checksum};
+    struct group_end end = {0};
     if (fault == NULL) {
         size_t count = metadata->has_batch_size ? (size_t)metadata->batch_size : 1;
         request_hold(r, reader_left(&payload) + pulsar__metadata__get_packed_size(metadata) +
@@ -233,7 +232,7 @@ static void on_expanded(struct decode_job *job)
     struct reader plain;
     reader_init(&plain, e->plain, e->plain != NULL ? e->metadata->uncompressed_size : 0);
     if (p != NULL)
-        submit(p, &e->send, e->metadata, e->checksum, plain,
+        submit(p, &e->send, e->metadata, plain,
                e->plain == NULL ? "the message cannot be decompressed" : NULL);
     if (c != NULL) {
         c->producers->expansion = NULL;
@@ -245,13 +244,12 @@ static void on_expanded(struct decode_job *job)
     free(e);
 }
 
-static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *send, uint32_t checksum,
-                            struct reader metadata, struct reader payload)
+static void start_expansion(struct pulsar_connection *c, const Pulsar__Send *send, struct reader metadata,
+                            struct reader payload)
 {
     struct expansion *e = c->producers->expansion = memory_zalloc(sizeof *e);
     e->connection = c;
     e->send = *send;
-    e->checksum = checksum;
     e->payload = slice_copy(payload.at, reader_left(&payload));
     arena_init(&e->arena, 2 * PULSAR_METADATA_MEMORY_MAX);
     e->metadata = pulsar__metadata__unpack(arena_allocator(&e->arena), reader_left(&metadata), metadata.at);
@@ -276,9 +274,8 @@ void pulsar_producer_send(struct pulsar_connection *c, const Pulsar__Send *send,
         return;
     bool has_checksum = reader_left(&rest) >= 6 && load_be16(rest.at) == PULSAR_CHECKSUM_MAGIC;
     uint32_t claimed = has_checksum ? load_be32(reader_bytes(&rest, 6) + 2) : 0;
-    uint32_t checksum = crc32c(0, rest.at, reader_left(&rest));
-    if (has_checksum &&
-        checksum != claimed) { /* The client reconnects, and repeats it with the later ones. */
+    /* The client reconnects, and repeats the message with the later ones. */
+    if (has_checksum && crc32c(0, rest.at, reader_left(&rest)) != claimed) {
         pulsar_fail(c, "a message does not match its checksum");
         return;
     }
@@ -296,9 +293,9 @@ void pulsar_producer_send(struct pulsar_connection *c, const Pulsar__Send *send,
     if (is_compressed && m->uncompressed_size > PULSAR_MESSAGE_MAX_BYTES)
         fault = "the message or batch exceeds 16 MiB after decompression";
     if (is_compressed && fault == NULL)
-        start_expansion(c, send, checksum, packed, rest);
+        start_expansion(c, send, packed, rest);
     else
-        submit(p, send, m, checksum, rest, fault);
+        submit(p, send, m, rest, fault);
 }
 
 /* ---- opening and closing ---- */

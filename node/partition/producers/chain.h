@@ -6,11 +6,9 @@
  * replicates, limits and expires it like any other producer's state. The base offset, until the leader
  * replaces it, is that of the previous record, or -1. Only nodes append such batches.
  *
- * The low bits of the producer id are the *writer*, which distinguishes the producers that have used one
- * name. They share one chain, and the table keeps the id of the last batch.
- *
- * The other bits are a hash of the name, and too few to exclude a collision. A state entry ahead of a chain's
- * first batch therefore records a second hash, the *name check*, and the leader rejects any other. */
+ * The producer id is a hash of the name, and too short to exclude a collision. A state entry ahead of a
+ * producer's first batch therefore records the chain's *owner* (produce_req.h): a second hash, for which the
+ * leader accepts no other, and a ticket, which distinguishes the producers that have used the name. */
 #ifndef PARTITION_PRODUCERS_CHAIN_H
 #define PARTITION_PRODUCERS_CHAIN_H
 
@@ -20,20 +18,18 @@
 
 #define PRODUCER_ID_FIRST_CHAINED (INT64_C(1) << 61)
 #define CHAIN_MARK_MAX            ((INT64_C(1) << 46) - 1)
-#define CHAIN_WRITER_MAX          INT64_C(0xffff)
+#define CHAIN_ID_IGNORED_BITS     INT64_C(0xffff) /* Only batches up to data format 13 have them set. */
 /* A batch with one of these base offsets is a *query*, because it always conflicts. The second kind gets
  * another error while the partition accepts no records. */
 #define CHAIN_QUERY             (-2)
 #define CHAIN_QUERY_IF_WRITABLE (-3)
-/* The message of ERR_CONFLICT, which rejects a batch that names another offset. The router parses it. The
- * last number is a writer for a new producer if the batch has the writer 0, and otherwise 0. */
+/* The message of ERR_CONFLICT, which rejects a batch that names another offset. The router parses it. */
 #define CHAIN_CONFLICT_FORMAT                                                                                \
-    "the producer's last record has offset %" PRId64 ", mark %" PRId64 " and writer %" PRId64                \
-    "; next writer %" PRId64
+    "the producer's last record has offset %" PRId64 ", mark %" PRId64 " and ticket %" PRIu64
 
-/* All fields are -1 if the producer is unknown. */
 struct chain_end {
-    int64_t offset, mark, writer;
+    int64_t offset, mark; /* Both are -1 if the chain has no record. */
+    uint64_t ticket;      /* Of the last producer that has tried to append at the correct offset, or 0. */
 };
 
 static inline bool producer_is_chained(int64_t id)
@@ -41,32 +37,37 @@ static inline bool producer_is_chained(int64_t id)
     return id >= PRODUCER_ID_FIRST_CHAINED && id < PRODUCER_ID_FIRST_KEY;
 }
 
-/* The state entry has this first byte, the producer id and the name check. */
-enum { CHAIN_ENTRY_FORMAT = 0x43, CHAIN_ENTRY_SIZE = 17 };
+/* The state entry has this first byte, the producer id and the owner. In data format 13, it lacks the ticket.
+ */
+enum { CHAIN_ENTRY_FORMAT = 0x43, CHAIN_ENTRY_TICKET_AT = 17, CHAIN_ENTRY_SIZE = 25 };
 
 static inline bool chain_is_entry(const void *entry, size_t size)
 {
-    return size == CHAIN_ENTRY_SIZE && *(const unsigned char *)entry == CHAIN_ENTRY_FORMAT;
+    return (size == CHAIN_ENTRY_SIZE || size == CHAIN_ENTRY_TICKET_AT) &&
+           *(const unsigned char *)entry == CHAIN_ENTRY_FORMAT;
 }
 
 static inline void chain_entry_encode(unsigned char entry[CHAIN_ENTRY_SIZE], int64_t producer_id,
-                                      uint64_t name_check)
+                                      struct chain_owner owner)
 {
     entry[0] = CHAIN_ENTRY_FORMAT;
     store_be64(entry + 1, (uint64_t)producer_id);
-    store_be64(entry + 9, name_check);
+    store_be64(entry + 9, owner.name_check);
+    store_be64(entry + CHAIN_ENTRY_TICKET_AT, owner.ticket);
 }
 
+struct producer_pending;
 struct producer_table;
+/* Registers a proposed state entry, until producer_table_end. */
+void producer_table_begin_chain_entry(struct producer_table *t, int64_t producer_id,
+                                      struct producer_pending *pending);
 /* Applies a committed state entry, and adds its producer if necessary. `offset` is that of the next record.
  */
-void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char entry[CHAIN_ENTRY_SIZE],
+void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, size_t size,
                                       int64_t offset, uint64_t now_ns);
-/* Returns the chain's committed name check, or 0 if it has none. */
-uint64_t producer_table_name_check(const struct producer_table *t, int64_t producer_id);
-/* Stores the producer's committed state. Returns false if it also has a pending batch. */
+/* Returns the chain's committed owner, or zeros if it has none. */
+struct chain_owner producer_table_chain_owner(const struct producer_table *t, int64_t producer_id);
+/* Stores the producer's committed state. Returns false if it also has a pending batch or state entry. */
 bool producer_table_chain_end(const struct producer_table *t, int64_t producer_id, struct chain_end *end);
-/* Returns the writers from 1 to CHAIN_WRITER_MAX in turn. `random` chooses the table's first one. */
-int64_t producer_table_next_writer(struct producer_table *t, uint64_t random);
 
 #endif

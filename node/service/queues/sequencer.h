@@ -1,16 +1,12 @@
 /* A sequencer appends the messages of one named producer to one partition, in *groups*. A group is stored
- * atomically, at consecutive offsets, and once, even if the client sends it again through another node
- * (decision 160). Messages are checked and charged like those of a publisher (publisher.h).
+ * atomically, at consecutive offsets, and once, also across an election (decision 160). Messages are checked
+ * and charged like those of a publisher (publisher.h).
  *
- * The partition remembers the last group of each name (node/partition/producers/chain.h). What a duplicate is
- * depends on the topic:
- *
- *   with dedup.window.ms   any group whose id is not above the last one; such a sequencer is *strict*
- *   otherwise              after a reconnect, the groups up to the one with the last id and fingerprint,
- *                          if the producer's ids have always grown in small steps
- *
- * The second rule relies on the client repeating all unconfirmed groups in order, and on the stored groups
- * being a prefix of them. An error that a repetition might not get therefore fails all later groups too.
+ * If the topic has dedup.window.ms, the sequencer is *strict*: the partition remembers the last id of each
+ * name (node/partition/producers/chain.h), and a group whose id is not above it is a duplicate, also through
+ * another node. That relies on the stored groups being a prefix of the sent ones, so an error that a
+ * repetition might not get fails all later groups too. In other topics, ids mean nothing, and a group that
+ * the client repeats is stored again.
  *
  * A name has one producer at a time: one that finds a later write by another is fenced. A *ticket*, which the
  * client presents after each reconnect, identifies the producer.
@@ -33,7 +29,7 @@ struct group_result {
     const char *message; /* Explains an error; never NULL. */
     bool has_stopped;    /* All later groups get the same error. The client needs a new sequencer. */
     bool is_duplicate;
-    int64_t offset; /* Of the first record. It is -1 after an error, and for most duplicates. */
+    int64_t offset; /* Of the first record. It is -1 after an error, and for a duplicate. */
 };
 
 struct sequencer_options {
@@ -61,9 +57,8 @@ void sequencer_destroy(struct sequencer *s);
 bool sequencer_add(struct sequencer *s, const struct record *record);
 
 struct group_end {
-    uint64_t id;          /* The client's number for the last message. */
-    uint32_t fingerprint; /* The same in each repetition, and unlikely to be for another group. */
-    int status;           /* If not 0, the group fails with it. Otherwise it must have a message. */
+    uint64_t id; /* The client's number for the last message. */
+    int status;  /* If not 0, the group fails with it. Otherwise it must have a message. */
     const char *message;
 };
 void sequencer_end_group(struct sequencer *s, const struct group_end *end);

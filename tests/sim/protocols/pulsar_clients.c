@@ -1,7 +1,8 @@
-/* Like real clients, a producer repeats its unconfirmed batches after each reconnect. Every message must be
- * stored once, at the offset in its receipt. The consumer has a random subscription type, and drops messages
- * that it has not processed. It and the reader must get no message before an earlier one, unless it is
- * shared. */
+/* Like real clients, a producer repeats its unconfirmed batches after each reconnect. The stream must store
+ * each message once. The other topic has no deduplication, and its producer reuses sequence ids. It must
+ * store a message at the offset in its receipt, and at most as often as it was sent. The consumer has a
+ * random subscription type, and drops messages that it has not processed. It and the reader must get no
+ * message before an earlier one, unless it is shared. */
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
@@ -53,7 +54,8 @@ struct pulsar_clients {
     struct message_history *history;
     struct client clients[ROLES];
     struct arena arena;
-    int64_t ends[MESSAGES_MAX]; /* One more than each message's offset in OWN_TOPIC, or 0. */
+    unsigned repetitions[MESSAGES_MAX], copies[MESSAGES_MAX];
+    struct bytes log; /* For each offset of OWN_TOPIC, one more than its message's number (u32), or 0. */
 };
 
 static void send_command(struct client *c, Pulsar__Command__Type type, const void *body)
@@ -72,11 +74,17 @@ static void disconnect(struct client *c)
 
 static void note_offset(struct client *c, unsigned number, int64_t offset)
 {
-    int64_t *end = &c->all->ends[number];
-    if (*end != 0 && *end != offset + 1)
-        message_history_fail(c->all->history, "Pulsar's message %u has the offsets %" PRId64 " and %" PRId64,
-                             number, *end - 1, offset);
-    *end = offset + 1;
+    struct pulsar_clients *all = c->all;
+    while (all->log.size <= 4 * (size_t)offset)
+        bytes_put_u32(&all->log, 0);
+    uint32_t known = load_be32(all->log.data + 4 * offset);
+    if (known != 0 && known != number + 1)
+        message_history_fail(all->history, "Pulsar's messages %u and %u have the offset %" PRId64, known - 1,
+                             number, offset);
+    if (known == 0 && all->copies[number]++ > all->repetitions[number])
+        message_history_fail(all->history, "Pulsar's message %u is stored more often than it was sent",
+                             number);
+    store_be32(all->log.data + 4 * offset, number + 1);
 }
 
 /* ---- producers ---- */
@@ -112,19 +120,21 @@ static void on_producer_opened(struct client *c, const Pulsar__ProducerSuccess *
     }
     c->is_ready = true;
     c->ticket = success->ticket;
-    for (unsigned i = 0; i < c->pending_count; i++)
-        client_socket_send(&c->socket, c->pending[i].frame.data, c->pending[i].frame.size);
+    for (const struct pending *p = c->pending; p < c->pending + c->pending_count; p++) {
+        client_socket_send(&c->socket, p->frame.data, p->frame.size);
+        for (unsigned i = 0; i < p->count; i++)
+            c->all->repetitions[p->numbers[i]]++;
+    }
     if (c->role == STREAM_PRODUCER)
         open_colliding_producer(c);
 }
 
-/* OWN_PRODUCER has one batch in flight, because the node waits only so long for the rest of a repetition. */
 static void produce(struct client *c)
 {
     struct message_history *h = c->all->history;
     unsigned required = c->role == STREAM_PRODUCER ? TOPIC_DESTINATIONS : TO(TO_PULSAR);
-    if (c->pending_count == (c->role == STREAM_PRODUCER ? PENDING_MAX : 1) ||
-        message_history_now_ms(h) < c->send_ms || !message_history_may_send(h, required))
+    if (c->pending_count == PENDING_MAX || message_history_now_ms(h) < c->send_ms ||
+        !message_history_may_send(h, required))
         return;
     struct pending *p = &c->pending[c->pending_count++];
     struct bytes payload = {0};
@@ -136,7 +146,7 @@ static void produce(struct client *c)
         pulsar_put_batch_item(&payload, body);
     } while (p->count < BATCH_MAX && message_history_draw(h, 3) == 0 &&
              message_history_may_send(h, required));
-    c->next_sequence_id += p->count + message_history_draw(h, 2);
+    c->next_sequence_id += (c->role == STREAM_PRODUCER ? p->count : 0) + message_history_draw(h, 2);
     c->send_ms = message_history_now_ms(h) + message_history_draw(h, SEND_MS);
     pulsar_put_send(&p->frame, 0, p->sequence_id, p->count, &payload);
     client_socket_send(&c->socket, p->frame.data, p->frame.size);

@@ -158,7 +158,7 @@ void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec
                                   .adds_partition = spec->adds_partition,
                                   .is_joined = spec->is_joined};
     struct slice batch = make_batch(spec);
-    p->req.name_check = spec->name_check;
+    p->req.chain_owner = spec->owner;
     if (producer_is_chained(spec->producer_id))
         batch_stamp(batch.data, spec->previous_offset, -1);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);

@@ -61,7 +61,7 @@ struct batch_spec {
     bool adds_partition;
     bool is_joined;
     /* For a chained producer. */
-    uint64_t name_check;
+    struct chain_owner owner;
     int64_t previous_offset;
 };
 struct slice make_batch(const struct batch_spec *spec);

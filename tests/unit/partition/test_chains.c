@@ -1,4 +1,4 @@
-/* Tests that a chained producer's name check lasts as long as its chain. */
+/* Tests that a chain's owner lasts as long as the chain. */
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
 #include "tests/unit/partition/helper_partition.h"
@@ -9,11 +9,13 @@
 
 enum { OWNER = 3, OTHER = 5 };
 
+static uint64_t ticket = 1; /* Of the next writes. */
+
 static void start_write(struct fixture *f, struct produce *p, uint64_t name_check, int64_t previous)
 {
     produce(f, p,
             &(struct batch_spec){.producer_id = PRODUCER_ID_FIRST_CHAINED,
-                                 .name_check = name_check,
+                                 .owner = {name_check, ticket},
                                  .previous_offset = previous},
             ACKS_ALL);
 }
@@ -75,6 +77,41 @@ static void test_chain_of_earlier_format_gets_name_check_with_next_batch(void **
     assert_write(f, OTHER, 1, ERR_FENCED_PRODUCER, -1);
 }
 
+static int reject_batch(void *data, uint64_t group_id, enum batch_purpose effect, size_t size, char *message,
+                        size_t message_size)
+{
+    (void)data, (void)group_id, (void)effect, (void)size, (void)message, (void)message_size;
+    return ERR_TOO_LARGE;
+}
+
+static void test_batch_is_not_stored_under_the_ticket_of_a_rejected_one(void **state)
+{
+    struct fixture *f = *state;
+    struct produce rejected;
+    assert_write(f, OWNER, -1, 0, 0);
+    ticket = 2;
+    f->broker->options.admit = reject_batch;
+    start_write(f, &rejected, OWNER, 0);
+    fixture_run(f);
+    f->broker->options.admit = NULL;
+    ticket = 1;
+    assert_write(f, OWNER, 0, ERR_EARLIER_BATCH_MISSING, -1);
+    assert_write(f, OWNER, 0, 0, 1);
+    assert_int_equal(producer_table_chain_owner(f->partition->producers, PRODUCER_ID_FIRST_CHAINED).ticket,
+                     1);
+}
+
+static void test_entry_of_data_format_13_gives_an_owner_without_a_ticket(void **state)
+{
+    struct fixture *f = *state;
+    unsigned char entry[CHAIN_ENTRY_SIZE];
+    chain_entry_encode(entry, PRODUCER_ID_FIRST_CHAINED + 77, (struct chain_owner){OWNER, 9});
+    assert_int_equal(partition_propose_state(f->partition, entry, CHAIN_ENTRY_TICKET_AT), 0);
+    commit_all(f);
+    struct chain_owner owner = producer_table_chain_owner(f->partition->producers, PRODUCER_ID_FIRST_CHAINED);
+    assert_true(owner.name_check == OWNER && owner.ticket == 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -85,6 +122,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_name_check_reserves_nothing_if_election_loses_its_batch,
                                         fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_chain_of_earlier_format_gets_name_check_with_next_batch,
+                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_batch_is_not_stored_under_the_ticket_of_a_rejected_one,
+                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_entry_of_data_format_13_gives_an_owner_without_a_ticket,
                                         fixture_setup, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,10 @@
 /* Tests Pulsar's names, producers, duplicates and schemas on simulated nodes. */
+#include "node/cluster/cluster.h"
 #include "node/frontend/pulsar/names.h"
 #include "node/partition/producers/chain.h"
 #include "proto/batch.h"
 #include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -133,7 +135,7 @@ static void test_names_map_both_ways_or_are_rejected(void **state)
 static void test_repetition_through_another_node_is_stored_once(void **state)
 {
     (void)state;
-    open_cluster("'compression.type': 'zstd'");
+    open_cluster("'compression.type': 'zstd', 'dedup.window.ms': '60000'");
     assert_int_equal(open_producer(&first, 0), -1);
     send_batch(&first, 0, 0, 3);
     send_batch(&first, 3, 3, 2);
@@ -145,7 +147,7 @@ static void test_repetition_through_another_node_is_stored_once(void **state)
     send_batch(&second, 3, 3, 2);
     send_batch(&second, 5, 5, 1);
     expect_receipt(&second, 0, -1);
-    expect_receipt(&second, 3, 3);
+    expect_receipt(&second, 3, -1);
     expect_receipt(&second, 5, 5);
     reconnect(&first, 2, ticket);
     send_batch(&first, 6, 6, 1);
@@ -153,20 +155,6 @@ static void test_repetition_through_another_node_is_stored_once(void **state)
     send_batch(&second, 6, 6, 1); /* The abandoned connection is late. */
     assert_non_null(pulsar_client_receive(&second)->close_producer);
     expect_stored(7);
-}
-
-/* If it were told to reconnect, it would then take the other producer's ids for its own. */
-static void test_producer_is_fenced_by_one_that_has_drawn_the_same_writer(void **state)
-{
-    (void)state;
-    open_cluster("'dedup.window.ms': '60000'");
-    open_producer(&first, 0);
-    assert_non_null(present_ticket(&second, ticket)->producer_success);
-    send_batch(&second, 100, 0, 1);
-    expect_receipt(&second, 100, 0);
-    send_batch(&first, 0, 9, 1);
-    expect_send_error(&first, "another producer");
-    expect_stored(1);
 }
 
 static void test_restarted_producer_loses_nothing_with_old_ids(void **state)
@@ -278,9 +266,7 @@ static void test_overtaken_producer_stays_fenced_after_a_reconnect(void **state)
     assert_non_null(error);
     assert_int_equal(error->code, PULSAR__CODE__PRODUCER_FENCED);
     assert_non_null(reconnect(&second, 0, ticket)->producer_success);
-    send_batch(&second, 100, 1, 1);
     send_batch(&second, 101, 2, 1);
-    assert_non_null(pulsar_client_receive(&second)->send_receipt);
     expect_receipt(&second, 101, 2);
     expect_stored(3);
 }
@@ -299,54 +285,76 @@ static void test_reconnect_without_ticket_gets_no_receipt_for_an_old_id(void **s
     expect_receipt(&second, 101, 1);
 }
 
-/* The last two messages are new, although one is identical to the last stored one. */
-static void test_producer_whose_ids_do_not_grow_loses_nothing_after_a_reconnect(void **state)
+/* The last message is new, although it has the bytes of the first. */
+static void test_ids_reused_after_a_reconnect_lose_nothing_by_default(void **state)
 {
     (void)state;
     open_cluster("");
     open_producer(&first, 0);
-    send_batch(&first, 9, 0, 1);
-    send_batch(&first, 3, 1, 1);
-    expect_receipt(&first, 9, 0);
-    expect_receipt(&first, 3, 1);
+    send_batch(&first, 7, 0, 1);
+    expect_receipt(&first, 7, 0);
     reconnect(&first, 1, ticket);
-    send_batch(&first, 9, 2, 1);
-    send_batch(&first, 3, 1, 1);
-    expect_receipt(&first, 9, 2);
-    expect_receipt(&first, 3, 3);
+    send_batch(&first, 6, 1, 1);
+    send_batch(&first, 7, 0, 1);
+    expect_receipt(&first, 6, 1);
+    expect_receipt(&first, 7, 2);
 }
 
-/* Among so many random writers, two would almost certainly be equal. */
-static void test_producers_of_one_name_get_different_writers(void **state)
+static void test_batch_whose_leader_dies_before_its_response_is_stored_once(void **state)
 {
-    static bool is_taken[CHAIN_WRITER_MAX + 1];
     (void)state;
     open_cluster("");
-    for (unsigned i = 0; i < 1000; i++) {
-        struct pulsar_client *c = i % 2 == 0 ? &first : &second;
-        Pulsar__CloseProducer close = PULSAR__CLOSE_PRODUCER__INIT;
-        open_producer(c, 0);
-        assert_false(is_taken[ticket & CHAIN_WRITER_MAX]);
-        is_taken[ticket & CHAIN_WRITER_MAX] = true;
-        assert_non_null(pulsar_client_call(c, PULSAR__COMMAND__TYPE__CLOSE_PRODUCER, &close)->success);
-    }
+    unsigned leader = find_leader(&admin, "t", 0, 0) - 1, node = (leader + 1) % 3;
+    open_producer(&first, 0);
+    reconnect(&first, node, ticket);
+    sim_link_cut(cluster.hosts[leader], cluster.hosts[node]);
+    send_batch(&first, 0, 0, 2);
+    run_loop_for(cluster.env, 50);
+    local_nodes_kill_node(&cluster, leader);
+    send_batch(&first, 0, 2, 1);
+    expect_receipt(&first, 0, 0);
+    expect_receipt(&first, 0, 2);
 }
 
-/* An application may take its ids from a clock, and send one value twice in a millisecond. */
-static void test_producer_of_identical_messages_loses_none_after_a_reconnect(void **state)
+static void test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart(void **state)
 {
+    (void)state;
+    open_cluster("'dedup.window.ms': '60000'");
+    open_producer(&first, 0);
+    send_batch(&first, 100, 0, 3);
+    expect_receipt(&first, 100, 0);
+    restart_all_nodes();
+    for (unsigned bit = 0; bit < 64; bit++) {
+        const Pulsar__Error *error = present_ticket(&second, ticket ^ UINT64_C(1) << bit)->error;
+        assert_non_null(error);
+        assert_int_equal(error->code, PULSAR__CODE__PRODUCER_FENCED);
+    }
+    assert_non_null(present_ticket(&second, ticket)->producer_success);
+}
+
+static void on_altered(struct cluster_op *op)
+{
+    assert_int_equal(op->status, 0);
+}
+
+static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
+{
+    struct visitor visitor;
+    struct cluster_op op = {0};
     (void)state;
     open_cluster("");
     open_producer(&first, 0);
-    for (unsigned i = 0; i < 3; i++) {
-        send_batch(&first, 7, i / 2, 1);
-        expect_receipt(&first, 7, i);
-    }
-    reconnect(&first, 1, ticket);
-    send_batch(&first, 7, 2, 1);
-    send_batch(&first, 7, 1, 1);
-    expect_receipt(&first, 7, 3);
-    expect_receipt(&first, 7, 4);
+    visitor_init(&visitor, &cluster, 0, NULL);
+    cluster_alter_topic(visitor.session.service->cluster, &op, "t", 0,
+                        &(struct topic_config_entry){"dedup.window.ms", .value = "60000"}, 1, 0, on_altered);
+    run_loop_for(cluster.env, 1000);
+    send_batch(&first, 0, 0, 1);
+    assert_non_null(pulsar_client_receive(&first)->close_producer);
+    assert_non_null(present_ticket(&first, ticket)->producer_success);
+    send_batch(&first, 0, 0, 1);
+    send_batch(&first, 0, 0, 1);
+    expect_receipt(&first, 0, 0);
+    expect_receipt(&first, 0, -1);
 }
 
 /* A full disk has half of its reserve left. */
@@ -399,32 +407,6 @@ static void test_message_fails_if_the_topic_discards_new_ones(void **state)
     send_batch(&first, 1, 1, 1);
     expect_send_error(&first, "has reached a limit");
     expect_stored(1);
-}
-
-static void test_slow_repetition_is_stored_once_or_fails(void **state)
-{
-    (void)state;
-    open_cluster("");
-    open_producer(&first, 0);
-    for (unsigned i = 0; i < 4; i++) {
-        send_batch(&first, i, i, 1);
-        expect_receipt(&first, i, i);
-    }
-    reconnect(&first, 1, ticket);
-    for (unsigned i = 0; i < 4; i++) {
-        send_batch(&first, i, i, 1);
-        run_loop_for(cluster.env, 3000);
-    }
-    for (unsigned i = 0; i < 4; i++)
-        expect_receipt(&first, i, i < 3 ? -1 : 3);
-    reconnect(&first, 2, ticket);
-    send_batch(&first, 2, 2, 1);
-    expect_send_error(&first, "may be stored");
-    send_batch(&first, 3, 3, 1);
-    send_batch(&first, 4, 4, 1);
-    expect_receipt(&first, 3, 3);
-    expect_receipt(&first, 4, 4);
-    expect_stored(5);
 }
 
 static void test_go_client_gets_a_rejection_when_it_reopens_the_producer(void **state)
@@ -604,16 +586,13 @@ int main(void)
         cmocka_unit_test_prestate_setup_teardown(test_overtaken_producer_stays_fenced_after_a_reconnect, NULL,
                                                  tear_down, PULSAR_TEXT("'dedup.window.ms': '60000'")),
         cmocka_unit_test_teardown(test_reconnect_without_ticket_gets_no_receipt_for_an_old_id, tear_down),
-        cmocka_unit_test_teardown(test_producer_whose_ids_do_not_grow_loses_nothing_after_a_reconnect,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_producers_of_one_name_get_different_writers, tear_down),
+        cmocka_unit_test_teardown(test_ids_reused_after_a_reconnect_lose_nothing_by_default, tear_down),
+        cmocka_unit_test_teardown(test_batch_whose_leader_dies_before_its_response_is_stored_once, tear_down),
+        cmocka_unit_test_teardown(test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart, tear_down),
+        cmocka_unit_test_teardown(test_new_dedup_window_applies_to_a_connected_producer, tear_down),
         cmocka_unit_test_teardown(test_message_fails_if_the_topic_discards_new_ones, tear_down),
-        cmocka_unit_test_teardown(test_producer_is_fenced_by_one_that_has_drawn_the_same_writer, tear_down),
-        cmocka_unit_test_teardown(test_producer_of_identical_messages_loses_none_after_a_reconnect,
-                                  tear_down),
         cmocka_unit_test_teardown(test_full_disk_closes_the_producer_and_its_repetition_is_stored_once,
                                   tear_down),
-        cmocka_unit_test_teardown(test_slow_repetition_is_stored_once_or_fails, tear_down),
         cmocka_unit_test_teardown(test_go_client_gets_a_rejection_when_it_reopens_the_producer, tear_down),
         cmocka_unit_test_teardown(test_send_with_disguised_type_closes_the_connection, tear_down),
         cmocka_unit_test_teardown(test_client_cannot_write_with_the_id_of_a_chain, tear_down),

@@ -12,20 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum {
-    BATCH_TARGET_BYTES = 1024 * 1024,
-    /* Unless the sequencer is strict, a mark has the low bits of the id above those of the fingerprint. */
-    FINGERPRINT_BITS = 22,
-    ID_BITS = 23,
-    ID_GAP_MAX = 1024,
-    /* A client repeats its groups without waiting, so the last stored one should be among them by then. */
-    REPETITION_WAIT_MS = 5000,
-    POLL_MS = 500,
-};
-
-/* Set in a producer's marks once its ids have failed to grow in small steps. It may then reuse ids, so a
- * match proves nothing, and its repetitions are stored again. */
-#define MARK_IS_UNORDERED (INT64_C(1) << (ID_BITS + FINGERPRINT_BITS))
+enum { BATCH_TARGET_BYTES = 1024 * 1024, POLL_MS = 500 };
 
 #define FENCED "another producer with this name has written to the partition; give each producer its own name"
 #define UNCERTAIN                                                                                            \
@@ -40,8 +27,7 @@ struct group {
     uint64_t last_sequence; /* The publisher's number for the last message. */
     size_t size;
     uint64_t id;
-    uint32_t fingerprint;
-    int64_t mark, offset; /* The mark is set when the group is sent. */
+    int64_t offset;
     int status;
     char *message;
     bool is_ended, is_done, is_duplicate;
@@ -56,21 +42,21 @@ struct sequencer {
     struct env_task advance;
     struct env_timer poll;
     size_t max_batch_bytes;
-    int64_t chain_id; /* The producer id without the writer. */
+    int64_t chain_id;
     uint64_t name_check;
-    /* The writer, and above it one more than the chain's last offset when the producer was created. */
-    uint64_t ticket;
+    uint64_t ticket; /* See make_ticket. */
     bool is_strict;
 
     struct list groups;
     /* The first groups that may still get a record or a result from the publisher; NULL for none. */
     struct group *filling, *checking;
     struct chain_end end;
-    int64_t last_id;          /* Of a strict sequencer: groups up to this id are duplicates. */
-    uint64_t awaits_until_ms; /* If not 0, the groups up to the one with `end.mark` are duplicates. */
-    bool expects_repetition;  /* The same, before that wait has begun. */
-    size_t sent_groups;       /* The first so many groups are in flight, or their outcome is unknown. */
-    bool is_repeated;         /* They have been sent more than once. */
+    int64_t last_id; /* Of a strict sequencer: groups up to this id are duplicates. */
+    /* Of the last batch that was sent. A strict sequencer takes its last id. Any other counts from a random
+     * start, so that it recognizes its own batch among those of the producer's other connections. */
+    int64_t mark;
+    size_t sent_groups; /* The first so many groups are in flight, or their outcome is unknown. */
+    bool is_repeated;   /* They have been sent more than once. */
     bool knows_end, is_open, has_written;
     int status; /* The error that has stopped the sequencer. */
     char message[256];
@@ -187,91 +173,23 @@ static void on_checked(void *data, const struct publish_result *result)
         advance_soon(s);
 }
 
-/* ---- duplicates ---- */
+/* ---- tickets ---- */
 
-static int64_t writer_of(uint64_t ticket)
+/* A ticket has the low half of the chain's end at the producer's creation, above a random half that is not 0.
+ */
+static uint64_t make_ticket(struct chain_end end, uint32_t random)
 {
-    return (int64_t)(ticket & CHAIN_WRITER_MAX);
+    return (uint64_t)(end.offset + 1) << 32 | random;
 }
 
-static uint64_t make_ticket(int64_t writer, struct chain_end end)
+static bool has_grown_since(uint64_t ticket, struct chain_end end)
 {
-    return (uint64_t)(end.offset + 1) * (CHAIN_WRITER_MAX + 1) + (uint64_t)writer;
+    return make_ticket(end, (uint32_t)ticket) != ticket;
 }
 
 static bool lacks_ticket(const struct sequencer *s)
 {
     return s->options.is_resending && s->options.ticket == 0;
-}
-
-static int64_t mark_of(const struct group *g)
-{
-    uint64_t mark = g->id << FINGERPRINT_BITS | (g->fingerprint & ((1 << FINGERPRINT_BITS) - 1));
-    return (int64_t)(mark & (MARK_IS_UNORDERED - 1));
-}
-
-/* Returns how far the group's id is above that of an ordered mark, modulo the range of the mark's ids. */
-static uint64_t distance_from(int64_t mark, const struct group *g)
-{
-    return (g->id - (uint64_t)(mark >> FINGERPRINT_BITS)) & ((1 << ID_BITS) - 1);
-}
-
-/* `previous` is the producer's previous mark, or -1. */
-static int64_t next_mark(const struct sequencer *s, int64_t previous, const struct group *g)
-{
-    if (s->is_strict)
-        return (int64_t)g->id;
-    if (previous < 0)
-        return mark_of(g);
-    uint64_t step = distance_from(previous, g);
-    return mark_of(g) |
-           (step == 0 || step > g->count + ID_GAP_MAX ? MARK_IS_UNORDERED : previous & MARK_IS_UNORDERED);
-}
-
-static bool is_end(const struct sequencer *s, const struct group *g)
-{
-    return !s->is_strict && mark_of(g) == s->end.mark;
-}
-
-static bool may_precede_end(const struct sequencer *s, const struct group *g)
-{
-    return distance_from(s->end.mark, g) >> (ID_BITS - 1);
-}
-
-static void mark_duplicate(const struct sequencer *s, struct group *g)
-{
-    g->is_done = g->is_duplicate = true;
-    if (is_end(s, g))
-        g->offset = s->end.offset + 1 - g->count;
-}
-
-/* Returns false while it is unknown whether the first groups are repetitions of stored ones. */
-static bool find_repetitions(struct sequencer *s)
-{
-    uint64_t now_ms = env_now_ms(s->client.router->env);
-    if (s->expects_repetition)
-        s->awaits_until_ms = now_ms + REPETITION_WAIT_MS;
-    s->expects_repetition = false;
-    if (s->awaits_until_ms == 0)
-        return true;
-    struct group *last = first_group(s);
-    while (is_ready(last) && may_precede_end(s, last))
-        last = next_group(s, last);
-    bool is_checking = last != NULL && last->is_ended && !is_ready(last);
-    if (!is_ready(last) && (is_checking || now_ms < s->awaits_until_ms))
-        return false;
-    s->awaits_until_ms = 0;
-    if (!is_ready(last) && !lacks_ticket(s)) { /* Otherwise the mark may be another producer's. */
-        for (struct group *g = first_group(s); g != last; g = next_group(s, g))
-            fail_group(g, ERR_INVALID_ARGUMENT, UNCERTAIN);
-        s->expects_repetition = true;
-        return false;
-    }
-    if (is_ready(last) && is_end(s, last))
-        for (struct group *g = last; g != NULL; g = group_at(s, g->node.prev))
-            if (g->status == 0)
-                mark_duplicate(s, g);
-    return true;
 }
 
 /* ---- requests ---- */
@@ -282,45 +200,41 @@ static void confirm_sent(struct sequencer *s, int64_t offset)
         g->is_done = true;
         g->offset = offset;
         offset += g->count;
-        s->end = (struct chain_end){offset - 1, g->mark, writer_of(s->ticket)};
     }
+    s->end = (struct chain_end){offset - 1, s->mark, s->ticket};
     s->last_id = s->end.mark;
     s->has_written = true;
 }
 
-static void handle_conflict(struct sequencer *s, struct chain_end end, int64_t next_writer)
+static int64_t count_sent_records(struct sequencer *s)
 {
-    int64_t count = 0, mark = -1;
-    struct group *g = first_group(s);
-    for (size_t i = 0; i < s->sent_groups; i++, g = next_group(s, g)) {
+    int64_t count = 0;
+    const struct group *g = first_group(s);
+    for (size_t i = 0; i < s->sent_groups; i++, g = next_group(s, g))
         count += g->count;
-        mark = g->mark;
-    }
-    if (s->ticket == 0 && next_writer == end.writer) /* The next query gets another one. */
-        return;
+    return count;
+}
+
+static void handle_conflict(struct sequencer *s, struct chain_end end)
+{
     if (s->ticket == 0)
-        s->ticket = make_ticket(next_writer, end);
-    bool is_own = end.writer == writer_of(s->ticket);
+        s->ticket = make_ticket(end, 1 + (uint32_t)(env_random(s->client.router->env) % UINT32_MAX));
+    bool is_own = end.ticket == s->ticket;
     /* Until a producer that has reconnected writes, its previous connection may do so. */
     bool has_predecessor = s->options.is_resending && !s->has_written;
-    /* A write that overtakes a producer's first connection is that of another producer, which may have got
-     * the same writer, or else the client has abandoned this connection and does not read the error. */
-    bool is_overtaken = !s->options.is_resending && s->knows_end && end.offset > s->end.offset;
-    bool may_be_own = (is_own && !is_overtaken) || (has_predecessor && lacks_ticket(s));
-    if (s->is_repeated && count > 0 && is_own && end.mark == mark && !has_predecessor) {
-        confirm_sent(s, end.offset + 1 - count);
+    bool may_be_own = is_own || (has_predecessor && lacks_ticket(s));
+    /* A strict predecessor's batch may have the same mark, and other offsets. */
+    if (s->is_repeated && is_own && end.mark == s->mark && !(s->is_strict && has_predecessor)) {
+        confirm_sent(s, end.offset + 1 - count_sent_records(s));
         return;
     }
-    if (end.offset >= 0 && !may_be_own &&
-        (s->knows_end || make_ticket(writer_of(s->ticket), end) != s->ticket)) {
+    if (end.offset >= 0 && !may_be_own && (s->knows_end || has_grown_since(s->ticket, end))) {
         stop(s, ERR_FENCED_PRODUCER, FENCED);
     } else if (s->knows_end && end.offset >= 0) {
         /* This connection may be the one that the client has abandoned, so it must not write again. */
         stop(s, ERR_OUTCOME_UNKNOWN, "another connection of this producer has written to the partition");
     } else if (!env_sabotaged(s->client.router->env, SABOTAGE_PULSAR_SEQUENCE_IGNORED)) {
         s->last_id = end.mark;
-        s->expects_repetition =
-            !s->is_strict && may_be_own && end.offset >= 0 && (end.mark & MARK_IS_UNORDERED) == 0;
     }
     s->end = end;
     s->knows_end = true;
@@ -333,14 +247,13 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
     (void)payload;
     struct sequencer *s = container_of(req, struct sequencer, request);
     struct chain_end end;
-    int64_t next_writer;
     int status = result->error;
     bool lacks_space = status == ERR_READ_ONLY || status == ERR_NO_SPACE || status == ERR_QUEUE_FULL;
     if (status == 0)
         confirm_sent(s, result->base_offset);
-    else if (status == ERR_CONFLICT && sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark,
-                                              &end.writer, &next_writer) == 4)
-        handle_conflict(s, end, next_writer);
+    else if (status == ERR_CONFLICT &&
+             sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark, &end.ticket) == 3)
+        handle_conflict(s, end);
     else if (!lacks_space && (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE))
         log_client_retry(&s->client);
     else
@@ -352,7 +265,7 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
 
 static void send_batch(struct sequencer *s, struct batch_builder *builder, int64_t previous, int64_t mark)
 {
-    const struct batch_options options = {.producer_id = s->chain_id | writer_of(s->ticket),
+    const struct batch_options options = {.producer_id = s->chain_id,
                                           .producer_epoch = (int16_t)(mark >> 31),
                                           .base_sequence =
                                               (int32_t)((mark + 1 - builder->count) & INT32_MAX)};
@@ -366,6 +279,7 @@ static void send_batch(struct sequencer *s, struct batch_builder *builder, int64
     Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     append.name_check = s->name_check;
+    append.ticket = s->ticket;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
     frame.append = &append;
     frame.queue_id = s->knows_end ? appender_newest_queue(s->client.router, s->client.log_id) : 0;
@@ -394,33 +308,31 @@ static void copy_records(struct group *g, struct batch_builder *builder)
     batch_reader_close(&reader);
 }
 
-/* Returns the number of groups for the next batch, of which the first is ready and new. */
-static size_t choose_groups(struct sequencer *s)
+/* Sets the groups and the mark of the next batch. The first group is ready and new. */
+static void choose_groups(struct sequencer *s)
 {
     const struct group *g = first_group(s);
     size_t count = 1, size = g->size;
     for (const struct group *next; is_ready(next = next_group(s, g)); g = next, count++) {
         size += next->size;
-        if (next->status != 0 || next->is_done || (s->is_strict && next->id <= g->id) ||
-            size > BATCH_TARGET_BYTES || size > s->max_batch_bytes)
+        if (next->status != 0 || (s->is_strict && next->id <= g->id) || size > BATCH_TARGET_BYTES ||
+            size > s->max_batch_bytes)
             break;
     }
-    return count;
+    s->sent_groups = count;
+    s->mark = s->is_strict ? (int64_t)g->id : (s->mark + 1) & CHAIN_MARK_MAX;
 }
 
 static void send_groups(struct sequencer *s)
 {
     s->is_repeated = s->sent_groups > 0;
     if (!s->is_repeated)
-        s->sent_groups = choose_groups(s);
+        choose_groups(s);
     struct batch_builder builder = {0};
     struct group *g = first_group(s);
-    int64_t mark = s->end.writer == writer_of(s->ticket) ? s->end.mark : -1;
-    for (size_t i = 0; i < s->sent_groups; i++, g = next_group(s, g)) {
+    for (size_t i = 0; i < s->sent_groups; i++, g = next_group(s, g))
         copy_records(g, &builder);
-        mark = g->mark = next_mark(s, mark, g);
-    }
-    send_batch(s, &builder, s->end.offset, mark);
+    send_batch(s, &builder, s->end.offset, s->mark);
 }
 
 /* ---- progress ---- */
@@ -438,7 +350,7 @@ static bool report_group(struct sequencer *s)
         else if (is_old && lacks_ticket(s))
             fail_group(g, ERR_INVALID_ARGUMENT, UNCERTAIN);
         else if (is_old)
-            mark_duplicate(s, g);
+            g->is_done = g->is_duplicate = true;
         else if (g->status == 0)
             return false;
     }
@@ -473,13 +385,20 @@ static void on_poll(struct env_timer *timer)
     advance_soon(s);
 }
 
+static bool has_outdated_mode(const struct sequencer *s)
+{
+    const struct topic_meta *topic = metadata_topic(router_metadata(s->client.router), s->topic);
+    return topic != NULL && (topic->config.dedup_window_ms > 0) != s->is_strict;
+}
+
 static void on_advance(struct env_task *task)
 {
     struct sequencer *s = container_of(task, struct sequencer, advance);
     struct queue_router *r = s->client.router;
     if (r->is_stopped && s->status == 0)
         stop(s, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
-    bool may_send = is_ready(first_group(s)) && s->status == 0 && find_repetitions(s);
+    if (s->status == 0 && s->sent_groups == 0 && has_outdated_mode(s))
+        stop(s, ERR_LEADER_NOT_AVAILABLE, "the topic's dedup.window.ms has changed; open the producer again");
     s->is_reporting = true;
     if (!s->is_open && (s->knows_end || s->status != 0)) {
         s->is_open = true;
@@ -500,7 +419,7 @@ static void on_advance(struct env_task *task)
         return;
     if (!s->knows_end)
         send_query(s);
-    else if (may_send && is_ready(first_group(s)))
+    else if (is_ready(first_group(s)))
         send_groups(s);
 }
 
@@ -520,7 +439,7 @@ static void hash_name(struct sequencer *s, const char *user, const char *name)
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         crypto_hash_sha256_update(&hash, (const unsigned char *)parts[i], strlen(parts[i]) + 1);
     crypto_hash_sha256_final(&hash, digest);
-    s->chain_id = PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_WRITER_MAX);
+    s->chain_id = PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_ID_IGNORED_BITS);
     s->name_check = load_be64(digest + 8) | 1; /* 0 means none. */
 }
 
@@ -545,7 +464,8 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
         .topic = {.name = strcpy(s->topic, topic->name), .partition = (int32_t)partition}};
     s->is_strict = topic->config.dedup_window_ms > 0;
     hash_name(s, session->user, options->name);
-    s->ticket = s->options.ticket = writer_of(options->ticket) != 0 ? options->ticket : 0;
+    s->ticket = options->ticket;
+    s->mark = (int64_t)(env_random(r->env) & CHAIN_MARK_MAX);
     s->options.is_resending |= s->ticket != 0;
     s->max_batch_bytes = topic->config.max_message_bytes;
     s->last_id = -1;
@@ -590,9 +510,6 @@ void sequencer_end_group(struct sequencer *s, const struct group_end *end)
 {
     struct group *g = open_group(s);
     g->id = end->id;
-    g->fingerprint = end->fingerprint;
-    if (s->awaits_until_ms != 0 && !lacks_ticket(s)) /* The repetition is only slow. */
-        s->expects_repetition = true;
     g->is_ended = true;
     if (end->status != 0)
         fail_group(g, end->status, end->message);
