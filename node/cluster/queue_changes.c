@@ -127,6 +127,12 @@ void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *g
     free(alter.settings);
 }
 
+void cluster_put_bookmark(struct cluster *c, struct cluster_op *op, const Flotilla__PutBookmark *change,
+                          void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(PUT_BOOKMARK, put_bookmark, (Flotilla__PutBookmark *)change), cb);
+}
+
 /* ---- the transient queues of sessions and processes that have ended ---- */
 
 static void end_owner(struct cluster *c, struct cluster_op *op, const struct queue_owner *owner,

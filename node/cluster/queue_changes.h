@@ -47,6 +47,9 @@ void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t q
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
+/* Stores or deletes a bookmark; see metadata/queues/bookmarks.h. */
+void cluster_put_bookmark(struct cluster *c, struct cluster_op *op, const Flotilla__PutBookmark *change,
+                          void (*cb)(struct cluster_op *op));
 /* Adds a task or advances its state; see metadata/move_tasks.h. */
 void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
                            void (*cb)(struct cluster_op *op));

@@ -30,6 +30,8 @@ static enum demand demand_of_queue_change(const Flotilla__QueueChange *change)
     case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_MOVE_TASK:
     case FLOTILLA__QUEUE_CHANGE__CHANGE_RENEW_EXCHANGE:
         return ADJUSTMENT;
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_BOOKMARK:
+        return change->put_bookmark->expected_version != 0 ? EXEMPT : ADDITION;
     case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY:
         return change->put_policy->is_deleted ? EXEMPT : ADJUSTMENT;
     default:

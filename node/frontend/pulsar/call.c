@@ -94,7 +94,9 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
 uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic)
 {
     /* The lineage of an older release has 64 random bits, and clients need a positive number. */
-    return (topic->partitions[0].raft_group_id + backup_state_lineage(c->base.session.service)) % INT64_MAX;
+    return (PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id +
+            backup_state_lineage(c->base.session.service)) %
+           INT64_MAX;
 }
 
 /* ---- the last step ---- */
@@ -127,7 +129,7 @@ static void execute(struct pulsar_call *call)
         return;
     }
     call->topic.ledger = pulsar_ledger(c, topic);
-    call->topic.first_ledger = topic->partitions[0].raft_group_id;
+    call->topic.first_ledger = PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id;
     call->is_busy = true; /* The command may close the connection. */
     if (call->command->type == PULSAR__COMMAND__TYPE__PARTITIONS)
         send_partitions(call, topic);

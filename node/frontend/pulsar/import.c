@@ -61,8 +61,8 @@ struct importer {
     struct sequencer *sequencer;
     const Pulsar__Metadata *metadata;
     bool is_compacted;
-    uint32_t batch_size; /* Not 0 for the first record of a batch. */
-    struct arena arena;  /* Holds what one message needs. */
+    uint32_t rest;      /* The value of HEADER_PULSAR_BATCH, or 0. */
+    struct arena arena; /* Holds what one message needs. */
     struct bytes value;
     struct record_header *headers;
     struct record record;
@@ -159,8 +159,8 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
     add_header(im, HEADER_PULSAR_PRODUCER, data_of(m->producer_name), m->producer_name.len);
     add_number(im, HEADER_PULSAR_SEQUENCE, item->sequence_id);
     add_number(im, HEADER_CREATED, m->publish_time_ms);
-    if (im->batch_size > 0)
-        add_number(im, HEADER_PULSAR_BATCH, im->batch_size);
+    if (im->rest > 0)
+        add_number(im, HEADER_PULSAR_BATCH, im->rest);
     if (item->event_time_ms != 0)
         add_number(im, HEADER_PULSAR_EVENT_TIME, item->event_time_ms);
     if (m->deliver_at_ms > 0)
@@ -192,7 +192,7 @@ static const char *import_batch(struct importer *im, struct reader *payload, str
             import->skipped++;
             continue;
         }
-        im->batch_size = (is_first ? rest > 1 : im->is_compacted) ? rest : 0;
+        im->rest = im->metadata->batch_size > 1 ? rest : 0;
         const char *fault = import_message(im, item, bytes, (size_t)item->payload_size);
         if (fault != NULL)
             return fault;

@@ -10,8 +10,7 @@
 #define HEADER_PULSAR_SEQUENCE   "flotilla-pulsar-sequence"
 #define HEADER_PULSAR_EVENT_TIME "flotilla-pulsar-event-time"
 #define HEADER_PULSAR_SCHEMA     "flotilla-pulsar-schema"
-/* On the first record of a producer's batch of several messages, and on all of them in a compacted topic. It
- * has the number of messages from this one to the batch's end. */
+/* In a producer's batch of several messages, the number of messages from this one to the end. */
 #define HEADER_PULSAR_BATCH "flotilla-pulsar-batch"
 /* Present if the record's key is an ordering key. It has the message's key, which may be null. */
 #define HEADER_PULSAR_KEY "flotilla-pulsar-key"

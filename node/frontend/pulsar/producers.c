@@ -19,7 +19,7 @@ enum {
     PRODUCER_BYTES = 4096, /* The memory of an idle producer and its sequencer. */
     PRODUCER_NAME_MAX = 255,
     INLINE_EXPANSION_BYTES = 16 * 1024,
-    RECORD_OVERHEAD_BYTES = 160, /* What a message's headers add to it, apart from the producer's name. */
+    RECORD_OVERHEAD_BYTES = 190, /* What a message's headers add to it, apart from the producer's name. */
 };
 
 struct pulsar_producer {
@@ -42,7 +42,8 @@ struct pulsar_producer {
 
 struct send_state {
     uint64_t highest_sequence_id;
-    uint32_t skipped; /* See struct pulsar_import. */
+    bool is_batch;       /* Of several messages. */
+    bool has_duplicates; /* Its leading messages are elsewhere in the log, so no id fits all. */
 };
 
 struct expansion {
@@ -104,10 +105,11 @@ void pulsar_producers_detach(struct pulsar_connection *c)
 static void send_receipt(struct pulsar_producer *p, const struct request *r, int64_t offset)
 {
     const struct send_state *state = r->state;
-    offset = offset >= state->skipped ? offset - state->skipped : -1; /* The client adds the batch index. */
-    Pulsar__MessageId id = pulsar_message_id(&p->topic, offset);
+    Pulsar__MessageId id =
+        state->is_batch ? pulsar_batch_id(&p->topic, offset) : pulsar_message_id(&p->topic, offset);
     Pulsar__SendReceipt receipt = PULSAR__SEND_RECEIPT__INIT;
-    id.ledger = offset < 0 ? UINT64_MAX : id.ledger; /* Pulsar's id for a duplicate. */
+    if (offset < 0 || state->has_duplicates)
+        id.ledger = id.entry = UINT64_MAX; /* Pulsar's id for a duplicate. */
     receipt.producer_id = p->id;
     receipt.sequence_id = r->correlation;
     receipt.has_highest_sequence_id = true;
@@ -199,7 +201,8 @@ static void submit(struct pulsar_producer *p, const Pulsar__Send *send, const Pu
                             count * (RECORD_OVERHEAD_BYTES + metadata->producer_name.len));
         fault = pulsar_import(p->sequencer, metadata, payload.at, reader_left(&payload), &import);
     }
-    *state = (struct send_state){send->highest_sequence_id, import.skipped};
+    *state = (struct send_state){send->highest_sequence_id, fault == NULL && metadata->batch_size > 1,
+                                 import.skipped > 0};
     end.id = import.last_id;
     end.status = fault != NULL ? ERR_INVALID_ARGUMENT : 0;
     end.message = fault;

@@ -32,13 +32,11 @@ enum topic_call_kind {
 
 struct topic_call {
     enum topic_call_kind kind;
-    uint64_t id; /* This field and the next are the caller's. */
-    int tag;
+    uint64_t id;      /* The client's number for its request. These numbers rise. */
+    int tag;          /* The caller's. */
     int64_t position; /* An offset, or with `is_time` a time in ms since the epoch. It is not negative. */
     bool is_time;
-    /* If set, topic_consumer_last_seek reports a subscription's seek to the consumer's next opening. */
-    bool is_reported;
-    int64_t batch_offset; /* Only reported. */
+    int64_t batch_offset; /* The first offset of the batch that a seek names, or -1. */
 
     /* Results. */
     int64_t offset;      /* No message below it is unacknowledged. */
@@ -54,10 +52,10 @@ struct topic_consumer_options {
     /* A new subscription starts at the earliest record unless this is STREAM_START_NEXT. */
     enum stream_start start;
     int64_t start_at;
-    /* These identify a consumer after its seek. A reader keeps its own start if the seek has named that, or
-     * `batch_offset`, which is the first offset of the start's batch or -1. */
+    /* These identify a consumer after its seek. `request_id` is like the id of a call. */
     const char *reader_name;
-    uint64_t reader_id;
+    uint64_t reader_id, request_id;
+    /* The first offset of the start's batch, or -1. A reader keeps its start after a seek to that batch. */
     int64_t batch_offset;
 
     void *data;
@@ -77,7 +75,8 @@ struct topic_consumer *topic_consumer_open(const struct session *session,
 /* Ends the callbacks immediately. Earlier acknowledgements are still committed. */
 void topic_consumer_close(struct topic_consumer *c);
 
-/* Returns true, and the two offsets of the call, if the opened consumer follows a seek with `is_reported`. */
+/* Returns true, and the two offsets of the call, if the opened consumer follows a seek. A subscription may
+ * omit a seek that names no batch. */
 bool topic_consumer_last_seek(const struct topic_consumer *c, int64_t *position, int64_t *batch_offset);
 
 void topic_consumer_add_credit(struct topic_consumer *c, uint32_t messages);

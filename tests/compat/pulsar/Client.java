@@ -498,7 +498,8 @@ public class Client {
         consumer.seek(batch.get(1));
         consumer.acknowledgeCumulative(receive(consumer, 4).get(3));
         Consumer<String> exclusive = consumer(SubscriptionType.Exclusive).subscriptionName("after").subscribe();
-        for (var target : Map.of(batch.get(2), 8, messages.get(5).getMessageId(), 6).entrySet()) {
+        MessageId read = reader(ids.get(4)).create().readNext(TIMEOUT_S, TimeUnit.SECONDS).getMessageId();
+        for (var target : List.of(Map.entry(batch.get(2), 8), Map.entry(batch.get(0), 6), Map.entry(messages.get(5).getMessageId(), 6), Map.entry(read, 6))) {
             exclusive.seek(target.getKey());
             same(values(receive(exclusive, 10 - target.getValue())), range(target.getValue(), 10));
         }

@@ -19,7 +19,8 @@ enum {
     PROCESS_MS = 100,
     REQUEST_TIMEOUT_MS = 5000,
     PERMITS = 16,
-    COLLIDING_ID = 1, /* Of the colliding producer and its request. All other ids are 0. */
+    SEEKS_MAX = 3,
+    COLLIDING_ID = 1, /* Of the colliding producer and its request. The other producers use 0. */
 };
 enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, READER, ROLES };
 
@@ -42,6 +43,11 @@ struct client {
     Pulsar__Subscribe__Type type;
     uint64_t ledger;
     int64_t processed_end;
+    int64_t
+        start; /* Of the reader's next subscribe. As in real clients, a seek by time does not change it. */
+    uint64_t request_id;
+    unsigned seeks;
+    bool is_seeking;
     struct {
         bool is_set;
         unsigned number;
@@ -69,7 +75,7 @@ static void send_command(struct client *c, Pulsar__Command__Type type, const voi
 static void disconnect(struct client *c)
 {
     client_socket_close(&c->socket);
-    c->has_greeted = c->is_ready = c->waiting.is_set = false;
+    c->has_greeted = c->is_ready = c->is_seeking = c->waiting.is_set = false;
 }
 
 static void note_offset(struct client *c, unsigned number, int64_t offset)
@@ -169,7 +175,7 @@ static void on_receipt(struct client *c, const Pulsar__SendReceipt *receipt)
     for (unsigned i = 0; i < p->count; i++) {
         message_history_confirm(h, p->numbers[i]);
         if (c->role == OWN_PRODUCER && (int64_t)receipt->id->entry >= 0)
-            note_offset(c, p->numbers[i], (int64_t)receipt->id->entry + i);
+            note_offset(c, p->numbers[i], (int64_t)receipt->id->entry / 2 + i);
     }
     bytes_close(&p->frame);
     memmove(p, p + 1, --c->pending_count * sizeof *p);
@@ -186,12 +192,13 @@ static void subscribe(struct client *c)
     request.subscription = PULSAR_TEXT("s");
     Pulsar__MessageId start = PULSAR__MESSAGE_ID__INIT;
     start.ledger = c->ledger;
-    start.entry = (uint64_t)c->processed_end;
+    start.entry = 2 * (uint64_t)c->start + 1;
+    request.request_id = ++c->request_id;
     request.type = c->type;
     request.has_epoch = request.has_is_durable = true;
     request.epoch = c->epoch;
     request.is_durable = c->role == CONSUMER;
-    request.start = c->role == READER ? &start : NULL;
+    request.start = c->role == READER && c->ledger != 0 ? &start : NULL;
     request.has_starts_at_earliest = request.starts_at_earliest = true;
     send_command(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &request);
 }
@@ -216,12 +223,12 @@ static void process_waiting(struct client *c)
         return;
     c->waiting.is_set = false;
     id.ledger = c->ledger;
-    id.entry = (uint64_t)c->waiting.offset;
+    id.entry = 2 * (uint64_t)c->waiting.offset + 1;
     ack.n_ids = 1;
     ack.ids = (Pulsar__MessageId *[]){&id};
     ack.is_cumulative = is_ordered(c);
     if (c->waiting.offset >= c->processed_end)
-        c->processed_end = c->waiting.offset + 1;
+        c->start = c->processed_end = c->waiting.offset + 1;
     if (c->role == CONSUMER)
         message_history_process(c->all->history, TO_PULSAR, c->waiting.number);
     send_command(c, PULSAR__COMMAND__TYPE__ACK, &ack);
@@ -238,20 +245,42 @@ static void request_redelivery(struct client *c, Pulsar__MessageId *id)
     message_history_count(c->all->history, "protocol_pulsar_redeliveries");
 }
 
+static void seek_to_earliest(struct client *c)
+{
+    Pulsar__Seek request = PULSAR__SEEK__INIT;
+    request.request_id = ++c->request_id;
+    request.has_publish_time_ms = true;
+    send_command(c, PULSAR__COMMAND__TYPE__SEEK, &request);
+    c->is_seeking = true;
+    c->seeks++;
+}
+
+static void on_success(struct client *c)
+{
+    struct message_history *h = c->all->history;
+    if (c->is_seeking) {
+        message_history_count(h, "protocol_pulsar_seeks");
+        c->processed_end = 0;
+        disconnect(c);
+    } else if (c->start > c->processed_end && message_history_draw(h, 2) == 0) {
+        disconnect(c); /* The seek must outlast this connection. */
+    } else {
+        c->is_ready = true;
+        grant(c, PERMITS);
+    }
+}
+
 static void on_delivery(struct client *c, const struct pulsar_frame *frame)
 {
     struct message_history *h = c->all->history;
     const Pulsar__Delivery *delivery = frame->command->delivery;
-    int64_t offset = (int64_t)delivery->id->entry;
-    size_t item_size =
-        frame->metadata->has_batch_size ? 4 + load_be32((const unsigned char *)frame->payload) : 0;
-    unsigned number = message_history_receive(h, TO_PULSAR, frame->payload + item_size,
-                                              frame->payload_size - item_size, false);
+    int64_t offset = (int64_t)delivery->id->entry / 2;
+    unsigned number = message_history_receive(h, TO_PULSAR, frame->payload, frame->payload_size, false);
     c->ledger = delivery->id->ledger;
     note_offset(c, number, offset);
     message_history_count(h, "protocol_pulsar_deliveries");
     grant(c, 1);
-    if (delivery->epoch < c->epoch)
+    if (delivery->epoch < c->epoch || c->is_seeking)
         return;
     process_waiting(c);
     if (is_ordered(c) && offset > c->processed_end)
@@ -262,6 +291,8 @@ static void on_delivery(struct client *c, const struct pulsar_frame *frame)
         disconnect(c);
     } else if (fate < 4) {
         request_redelivery(c, delivery->id);
+    } else if (fate < 6 && c->role == READER && c->seeks < SEEKS_MAX) {
+        seek_to_earliest(c);
     } else {
         c->waiting.is_set = true;
         c->waiting.number = number;
@@ -293,8 +324,7 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         on_producer_opened(c, command->producer_success);
         break;
     case PULSAR__COMMAND__TYPE__SUCCESS:
-        c->is_ready = true;
-        grant(c, PERMITS);
+        on_success(c);
         break;
     case PULSAR__COMMAND__TYPE__SEND_RECEIPT:
         on_receipt(c, command->send_receipt);
@@ -306,7 +336,7 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         on_delivery(c, frame);
         break;
     case PULSAR__COMMAND__TYPE__ERROR:
-        if (command->error->request_id == COLLIDING_ID)
+        if (c->role == STREAM_PRODUCER && command->error->request_id == COLLIDING_ID)
             break;
         if (command->error->code == PULSAR__CODE__PRODUCER_FENCED)
             message_history_fail(c->all->history, "the only Pulsar producer of its name was fenced");
@@ -314,7 +344,8 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         break;
     case PULSAR__COMMAND__TYPE__CLOSE_PRODUCER:
     case PULSAR__COMMAND__TYPE__CLOSE_CONSUMER:
-        disconnect(c);
+        if (!c->is_seeking)
+            disconnect(c);
         break;
     default:
         break;

@@ -41,10 +41,12 @@ const char *role_rejection(enum cluster_role role)
     return roles[role].rejection;
 }
 
-/* Transient queues must end with their owners in every role. */
+/* In every role, transient queues must end with their owners, and readers must be able to reconnect. */
 bool archive_permits_queue_change(const struct metadata *m, const Flotilla__QueueChange *change)
 {
-    return m->archive.role == ROLE_PRIMARY || change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER;
+    return m->archive.role == ROLE_PRIMARY ||
+           change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER ||
+           change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_BOOKMARK;
 }
 
 bool archive_permits(const struct metadata *m, const Flotilla__MetadataCommand *command)

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/access/notes.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/move_tasks.h"
+#include "node/cluster/metadata/queues/bookmarks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
@@ -434,6 +435,8 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return alter_group(m, change->alter_group);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_MOVE_TASK:
         return put_move_task(m, change->put_move_task);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_BOOKMARK:
+        return bookmarks_apply(&t->bookmarks, change->put_bookmark);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY:
         return put_policy(m, change->put_policy);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:

@@ -645,7 +645,7 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
 
 /* ---- all tables ---- */
 
-static void group_destroy(void *record)
+static void record_destroy(void *record)
 {
     protobuf_c_message_free_unpacked(record, NULL);
 }
@@ -661,7 +661,8 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
-    sorted_set_clear(&t->groups, group_destroy);
+    sorted_set_clear(&t->groups, record_destroy);
+    sorted_set_clear(&t->bookmarks, record_destroy);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }
@@ -698,7 +699,7 @@ int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord
     }
     if (old != NULL) { /* `record` may point into it. */
         t->bytes -= definition_size(&old->base);
-        group_destroy(old);
+        record_destroy(old);
     }
     return 0;
 }

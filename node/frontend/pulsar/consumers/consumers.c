@@ -24,8 +24,8 @@ enum {
 };
 
 #define LOST_ID                                                                                              \
-    "the message id is from before a restore or a recovery, so its place is unknown; start at a time, or "   \
-    "at the earliest message"
+    "the message id is from another system, or from before a restore or a recovery, so its place is "        \
+    "unknown; start at a time, or at the earliest message"
 
 struct consumer {
     uint64_t id;
@@ -47,14 +47,14 @@ struct consumer {
     /* A reader's start or a seek's target, if it has a batch index. Only the client knows whether it wants
      * that message, so it gets the message under this id. */
     struct {
-        int64_t entry;
+        int64_t offset; /* Of the batch, or -1. */
         int32_t index;
     } start;
 
     /* Go's reader, and a seek to a producer's id from Java or C++, send no batch index. The client drops the
-     * earlier messages itself, so it gets the offsets [entry, end) of a producer's batch as one entry. */
+     * earlier messages itself, so it gets the offsets [offset, end) of a producer's batch as one entry. */
     struct {
-        int64_t entry, end;
+        int64_t offset, end;
         bool is_sent; /* To a subscription's consumer, whose acknowledgement of the entry then covers all. */
         struct env_timer wait;
         bool is_undecided; /* `end` is unknown until the first delivery. */
@@ -148,16 +148,18 @@ static int64_t rest_of_batch(const struct record *record)
 
 static bool is_in_first(const struct consumer *k, int64_t offset)
 {
-    return offset >= k->first.entry && offset < k->first.end;
+    return offset >= k->first.offset && offset < k->first.end;
 }
 
 static Pulsar__MessageId id_of(const struct consumer *k, int64_t offset)
 {
-    bool is_start = k->start.index > 0 && offset == k->start.entry + k->start.index;
-    int64_t entry = is_start ? k->start.entry : is_in_first(k, offset) ? k->first.entry : offset;
-    Pulsar__MessageId id = pulsar_message_id(&k->topic, entry);
-    id.has_batch_index = is_start || is_in_first(k, offset);
-    id.batch_index = id.has_batch_index ? (int32_t)(offset - entry) : -1;
+    bool is_start = k->start.offset >= 0 && offset == k->start.offset + k->start.index;
+    if (!is_start && !is_in_first(k, offset))
+        return pulsar_message_id(&k->topic, offset);
+    int64_t batch = is_start ? k->start.offset : k->first.offset;
+    Pulsar__MessageId id = pulsar_batch_id(&k->topic, batch);
+    id.has_batch_index = true;
+    id.batch_index = (int32_t)(offset - batch);
     return id;
 }
 
@@ -165,9 +167,9 @@ static Pulsar__MessageId id_of(const struct consumer *k, int64_t offset)
 static void find_entry(const struct consumer *k, const Pulsar__MessageId *id, int64_t *first, int64_t *end)
 {
     int64_t offset = min_i64(pulsar_message_offset(&k->topic, id), INT64_MAX - 1);
-    bool is_start = offset >= 0 && k->start.index > 0 && (int64_t)id->entry == k->start.entry;
-    *first = is_start ? k->start.entry + k->start.index : offset;
-    *end = k->first.is_sent && offset == k->first.entry ? k->first.end : *first + 1;
+    int64_t batch = pulsar_batch_offset(&k->topic, id);
+    *first = batch >= 0 && batch == k->start.offset ? batch + k->start.index : offset;
+    *end = k->first.is_sent && batch == k->first.offset && offset == batch ? k->first.end : *first + 1;
 }
 
 static bool is_unacknowledged(const Pulsar__MessageId *id, size_t index)
@@ -269,6 +271,23 @@ static void unsubscribe(struct consumer *k, uint64_t request_id, bool is_forced)
 
 /* ---- the events of a topic consumer ---- */
 
+/* A reader names the batch of its seek again when it subscribes, and a subscription's consumer does not. */
+static void follow_last_seek(struct consumer *k)
+{
+    int64_t position, batch;
+    if (!topic_consumer_last_seek(k->source, &position, &batch))
+        return;
+    if (!k->is_durable) {
+        k->first.is_undecided &= position == k->first.offset;
+    } else if (position == batch) {
+        k->first.offset = batch;
+        k->first.is_undecided = true;
+    } else if (batch >= 0 && position > batch && position - batch <= BATCH_INDEX_MAX) {
+        k->start.offset = batch;
+        k->start.index = (int32_t)(position - batch);
+    }
+}
+
 static void on_opened(void *data)
 {
     struct consumer *k = data;
@@ -287,13 +306,7 @@ static void on_opened(void *data)
         destroy(k);
         return;
     }
-    int64_t position, entry;
-    if (topic_consumer_last_seek(k->source, &position, &entry) && position >= entry &&
-        position - entry <= BATCH_INDEX_MAX) {
-        k->start.entry = k->first.entry = entry;
-        k->start.index = (int32_t)(position - entry);
-        k->first.is_undecided = position == entry;
-    }
+    follow_last_seek(k);
     k->state = OPEN;
     pulsar_send_success(k->connection, k->subscribe_request);
 }
@@ -315,15 +328,10 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
 {
     struct pulsar_connection *c = k->connection;
     Pulsar__Delivery delivery = PULSAR__DELIVERY__INIT;
-    int64_t offset = record != NULL ? record->offset : k->first.entry;
-    Pulsar__MessageId id = record != NULL ? id_of(k, offset) : pulsar_message_id(&k->topic, offset);
-    /* A seek to this id then has the index 0, which the client needs to drop the message; see `first`. */
-    if (record != NULL && k->is_durable && !id.has_batch_index && rest_of_batch(record) > 1) {
-        id.has_batch_index = true;
-        id.batch_index = 0;
-    }
+    int64_t offset = record != NULL ? record->offset : k->first.offset;
+    Pulsar__MessageId id = record != NULL ? id_of(k, offset) : pulsar_batch_id(&k->topic, offset);
     if (record == NULL && k->is_durable) {
-        k->first.end = k->first.entry + (int64_t)k->first.batch.size;
+        k->first.end = k->first.offset + (int64_t)k->first.batch.size;
         k->first.is_sent = true;
     }
     delivery.consumer_id = k->id;
@@ -344,13 +352,13 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
     return true;
 }
 
-/* Compaction may have removed the batch's first records. If the record is of a later batch, the client drops
- * none of that. A shared subscription's missing records may be with other consumers. */
+/* Compaction or retention may have removed the batch's first records. If the record is of a later batch, the
+ * client drops none of that. A shared subscription's missing records may be with other consumers. */
 static void find_first_batch(struct consumer *k, const struct record *record)
 {
-    int64_t size = rest_of_batch(record), index = record->offset - k->first.entry;
+    int64_t size = rest_of_batch(record), index = record->offset - k->first.offset;
     k->first.is_undecided = false;
-    if (size > 0 && (index == 0 ? size > 1 : index > 0 && is_ordered(k)) &&
+    if (size > 0 && (index == 0 || (index > 0 && is_ordered(k))) &&
         index <= PULSAR_BATCH_MESSAGES_MAX - size) {
         k->first.end = record->offset + size;
         k->first.advanced_permits = (uint32_t)size - 1;
@@ -375,12 +383,12 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
         return;
     if (k->first.is_undecided)
         find_first_batch(k, record);
-    size_t index = is_in_first(k, record->offset) ? (size_t)(record->offset - k->first.entry) : 0;
+    size_t index = is_in_first(k, record->offset) ? (size_t)(record->offset - k->first.offset) : 0;
     bool continues = is_ordered(k) ? index >= batch->size : index == batch->size;
     if (batch->records > 0 && !continues && !deliver(k, NULL, 0))
         return;
     if (is_in_first(k, record->offset) && k->first.is_sent && !is_ordered(k)) { /* They return one by one. */
-        k->first.end = k->first.entry;
+        k->first.end = k->first.offset;
         k->first.is_sent = false;
     }
     if (!is_in_first(k, record->offset)) {
@@ -398,8 +406,8 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
 /* The client keeps the last id, so that must be the id under which the message will arrive. */
 static void complete_last_id(struct consumer *k, const struct topic_call *call)
 {
-    if (k->is_durable || !k->first.is_undecided || call->last_offset <= k->first.entry ||
-        call->offset > k->first.entry) {
+    if (k->is_durable || !k->first.is_undecided || call->last_offset <= k->first.offset ||
+        call->offset > k->first.offset) {
         send_last_id(k, call);
     } else if (k->first.has_last_id) {
         fail_call(k, call, ERR_QUEUE_LOADING, "the consumer is not ready; retry later");
@@ -490,8 +498,7 @@ static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct 
                      : s->starts_at_earliest ? -1
                                              : INT64_MAX;
     k->has_lost_start = id != NULL && pulsar_message_id_is_lost(&k->topic, id);
-    bool has_index = id != NULL && id->batch_index > 0 && offset >= 0 && offset < INT64_MAX;
-    o->batch_offset = has_index ? (int64_t)id->entry : -1; /* Some clients leave the index out of a seek. */
+    o->batch_offset = id != NULL ? pulsar_batch_offset(&k->topic, id) : -1;
     if (!s->is_durable && s->rollback_s > 0) {
         o->start = STREAM_START_AGE;
         o->start_at = (int64_t)min_u64(s->rollback_s, UINT32_MAX) * 1000;
@@ -499,11 +506,13 @@ static void choose_start(struct consumer *k, const Pulsar__Subscribe *s, struct 
     }
     o->start = offset == INT64_MAX ? STREAM_START_NEXT : STREAM_START_OFFSET;
     o->start_at = max_i64(offset, 0);
-    k->first.entry = offset;
-    k->first.is_undecided =
-        is_go_reader(k) && !has_index && offset >= 0 && offset < INT64_MAX - PULSAR_BATCH_MESSAGES_MAX;
-    if (has_index && id->batch_index <= BATCH_INDEX_MAX) {
-        k->start.entry = (int64_t)id->entry;
+    if (o->batch_offset < 0)
+        return;
+    if (id->batch_index < 0) {
+        k->first.offset = offset;
+        k->first.is_undecided = is_go_reader(k);
+    } else if (id->batch_index <= BATCH_INDEX_MAX) {
+        k->start.offset = o->batch_offset;
         k->start.index = id->batch_index;
     }
 }
@@ -554,7 +563,8 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                            .is_durable = s->is_durable,
                            .has_epoch = s->has_epoch,
                            .epoch = s->epoch,
-                           .subscribe_request = s->request_id};
+                           .subscribe_request = s->request_id,
+                           .start.offset = -1};
     list_init(&k->paused);
     snprintf(k->subscription, sizeof k->subscription, "%s", s->subscription);
     snprintf(k->name, sizeof k->name, "%s", s->consumer_name != NULL ? s->consumer_name : "");
@@ -564,6 +574,7 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                                              .reader_name = s->subscription,
                                              /* A seek must not apply to another ledger. */
                                              .reader_id = s->consumer_id + topic->ledger,
+                                             .request_id = s->request_id,
                                              .partition = topic->partition,
                                              .sharing = types[s->type].sharing,
                                              .priority = s->priority_level > 0 ? -s->priority_level : 0,
@@ -592,11 +603,11 @@ void pulsar_subscription_create(struct pulsar_connection *c, const struct pulsar
 /* Returns 0 or an error. `budget` limits the messages of one command. */
 static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool is_cumulative, size_t *budget)
 {
-    int64_t offset, end;
+    int64_t offset, end, batch = pulsar_batch_offset(&k->topic, id);
     find_entry(k, id, &offset, &end);
-    if (offset < 0 || offset >= INT64_MAX - IDS_MAX ||
-        (k->start.index > 0 && (int64_t)id->entry == k->start.entry) ||
-        (id->n_ack_set == 0 && end == offset + 1))
+    if (batch < 0 && is_unacknowledged(id, 0))
+        return 0;
+    if (batch < 0 || batch == k->start.offset || (id->n_ack_set == 0 && end == offset + 1))
         return topic_consumer_acknowledge(k->source, offset, is_cumulative);
     size_t size = id->n_ack_set == 0   ? (size_t)(end - offset)
                   : id->batch_size > 0 ? (size_t)id->batch_size
@@ -611,7 +622,7 @@ static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool 
     int status = 0;
     for (size_t i = 0; i < size && status == 0 && !(is_cumulative && is_unacknowledged(id, i)); i++)
         if (!is_unacknowledged(id, i))
-            status = topic_consumer_acknowledge(k->source, (int64_t)id->entry + (int64_t)i, is_cumulative);
+            status = topic_consumer_acknowledge(k->source, batch + (int64_t)i, is_cumulative);
     return status;
 }
 
@@ -661,7 +672,7 @@ static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
         topic_consumer_add_credit(k->source, (uint32_t)k->first.batch.records);
         pulsar_batch_clear(&k->first.batch);
         if (!is_ordered(k) && !k->first.is_sent)
-            k->first.end = k->first.entry;
+            k->first.end = k->first.offset;
         topic_consumer_redeliver(k->source, 0, INT64_MAX);
         return;
     }
@@ -687,14 +698,9 @@ static void seek(struct consumer *k, const Pulsar__Seek *command)
                               .is_time = command->id == NULL};
     call.position = call.is_time ? (int64_t)min_u64(command->publish_time_ms, INT64_MAX)
                                  : max_i64(first_offset_of(k, command->id), 0);
-    if (!call.is_time && is_go_reader(k) && call.position < INT64_MAX) /* See `first` in struct consumer. */
-        call.position = min_i64(call.position, max_i64((int64_t)command->id->entry, 0));
-    /* The client compares the id with those of the next deliveries; see `start` and `first`. */
-    if (!call.is_time && pulsar_message_offset(&k->topic, command->id) >= 0 && call.position < INT64_MAX) {
-        call.batch_offset = (int64_t)command->id->entry;
-        call.is_reported = call.position > call.batch_offset ||
-                           (command->id->n_ack_set == 0 && command->id->batch_index < 0);
-    }
+    call.batch_offset = call.is_time ? -1 : pulsar_batch_offset(&k->topic, command->id);
+    if (call.batch_offset >= 0 && is_go_reader(k)) /* See `first` in struct consumer. */
+        call.position = call.batch_offset;
     if (call.is_time && !command->has_publish_time_ms)
         pulsar_send_error(k->connection, call.id, PULSAR__CODE__NOT_ALLOWED, "a seek needs an id or a time");
     else if (!call.is_time && pulsar_message_id_is_lost(&k->topic, command->id))

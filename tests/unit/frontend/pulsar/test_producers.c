@@ -85,12 +85,12 @@ static void send_batch(struct pulsar_client *c, uint64_t sequence_id, unsigned n
     bytes_close(&payload);
 }
 
-static void expect_receipt(struct pulsar_client *c, uint64_t sequence_id, int64_t entry)
+static void expect_receipt(struct pulsar_client *c, uint64_t sequence_id, int64_t offset)
 {
     const Pulsar__SendReceipt *receipt = pulsar_client_receive(c)->send_receipt;
     assert_non_null(receipt);
     assert_int_equal(receipt->sequence_id, sequence_id);
-    assert_int_equal(receipt->id->entry, entry);
+    assert_int_equal((int64_t)receipt->id->entry >> 1, offset);
 }
 
 static void expect_send_error(struct pulsar_client *c, const char *reason)
@@ -247,7 +247,7 @@ static void test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new(voi
     send_batch(&second, 0, 0, 1);
     send_batch(&second, 1, 1, 4);
     expect_receipt(&second, 0, -1);
-    expect_receipt(&second, 1, 1);
+    expect_receipt(&second, 1, -1);
     expect_stored(5);
 }
 

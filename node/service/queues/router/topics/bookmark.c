@@ -1,132 +1,151 @@
-/* A bookmark carries a client's seek to its next subscribe, which may reach any node. It is a transient queue
- * without messages, whose label has the position. A user has a limited number of names for them. Their
- * prefix is reserved, so another user cannot declare one to move a reader.
+/* A bookmark carries a client's seek to its next subscribe, which may reach any node, through the cluster
+ * metadata (node/cluster/metadata/queues/bookmarks.h).
  *
- * The client may never get the response to that subscribe, so the bookmark stays until the client shows
- * progress. Meanwhile its label also has the start that the client has sent, and applies only to that one.
- *
- *    READER.oOFFSET.BATCH or READER.tOFFSET.BATCH, and once it is taken @START */
-#include "node/service/charged_session.h"
+ * The client sends the same start with each subscribe until it has read a message, so the bookmark stays
+ * until the client shows progress. The first subscribe *takes* it, and from then on it applies only to that
+ * start. */
+#include "node/cluster/metadata/queues/bookmarks.h"
+#include "node/cluster/queue_changes.h"
+#include "node/env/sabotage.h"
+#include "node/service/creators.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/router/topics/consumer.h"
-#include "proto/crc32c.h"
+#include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
-#include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#define LABEL LABEL_PREFIX "pulsar.seek"
+/* How long a bookmark is safe from eviction. A node that fails cannot report the disconnect. */
+enum { DISCONNECTED_MS = 2 * 60 * 1000, CONNECTED_MS = 7 * 24 * 60 * 60 * 1000 };
 
-enum { NAMES_PER_USER = 1024 };
-
-static uint32_t hash(uint32_t seed, const char *text)
+static uint64_t hash(uint64_t seed, const char *text)
 {
-    return crc32c(seed, text, strlen(text) + 1);
+    unsigned char key[crypto_generichash_KEYBYTES_MIN] = {0}, digest[crypto_generichash_BYTES_MIN];
+    store_be64(key, seed);
+    crypto_generichash(digest, sizeof digest, (const unsigned char *)text, strlen(text), key, sizeof key);
+    return load_be64(digest);
 }
 
-/* Sets the value to the part that identifies the reader. */
-static void prepare(struct bookmark *b, const struct topic_consumer *c, void (*cb)(struct bookmark *, int))
+void bookmark_init(struct topic_consumer *c)
 {
     const struct topic_consumer_options *o = &c->options;
-    *b = (struct bookmark){.cb = cb};
-    session_init_charged(&b->session, &c->session);
-    snprintf(b->name, sizeof b->name, "amq.pulsar-seek:%08" PRIx32 ":%u", hash(0, c->session.user),
-             (unsigned)((c->reader_key + o->reader_id) % NAMES_PER_USER));
-    snprintf(b->value, sizeof b->value, "%" PRIx32 ".%" PRIx64 ".%" PRIu32 ".",
-             hash(hash(hash(c->reader_key, o->name), o->topic), c->session.user), o->reader_id, o->partition);
+    Flotilla__Bookmark *record = &c->bookmark.record;
+    flotilla__bookmark__init(record);
+    record->user = hash(0, c->session.user);
+    uint64_t key = hash(o->reader_id, o->subscription != NULL ? "subscription" : "reader");
+    record->consumer = hash(hash(hash(key, o->reader_name) + o->partition, o->topic), o->name);
+    record->start = o->start;
+    record->start_at = o->start_at;
 }
 
-static void on_done(struct definition_req *req, int status)
+static struct cluster *cluster_of(const struct topic_consumer *c)
 {
-    struct bookmark *b = container_of(req, struct bookmark, req);
-    b->cb(b, status == ERR_UNKNOWN_QUEUE ? 0 : status == ERR_EXISTS ? ERR_OVERLOADED : status);
+    return c->session.service->cluster;
 }
 
-/* Returns the label of the queue that has the bookmark's name, or "". */
-static const char *stored_value(const struct bookmark *b, uint64_t *queue_id)
+static const Flotilla__Bookmark *find_stored(const struct topic_consumer *c)
 {
-    const struct queue_meta *q = metadata_queue(view_metadata(b->session.service), VHOST_DEFAULT, b->name);
-    const char *value = q != NULL ? queue_setting_value(q->set, q->set_count, LABEL) : NULL;
-    *queue_id = q != NULL ? q->id : 0;
-    return value != NULL ? value : "";
+    return metadata_bookmark(view_metadata(c->session.service), &c->bookmark.record);
 }
 
-static void declare(struct definition_req *req, int status)
+static void on_stored(struct cluster_op *op)
 {
-    struct bookmark *b = container_of(req, struct bookmark, req);
-    b->settings[0] = (struct queue_setting){LABEL, b->value};
-    b->settings[1] = (struct queue_setting){"expires", "2m"};
-    if (status != 0 && status != ERR_UNKNOWN_QUEUE)
-        b->cb(b, status);
-    else
-        queue_declare(&b->session, &b->req,
-                      &(struct queue_declaration){VHOST_DEFAULT, b->name, b->settings, 2,
-                                                  .is_transient = true, .must_be_new = true},
-                      on_done);
+    struct bookmark *b = container_of(op, struct bookmark, op);
+    if (op->status == ERR_TOO_LARGE)
+        snprintf(op->message, sizeof op->message,
+                 "the metadata is full, or too many consumers have read nothing since their seek (limits: %d "
+                 "per user, %d in all); close some, or retry in two minutes",
+                 USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
+    /* A conflict is with the client's previous connection, so a retry succeeds. */
+    b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
+}
+
+/* A new version keeps the client's earlier connections from releasing the bookmark. */
+static uint64_t new_version(const struct topic_consumer *c)
+{
+    return env_random(c->session.service->env) | 1;
+}
+
+/* A `lifetime_ms` of 0 deletes the bookmark. */
+static void store(struct bookmark *b, const struct topic_consumer *c, uint64_t expected_version,
+                  int64_t lifetime_ms)
+{
+    Flotilla__PutBookmark change = FLOTILLA__PUT_BOOKMARK__INIT;
+    change.bookmark = &b->record;
+    change.expected_version = expected_version;
+    change.deletes = lifetime_ms == 0;
+    change.time_ms = cluster_time_ms(cluster_of(c));
+    b->record.expires_ms = change.time_ms + lifetime_ms;
+    b->op = (struct cluster_op){.requester = creators_requester(&c->session)};
+    cluster_put_bookmark(cluster_of(c), &b->op, &change, on_stored);
 }
 
 void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  void (*cb)(struct bookmark *b, int status))
+                  bookmark_cb cb)
 {
-    prepare(b, c, cb);
-    size_t used = strlen(b->value);
-    snprintf(b->value + used, sizeof b->value - used, "%c%" PRId64 ".%" PRId64, seek->is_time ? 't' : 'o',
-             seek->offset, seek->batch_offset);
-    if (strchr(stored_value(b, &b->queue_id), '@') != NULL) /* One that is taken gives up its name. */
-        queue_delete(&b->session, &b->req, VHOST_DEFAULT, b->name, declare);
-    else
-        declare(&b->req, 0);
+    *b = (struct bookmark){.record = FLOTILLA__BOOKMARK__INIT, .cb = cb};
+    b->record.user = c->bookmark.record.user;
+    b->record.consumer = c->bookmark.record.consumer;
+    b->record.offset = seek->offset;
+    b->record.batch_offset = seek->batch_offset;
+    b->record.request_id = seek->id;
+    b->record.version = new_version(c);
+    store(b, c, 0, DISCONNECTED_MS);
 }
 
-static void on_found(struct definition_req *req, int status)
+/* Returns false for a subscribe that the client has abandoned before the seek, and for that of a restarted
+ * application with the same names. Clients number their requests from 0 or from a random start. */
+static bool follows_seek(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
 {
-    struct bookmark *b = container_of(req, struct bookmark, req);
-    uint64_t queue_id;
-    const char *value = stored_value(b, &queue_id), *start = strchr(value, '@');
-    size_t used = strlen(b->value);
-    if (status != 0 || strncmp(value, b->value, used) != 0 || value[used] == '\0') {
-        on_done(req, status);
-        return;
-    }
-    if (start != NULL && strcmp(start, b->start) != 0) {
-        queue_delete(&b->session, &b->req, VHOST_DEFAULT, b->name, on_done);
-        return;
-    }
-    b->queue_id = queue_id;
-    b->is_time = value[used] == 't';
-    sscanf(value + used + 1, "%" SCNd64 ".%" SCNd64, &b->offset, &b->batch_offset);
-    snprintf(b->value, sizeof b->value, "%s%s", value, start == NULL ? b->start : "");
-    b->settings[0] = (struct queue_setting){LABEL, b->value};
-    queue_alter(&b->session, &b->req, VHOST_DEFAULT, b->name, b->settings, 1, on_done);
+    return c->options.request_id - stored->request_id <= UINT32_MAX;
 }
 
-void bookmark_take(struct bookmark *b, const struct topic_consumer *c,
-                   void (*cb)(struct bookmark *b, int status))
+static void on_caught_up(struct cluster_op *op)
 {
-    prepare(b, c, cb);
-    b->offset = -1;
-    snprintf(b->start, sizeof b->start, "@%u.%" PRIx64, (unsigned)c->options.start,
-             (uint64_t)c->options.start_at);
+    struct topic_consumer *c = container_of(op, struct topic_consumer, bookmark.op);
+    struct bookmark *b = &c->bookmark;
+    const Flotilla__Bookmark *stored = op->status == 0 && !c->is_finished ? find_stored(c) : NULL;
+    if (stored == NULL || !follows_seek(c, stored)) {
+        b->cb(b, op->status);
+        return;
+    }
+    bool has_same_start = stored->start == b->record.start && stored->start_at == b->record.start_at;
+    b->record.is_taken =
+        !stored->is_taken ||
+        (has_same_start && !env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_SEEK_FORGOTTEN));
+    b->record.version = new_version(c);
+    b->record.offset = stored->offset;
+    b->record.batch_offset = stored->batch_offset;
+    b->record.request_id = stored->request_id;
+    store(b, c, stored->version, b->record.is_taken ? CONNECTED_MS : 0);
+}
+
+void bookmark_take(struct topic_consumer *c, bookmark_cb cb)
+{
+    c->bookmark.cb = cb;
     /* A subscription's node has just shown that its definitions are current, so it needs no controller. */
     if (c->options.subscription != NULL)
-        on_found(&b->req, 0);
+        on_caught_up(&c->bookmark.op);
     else
-        queue_find(&b->session, &b->req, VHOST_DEFAULT, b->name, ACL_DESCRIBE, on_found);
+        cluster_catch_up(cluster_of(c), &c->bookmark.op, on_caught_up);
 }
 
-static void on_dropped(struct definition_req *req, int status)
+static void on_released(struct bookmark *b, int status)
 {
     (void)status; /* It expires otherwise. */
-    topic_consumer_unref(container_of(req, struct topic_consumer, bookmark.req));
+    topic_consumer_unref(container_of(b, struct topic_consumer, bookmark));
 }
 
-void bookmark_drop(struct topic_consumer *c)
+void bookmark_release(struct topic_consumer *c, bool is_needed)
 {
-    struct bookmark *b = &c->bookmark;
-    if (b->queue_id != 0 && metadata_queue_by_id(view_metadata(c->session.service), b->queue_id) != NULL) {
-        c->references++;
-        queue_delete(&b->session, &b->req, VHOST_DEFAULT, b->name, on_dropped);
-    }
-    b->queue_id = 0;
+    if (!c->holds_bookmark || c->session.service->is_stopped)
+        return;
+    c->holds_bookmark = false;
+    const Flotilla__Bookmark *stored = find_stored(c);
+    if (stored == NULL || stored->version != c->bookmark.record.version)
+        return;
+    c->references++;
+    c->bookmark.cb = on_released;
+    store(&c->bookmark, c, stored->version, is_needed ? DISCONNECTED_MS : 0);
 }

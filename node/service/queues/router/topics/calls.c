@@ -90,13 +90,14 @@ static void on_last_located(struct partition_query *query, int status)
 
 static void on_bookmarked(struct bookmark *b, int status)
 {
-    complete(container_of(b, struct call, bookmark), status, NULL);
+    complete(container_of(b, struct call, bookmark), status, b->op.message);
 }
 
 static void on_sought(struct inspect_req *req, int status)
 {
     struct call *call = container_of(req, struct call, inspection);
-    if (status == 0 && call->public.is_reported)
+    /* The queue has the position, so a bookmark only reports a batch, or replaces one that did. */
+    if (status == 0 && (call->public.batch_offset >= 0 || call->consumer->holds_bookmark))
         bookmark_put(&call->bookmark, call->consumer, &call->public, on_bookmarked);
     else
         complete(call, status, req->message);
@@ -214,8 +215,9 @@ int topic_consumer_call(struct topic_consumer *c, const struct topic_call *publi
     *call = (struct call){*public, c, .memory = memory, .inspection.timeout_ms = TIMEOUT_MS};
     list_push(&c->calls, &call->node);
     c->references++;
+    /* A client whose subscribe has timed out closes the consumer without giving credit, and tries again. */
     if (public->kind == TOPIC_FINISH || public->kind == TOPIC_UNSUBSCRIBE)
-        bookmark_drop(c);
+        bookmark_release(c, c->credit == 0 && c->delivered_end == 0);
     if (c->receiver != NULL)
         start_for_subscription(c, call);
     else

@@ -273,13 +273,19 @@ static void on_bookmark_taken(struct bookmark *b, int status)
 {
     struct topic_consumer *c = container_of(b, struct topic_consumer, bookmark);
     const struct topic_consumer_options *o = &c->options;
-    bool keeps_start = b->offset < 0 || (!b->is_time && b->offset == o->batch_offset);
-    if (!c->is_finished && status != 0)
-        on_ended(c, status, b->req.message);
-    else if (!c->is_finished && o->subscription != NULL)
+    const Flotilla__Bookmark *seek = &b->record;
+    bool keeps_start =
+        !seek->is_taken || (seek->offset == seek->batch_offset && seek->offset == o->batch_offset);
+    c->holds_bookmark = status == 0 && seek->is_taken;
+    if (c->is_finished)
+        bookmark_release(c, true);
+    else if (status != 0)
+        on_ended(c, status, b->op.message);
+    else if (o->subscription != NULL)
         open_receiver(c);
-    else if (!c->is_finished)
-        open_reader(c, keeps_start ? o->start : STREAM_START_OFFSET, keeps_start ? o->start_at : b->offset);
+    else
+        open_reader(c, keeps_start ? o->start : STREAM_START_OFFSET,
+                    keeps_start ? o->start_at : seek->offset);
     topic_consumer_unref(c);
 }
 
@@ -287,7 +293,7 @@ static void on_resubscribed(struct inspect_req *req, int status)
 {
     struct topic_consumer *c = container_of(req, struct topic_consumer, resubscription);
     if (!c->is_finished && status == 0) {
-        bookmark_take(&c->bookmark, c, on_bookmark_taken);
+        bookmark_take(c, on_bookmark_taken);
         return;
     }
     if (!c->is_finished)
@@ -317,9 +323,9 @@ struct topic_consumer *topic_consumer_open(const struct session *session,
     list_init(&c->calls);
     c->options.topic = memory_strdup(options->topic);
     c->options.name = memory_strdup(options->name);
-    c->reader_key = crc32c(0, options->reader_name, strlen(options->reader_name));
+    bookmark_init(c);
     if (options->subscription == NULL) {
-        bookmark_take(&c->bookmark, c, on_bookmark_taken);
+        bookmark_take(c, on_bookmark_taken);
         return c;
     }
     c->options.subscription = memory_strdup(options->subscription);
@@ -354,15 +360,16 @@ void topic_consumer_close(struct topic_consumer *c)
     c->is_closed = true;
     topic_consumer_finish(c, NULL, NULL);
     topic_calls_cancel(c);
+    bookmark_release(c, true);
     inspect_req_cancel(&c->resubscription);
     topic_consumer_unref(c);
 }
 
 bool topic_consumer_last_seek(const struct topic_consumer *c, int64_t *position, int64_t *batch_offset)
 {
-    *position = c->bookmark.offset;
-    *batch_offset = c->bookmark.batch_offset;
-    return c->options.subscription != NULL && *position >= 0;
+    *position = c->bookmark.record.offset;
+    *batch_offset = c->bookmark.record.batch_offset;
+    return c->bookmark.record.is_taken;
 }
 
 /* ---- credit and acknowledgements ---- */
@@ -419,7 +426,7 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     if (offset < 0)
         return 0;
     if (c->is_opened && (c->receiver != NULL || c->delivered_end > 0))
-        bookmark_drop(c);
+        bookmark_release(c, false);
     offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
     int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
     if (c->reader != NULL) {

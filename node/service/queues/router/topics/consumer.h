@@ -2,22 +2,21 @@
 #ifndef SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
 #define SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
 
+#include "node/cluster/cluster_op.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/inspect.h"
 #include "node/service/queues/receiver.h"
 #include "node/service/queues/router/lease_set.h"
 #include "node/service/queues/topic_consumer.h"
+#include "proto/schema/metadata.pb-c.h"
+
+struct bookmark;
+typedef void (*bookmark_cb)(struct bookmark *b, int status); /* `op.message` explains an error. */
 
 struct bookmark {
-    int64_t offset, batch_offset; /* These fields and the next are the results of bookmark_take. */
-    bool is_time;
-
-    void (*cb)(struct bookmark *b, int status);
-    struct session session;
-    struct definition_req req;
-    uint64_t queue_id; /* Of the one that was taken, or 0. */
-    char name[32], value[144], start[32];
-    struct queue_setting settings[2];
+    Flotilla__Bookmark record;
+    struct cluster_op op;
+    bookmark_cb cb;
 };
 
 struct topic_consumer {
@@ -36,8 +35,8 @@ struct topic_consumer {
     bool has_undelivered_ack; /* Since the last flush. */
 
     struct stream_reader *reader;
-    uint32_t reader_key; /* A hash of `reader_name`, which is not kept. */
     struct bookmark bookmark;
+    bool holds_bookmark; /* It has been taken, and not released. */
 
     /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
      */
@@ -54,13 +53,14 @@ void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, r
 /* Makes the pending calls end soon. */
 void topic_calls_cancel(struct topic_consumer *c);
 
-/* These two call back exactly once. Taking sets `offset` to -1 if the consumer has no bookmark, and may call
+/* Needs `options.reader_name`, which the consumer does not keep. */
+void bookmark_init(struct topic_consumer *c);
+/* These two call back exactly once. Taking sets `record.is_taken` if a bookmark applies, and may call
  * back immediately for a subscription. */
 void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  void (*cb)(struct bookmark *b, int status));
-void bookmark_take(struct bookmark *b, const struct topic_consumer *c,
-                   void (*cb)(struct bookmark *b, int status));
-/* Deletes the bookmark that an opened consumer has taken, if any. */
-void bookmark_drop(struct topic_consumer *c);
+                  bookmark_cb cb);
+void bookmark_take(struct topic_consumer *c, bookmark_cb cb);
+/* Deletes the bookmark that the consumer holds, if any, or lets it expire if a reconnect still needs it. */
+void bookmark_release(struct topic_consumer *c, bool is_needed);
 
 #endif

@@ -1,5 +1,7 @@
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 
+#include "node/frontend/pulsar/names.h"
+
 static struct local_nodes nodes;
 struct local_nodes *const cluster = &nodes;
 struct client admin;
@@ -21,7 +23,8 @@ int set_up(void **state)
     client_close(&admin);
     visitor_init(&visitor, cluster, (leader + 1) % 3, NULL);
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
-    ledger = metadata_topic_by_id(view_metadata(visitor.session.service), t_id)->partitions[0].raft_group_id;
+    ledger = PULSAR_LEDGER_BASE +
+             metadata_topic_by_id(view_metadata(visitor.session.service), t_id)->partitions[0].raft_group_id;
     pulsar_client_open(a, cluster, (leader + 1) % 3);
     pulsar_client_open(b, cluster, (leader + 2) % 3);
     return 0;
@@ -77,11 +80,18 @@ Pulsar__Subscribe reader_at(Pulsar__MessageId *start)
     return s;
 }
 
-Pulsar__MessageId id_of(int64_t entry)
+Pulsar__MessageId id_of(int64_t offset)
 {
     Pulsar__MessageId id = PULSAR__MESSAGE_ID__INIT;
-    id.ledger = entry == INT64_MAX ? INT64_MAX : ledger;
-    id.entry = (uint64_t)entry;
+    id.ledger = offset == INT64_MAX ? INT64_MAX : ledger;
+    id.entry = (uint64_t)(offset == INT64_MAX ? INT64_MAX : ENTRY(offset));
+    return id;
+}
+
+Pulsar__MessageId batch_at(int64_t offset)
+{
+    Pulsar__MessageId id = id_of(offset);
+    id.entry--;
     return id;
 }
 
@@ -105,7 +115,7 @@ Pulsar__Code rejection_of(struct pulsar_client *c, Pulsar__Subscribe s)
     return error->code;
 }
 
-const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t entry)
+static const Pulsar__Delivery *expect_entry(struct pulsar_client *c, uint64_t entry)
 {
     const Pulsar__Delivery *delivery = receive(c)->delivery;
     assert_non_null(delivery);
@@ -114,16 +124,26 @@ const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t entry)
     return delivery;
 }
 
+const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t offset)
+{
+    return expect_entry(c, id_of(offset).entry);
+}
+
+const Pulsar__Delivery *expect_batch(struct pulsar_client *c, int64_t offset)
+{
+    return expect_entry(c, batch_at(offset).entry);
+}
+
 void expect_silence(struct pulsar_client *c)
 {
     sim_run_for(cluster->sim, SETTLE_MS * NS_PER_MS);
     assert_non_null(call(c, TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT)->pong);
 }
 
-void expect_entries(struct pulsar_client *c, const int64_t *entries)
+void expect_offsets(struct pulsar_client *c, const int64_t *offsets)
 {
-    for (; *entries >= 0; entries++)
-        assert_int_equal(expect_delivery(c, *entries)->redelivery_count, 0);
+    for (; *offsets >= 0; offsets++)
+        assert_int_equal(expect_delivery(c, *offsets)->redelivery_count, 0);
     expect_silence(c);
 }
 
@@ -139,16 +159,16 @@ bool acknowledge_id(struct pulsar_client *c, Pulsar__MessageId id, bool is_cumul
     return !response->has_code;
 }
 
-bool acknowledge(struct pulsar_client *c, int64_t entry, bool is_cumulative)
+bool acknowledge(struct pulsar_client *c, int64_t offset, bool is_cumulative)
 {
-    return acknowledge_id(c, id_of(entry), is_cumulative);
+    return acknowledge_id(c, id_of(offset), is_cumulative);
 }
 
-void redeliver(struct pulsar_client *c, int64_t entry, uint64_t epoch)
+void redeliver(struct pulsar_client *c, int64_t offset, uint64_t epoch)
 {
     Pulsar__Redeliver command = PULSAR__REDELIVER__INIT;
-    Pulsar__MessageId id = id_of(entry);
-    command.n_ids = entry >= 0;
+    Pulsar__MessageId id = id_of(offset);
+    command.n_ids = offset >= 0;
     command.ids = (Pulsar__MessageId *[]){&id};
     command.has_epoch = true;
     command.epoch = epoch;

@@ -14,7 +14,8 @@
 
 #define TYPE(name)         PULSAR__COMMAND__TYPE__##name
 #define SUBSCRIPTION(name) subscription_of(PULSAR__SUBSCRIBE__TYPE__##name)
-#define EXPECT(c, ...)     expect_entries(c, (const int64_t[]){__VA_ARGS__, -1})
+#define EXPECT(c, ...)     expect_offsets(c, (const int64_t[]){__VA_ARGS__, -1})
+#define ENTRY(offset)      (2 * (offset) + 1)
 #define TEST(name)         cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 extern struct local_nodes *const cluster;
@@ -33,19 +34,21 @@ const Pulsar__Command *receive(struct pulsar_client *c);
 const Pulsar__Command *call(struct pulsar_client *c, Pulsar__Command__Type type, const void *body);
 Pulsar__Subscribe subscription_of(Pulsar__Subscribe__Type type);
 Pulsar__Subscribe reader_at(Pulsar__MessageId *start);
-Pulsar__MessageId id_of(int64_t entry);
+Pulsar__MessageId id_of(int64_t offset);
+Pulsar__MessageId batch_at(int64_t offset);
 void flow(struct pulsar_client *c, uint32_t permits);
 void subscribe(struct pulsar_client *c, Pulsar__Subscribe s, uint32_t permits);
 Pulsar__Code rejection_of(struct pulsar_client *c, Pulsar__Subscribe s);
-const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t entry);
+const Pulsar__Delivery *expect_delivery(struct pulsar_client *c, int64_t offset);
+const Pulsar__Delivery *expect_batch(struct pulsar_client *c, int64_t offset);
 void expect_silence(struct pulsar_client *c);
 /* Expects exactly these messages, without a count of redeliveries. */
-void expect_entries(struct pulsar_client *c, const int64_t *entries);
+void expect_offsets(struct pulsar_client *c, const int64_t *offsets);
 /* Returns true if the receipt reports no error. */
 bool acknowledge_id(struct pulsar_client *c, Pulsar__MessageId id, bool is_cumulative);
-bool acknowledge(struct pulsar_client *c, int64_t entry, bool is_cumulative);
-/* A negative entry selects all messages. */
-void redeliver(struct pulsar_client *c, int64_t entry, uint64_t epoch);
+bool acknowledge(struct pulsar_client *c, int64_t offset, bool is_cumulative);
+/* A negative offset selects all messages. */
+void redeliver(struct pulsar_client *c, int64_t offset, uint64_t epoch);
 void close_consumer(struct pulsar_client *c);
 const Pulsar__LastIdResponse *last_id(struct pulsar_client *c);
 void seek(struct pulsar_client *c, Pulsar__MessageId *id, int64_t time_ms);

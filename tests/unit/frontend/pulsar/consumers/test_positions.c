@@ -28,12 +28,12 @@ static void test_seek_disconnects_all_consumers(void **state)
     assert_non_null(receive(b)->close_consumer);
     subscribe(b, SUBSCRIPTION(SHARED), 10);
     EXPECT(b, 2, 3);
-    Pulsar__MessageId id = id_of(0);
+    Pulsar__MessageId id = batch_at(0);
     id.n_ack_set = 1;
     id.ack_set = (int64_t[]){6};
     seek(b, &id, 0);
     subscribe(b, SUBSCRIPTION(SHARED), 10);
-    assert_int_equal(expect_delivery(b, 0)->id->batch_index, 1);
+    assert_int_equal(expect_batch(b, 0)->id->batch_index, 1);
     EXPECT(b, 2, 3);
     unsigned node = (leader + 2) % 3;
     assert_int_equal(local_nodes_metric(cluster, node, "flotilla_pulsar_seeks_total"), 1);
@@ -153,11 +153,13 @@ static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **st
     assert_int_equal(b->frame.command->send_receipt->id->ledger, ledger);
 }
 
-static void test_id_from_before_a_restore_is_rejected(void **state)
+static void test_id_from_pulsar_or_from_before_a_restore_is_rejected(void **state)
 {
     (void)state;
     publish(2);
-    Pulsar__MessageId old = id_of(1);
+    Pulsar__MessageId old = id_of(1), foreign = old;
+    foreign.ledger = 7;
+    assert_int_equal(rejection_of(b, reader_at(&foreign)), PULSAR__CODE__TOPIC_NOT_FOUND);
     ((struct archive_meta *)metadata_archive(view_metadata(visitor.session.service)))->lineage++;
     assert_int_equal(rejection_of(a, reader_at(&old)), PULSAR__CODE__TOPIC_NOT_FOUND);
     subscribe(a, reader_at(NULL), 10);
@@ -242,7 +244,7 @@ static void seek_into_a_batch(Pulsar__Subscribe s)
     send_empty(b, 4);
     publish(1);
     subscribe(a, s, 0);
-    Pulsar__MessageId id = id_of(1);
+    Pulsar__MessageId id = batch_at(1);
     seek(a, &id, 0);
 }
 
@@ -251,23 +253,35 @@ static void test_seek_without_an_index_gets_the_batch_as_one_entry(void **state)
     (void)state;
     seek_into_a_batch(SUBSCRIPTION(EXCLUSIVE));
     subscribe(b, SUBSCRIPTION(EXCLUSIVE), 1);
-    assert_int_equal(expect_delivery(b, 1)->n_ack_set, 1);
+    assert_int_equal(expect_batch(b, 1)->n_ack_set, 1);
     assert_int_equal(b->frame.metadata->batch_size, 4);
     flow(b, 20);
     EXPECT(b, 5);
-    Pulsar__MessageId id = id_of(1);
+    Pulsar__MessageId id = batch_at(1);
     id.n_ack_set = 1;
     id.has_batch_size = true;
     id.ack_set = (int64_t[]){7};
     id.batch_size = 4;
     assert_true(acknowledge_id(b, id, false));
     redeliver(b, -1, 0);
-    assert_int_equal(expect_delivery(b, 1)->ack_set[0], 7);
+    assert_int_equal(expect_batch(b, 1)->ack_set[0], 7);
     EXPECT(b, 5);
-    assert_true(acknowledge(b, 1, false));
+    assert_true(acknowledge_id(b, batch_at(1), false));
     close_consumer(b);
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     EXPECT(a, 5);
+}
+
+/* The client can drop that message only if it arrives under the same id. */
+static void test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch(void **state)
+{
+    (void)state;
+    seek_into_a_batch(SUBSCRIPTION(EXCLUSIVE));
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 0);
+    Pulsar__MessageId id = id_of(1);
+    seek(a, &id, 0);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 1, 2, 3, 4, 5);
 }
 
 static void test_entry_of_a_shared_consumer_covers_only_what_it_has_got(void **state)
@@ -277,13 +291,12 @@ static void test_entry_of_a_shared_consumer_covers_only_what_it_has_got(void **s
     other.consumer_name = PULSAR_TEXT("other");
     seek_into_a_batch(s);
     subscribe(b, other, 3);
-    assert_int_equal(expect_delivery(b, 1)->id->batch_index, 0);
-    EXPECT(b, 2, 3);
+    EXPECT(b, 1, 2, 3);
     redeliver(b, 1, 0);
     subscribe(a, s, 1);
-    assert_int_equal(expect_delivery(a, 1)->ack_set[0], 1);
+    assert_int_equal(expect_batch(a, 1)->ack_set[0], 1);
     EXPECT(a, 4, 5);
-    assert_true(acknowledge(a, 1, false));
+    assert_true(acknowledge_id(a, batch_at(1), false));
     close_consumer(b);
     flow(a, 10);
     EXPECT(a, 2, 3);
@@ -295,16 +308,20 @@ static void test_seek_with_an_index_gets_the_message_under_that_id(void **state)
     open_producer(b, "t");
     send_empty(b, 4);
     subscribe(a, SUBSCRIPTION(SHARED), 0);
-    Pulsar__MessageId id = id_of(0);
+    Pulsar__MessageId id = batch_at(0);
     id.has_batch_index = true;
     id.batch_index = 2;
     seek(a, &id, 0);
     subscribe(b, SUBSCRIPTION(SHARED), 10);
-    assert_int_equal(expect_delivery(b, 0)->ack_set[0], 4);
+    assert_int_equal(expect_batch(b, 0)->ack_set[0], 4);
     EXPECT(b, 3);
-    redeliver(b, 0, 0);
-    assert_int_equal(expect_delivery(b, 0)->redelivery_count, 1);
-    assert_true(acknowledge(b, 0, false));
+    Pulsar__Redeliver command = PULSAR__REDELIVER__INIT;
+    id = batch_at(0);
+    command.n_ids = 1;
+    command.ids = (Pulsar__MessageId *[]){&id};
+    pulsar_client_send(b, TYPE(REDELIVER), &command);
+    assert_int_equal(expect_batch(b, 0)->redelivery_count, 1);
+    assert_true(acknowledge_id(b, batch_at(0), false));
     close_consumer(b);
     subscribe(a, SUBSCRIPTION(SHARED), 10);
     EXPECT(a, 3);
@@ -318,10 +335,11 @@ int main(void)
         TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
-        TEST(test_id_from_before_a_restore_is_rejected),
+        TEST(test_id_from_pulsar_or_from_before_a_restore_is_rejected),
         TEST(test_recovery_raises_the_ledger_and_disconnects_its_clients),
         TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew),
         TEST(test_seek_without_an_index_gets_the_batch_as_one_entry),
+        TEST(test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch),
         TEST(test_entry_of_a_shared_consumer_covers_only_what_it_has_got),
         TEST(test_seek_with_an_index_gets_the_message_under_that_id),
     };

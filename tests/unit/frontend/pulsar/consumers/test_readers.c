@@ -23,9 +23,9 @@ static void test_reader_keeps_its_seek_and_the_id_of_a_batch(void **state)
 {
     (void)state;
     publish(3);
-    Pulsar__MessageId latest = id_of(INT64_MAX), id = id_of(1);
+    Pulsar__MessageId latest = id_of(INT64_MAX), id = batch_at(1);
     subscribe(a, reader_at(&latest), 100);
-    assert_true(last_id(a)->last->entry == 2 && last_id(a)->acknowledged->entry == 2);
+    assert_true(last_id(a)->last->entry == ENTRY(2) && last_id(a)->acknowledged->entry == ENTRY(2));
     seek(a, NULL, 0);
     subscribe(b, reader_at(&latest), 100);
     EXPECT(b, 0, 1, 2);
@@ -33,37 +33,10 @@ static void test_reader_keeps_its_seek_and_the_id_of_a_batch(void **state)
     id.has_batch_index = true;
     id.batch_index = 1;
     subscribe(a, reader_at(&id), 100);
-    assert_int_equal(expect_delivery(a, 1)->ack_set[0], 2);
+    assert_int_equal(expect_batch(a, 1)->ack_set[0], 2);
     assert_int_equal(a->frame.metadata->batch_size, 2);
     assert_int_equal(load_be32((unsigned char *)a->frame.payload + a->frame.payload_size - 4), 2);
     assert_int_equal(last_id(a)->last->batch_index, 1);
-}
-
-static void on_forged(struct definition_req *req, int status)
-{
-    assert_int_equal(status, ERR_RESERVED_NAME);
-    req->data = req;
-}
-
-static void test_client_cannot_declare_the_queue_of_a_readers_seek(void **state)
-{
-    (void)state;
-    subscribe(a, reader_at(NULL), 0);
-    seek(a, NULL, 0);
-    sim_run_for(cluster->sim, SETTLE_MS * NS_PER_MS);
-    const struct queue_meta *q = NULL;
-    for (uint64_t id = 1; q == NULL && id < 1000; id++)
-        q = metadata_queue_by_id(view_metadata(visitor.session.service), id);
-    assert_non_null(q);
-    char name[QUEUE_NAME_MAX + 1];
-    strcpy(name, q->name);
-    subscribe(a, reader_at(NULL), 0);
-    close_consumer(a);
-    assert_false(has_queue(name));
-    struct definition_req req = {0};
-    queue_declare(&visitor.session, &req, &(struct queue_declaration){VHOST_DEFAULT, .name = name},
-                  on_forged);
-    AWAIT(req.data != NULL);
 }
 
 static void test_last_id_skips_markers_and_aborted_records(void **state)
@@ -77,15 +50,15 @@ static void test_last_id_skips_markers_and_aborted_records(void **state)
     assert_int_equal(test_producer_init(&producer, 60000), 0);
     assert_int_equal(test_producer_add(&producer, "t", 0), 0);
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
-    assert_int_equal(last_id(a)->last->entry, 0);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(0));
     assert_int_equal(test_producer_end(&producer, false), 0);
     AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == 3);
-    assert_int_equal(last_id(a)->last->entry, 0);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(0));
     flow(a, 10);
     EXPECT(a, 0);
     Pulsar__MessageId latest = id_of(INT64_MAX);
     subscribe(b, reader_at(&latest), 0);
-    assert_int_equal(last_id(b)->acknowledged->entry, 0);
+    assert_int_equal(last_id(b)->acknowledged->entry, ENTRY(0));
 }
 
 static void test_empty_value_in_a_compacted_topic_is_a_tombstone(void **state)
@@ -123,32 +96,35 @@ static void test_go_reader_gets_the_batch_at_its_start_as_one_entry(void **state
     open_producer(b, "t");
     send_empty(b, 3);
     connect_as_go();
-    Pulsar__MessageId id = id_of(0);
+    Pulsar__MessageId id = batch_at(0);
     subscribe(a, reader_at(&id), 0);
     pulsar_client_send(a, TYPE(LAST_ID), &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT);
     expect_silence(a);
     flow(a, 1);
     assert_int_equal(receive(a)->last_id_response->last->batch_index, 2);
-    assert_int_equal(expect_delivery(a, 0)->ack_set[0], 7);
+    assert_int_equal(expect_batch(a, 0)->ack_set[0], 7);
     assert_int_equal(a->frame.metadata->batch_size, 3);
     send_empty(b, 2);
     flow(a, 3); /* The batch has taken two of them in advance. */
     EXPECT(a, 3);
-    assert_int_equal(last_id(a)->last->entry, 4);
+    assert_int_equal(last_id(a)->last->entry, ENTRY(4));
 
     id.has_batch_index = true;
     id.batch_index = 1;
     seek(a, &id, 0);
-    id = id_of(0);
+    id = batch_at(0);
     subscribe(a, reader_at(&id), 10);
-    EXPECT(a, 0, 3, 4);
+    expect_batch(a, 0);
+    EXPECT(a, 3, 4);
     seek(a, NULL, INT64_MAX);
     subscribe(a, reader_at(&id), 10);
-    assert_int_equal(last_id(a)->last->entry, 4); /* No delivery will come. */
+    assert_int_equal(last_id(a)->last->entry, ENTRY(4)); /* No delivery will come. */
+    send_empty(b, 2);
+    EXPECT(a, 5, 6);
     Pulsar__Subscribe other = reader_at(&id);
     other.consumer_name = PULSAR_TEXT("other");
     subscribe(b, other, 10);
-    EXPECT(b, 0, 1, 2, 3, 4);
+    EXPECT(b, 0, 1, 2, 3, 4, 5, 6);
 }
 
 static void reconnect(struct pulsar_client *c)
@@ -188,6 +164,39 @@ static void test_seek_lasts_until_the_reader_shows_progress(void **state)
     expect_silence(b);
 }
 
+static void test_seek_of_an_idle_reader_survives_its_node(void **state)
+{
+    (void)state;
+    Pulsar__MessageId latest = id_of(INT64_MAX);
+    publish(1);
+    subscribe(b, reader_at(&latest), 0);
+    seek(b, NULL, INT64_MAX);
+    subscribe(b, reader_at(&latest), 10);
+    pulsar_client_close(b);
+    local_nodes_kill_node(cluster, (leader + 2) % 3);
+    sim_run_for(cluster->sim, 180 * NS_PER_S);
+    publish(2);
+    reconnect(b);
+    subscribe(b, reader_at(&latest), 10);
+    EXPECT(b, 1, 2);
+}
+
+static void test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application(void **state)
+{
+    (void)state;
+    Pulsar__Subscribe s = reader_at(NULL);
+    publish(1);
+    subscribe(a, s, 0);
+    seek(a, NULL, INT64_MAX);
+    subscribe(a, s, 0);
+    close_consumer(a);
+    subscribe(a, s, 10);
+    expect_silence(a);
+    s.request_id--;
+    subscribe(b, s, 10);
+    EXPECT(b, 0);
+}
+
 static void on_trimmed(struct admin_req *req, int status)
 {
     assert_int_equal(status, 0);
@@ -200,7 +209,7 @@ static void test_go_reader_gets_a_batch_without_its_first_record_as_one_entry(vo
     struct admin_req req = {0};
     (void)state;
     local_nodes_connect(cluster, 0, &admin);
-    create_configured_topic(&admin, "table", 1, 3, "'cleanup.policy': 'compact,delete'", topic_id);
+    create_configured_topic(&admin, "table", 1, 3, "'cleanup.policy': 'delete'", topic_id);
     struct visitor at_leader;
     visitor_init(&at_leader, cluster, find_leader(&admin, "table", 0, 0) - 1, NULL);
     client_close(&admin);
@@ -215,7 +224,7 @@ static void test_go_reader_gets_a_batch_without_its_first_record_as_one_entry(vo
     Pulsar__Subscribe s = reader_at(&id);
     s.topic = PULSAR_TEXT("table");
     subscribe(a, s, 10);
-    assert_int_equal(expect_delivery(a, 0)->ack_set[0], 14);
+    assert_int_equal(expect_batch(a, 0)->ack_set[0], 14);
     assert_int_equal(last_id(a)->last->batch_index, 3);
 }
 
@@ -224,10 +233,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_reader_continues_across_an_election_and_redelivers),
         TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
-        TEST(test_client_cannot_declare_the_queue_of_a_readers_seek),
         TEST(test_last_id_skips_markers_and_aborted_records),
         TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
         TEST(test_go_reader_gets_the_batch_at_its_start_as_one_entry),
+        TEST(test_seek_of_an_idle_reader_survives_its_node),
+        TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application),
         TEST(test_seek_lasts_until_the_reader_shows_progress),
         TEST(test_go_reader_gets_a_batch_without_its_first_record_as_one_entry),
     };

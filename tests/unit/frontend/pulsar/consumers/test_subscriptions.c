@@ -10,7 +10,7 @@ static void test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest(
     EXPECT(a, 0, 1, 2, 3, 4);
     assert_int_equal(rejection_of(b, SUBSCRIPTION(EXCLUSIVE)), PULSAR__CODE__CONSUMER_BUSY);
     assert_true(acknowledge(a, 1, true) && acknowledge(a, 3, false));
-    assert_true(last_id(a)->acknowledged->entry == 1 && last_id(a)->last->entry == 5);
+    assert_true(last_id(a)->acknowledged->entry == ENTRY(1) && last_id(a)->last->entry == ENTRY(5));
     close_consumer(a);
     subscribe(b, SUBSCRIPTION(SHARED), 10);
     EXPECT(b, 2, 4, 5);
@@ -49,7 +49,7 @@ static void test_redelivery_keeps_the_order_and_takes_the_new_epoch(void **state
         const Pulsar__Delivery *first;
         while ((first = receive(a)->delivery)->epoch != epoch)
             continue;
-        assert_int_equal(first->id->entry, 0);
+        assert_int_equal(first->id->entry, ENTRY(0));
         for (unsigned entry = 2; entry < publisher.sent; entry++)
             assert_int_equal(expect_delivery(a, entry)->epoch, epoch);
         flow(a, 20);
@@ -103,7 +103,7 @@ static void test_acknowledgement_counts_from_any_consumer_unless_it_is_early(voi
     subscribe(a, SUBSCRIPTION(SHARED), 4);
     EXPECT(a, 2, 3, 4, 5);
     subscribe(b, SUBSCRIPTION(SHARED), 0);
-    Pulsar__MessageId batch = id_of(2);
+    Pulsar__MessageId batch = batch_at(2);
     batch.n_ack_set = 1;
     batch.has_batch_size = true;
     batch.ack_set = (int64_t[]){2};

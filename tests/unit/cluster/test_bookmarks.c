@@ -1,0 +1,113 @@
+/* Tests the versions, limits and snapshots of the bookmarks in the metadata. */
+#include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/bookmarks.h"
+#include "proto/error.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { LIFETIME_MS = 100, VERSION = 7 };
+
+static struct metadata m;
+static Flotilla__PutBookmark change; /* The template for put. */
+
+static int set_up(void **state)
+{
+    (void)state;
+    queue_tables_init(&m.queues);
+    flotilla__put_bookmark__init(&change);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    queue_tables_close(&m.queues);
+    return 0;
+}
+
+static int put(uint64_t user, uint64_t consumer)
+{
+    static Flotilla__Bookmark b = FLOTILLA__BOOKMARK__INIT;
+    b.user = user;
+    b.consumer = consumer;
+    b.version = VERSION;
+    b.expires_ms = change.time_ms + LIFETIME_MS;
+    change.bookmark = &b;
+    return bookmarks_apply(&m.queues.bookmarks, &change);
+}
+
+static bool has(const struct metadata *in, uint64_t user, uint64_t consumer)
+{
+    return metadata_bookmark(in, &(Flotilla__Bookmark){.user = user, .consumer = consumer}) != NULL;
+}
+
+static void test_change_of_another_version_is_rejected(void **state)
+{
+    (void)state;
+    assert_int_equal(put(1, 1), 0);
+    change.deletes = true;
+    change.expected_version = VERSION + 1;
+    assert_int_equal(put(1, 1), ERR_CONFLICT);
+    change.expected_version = VERSION;
+    assert_int_equal(put(1, 1), 0);
+    change.deletes = false;
+    assert_int_equal(put(1, 1), ERR_CONFLICT);
+    assert_false(has(&m, 1, 1));
+}
+
+static void test_user_at_its_limit_evicts_only_its_own_expired_bookmark(void **state)
+{
+    (void)state;
+    assert_int_equal(put(0, 0), 0);
+    for (uint64_t i = 0; i < USER_BOOKMARKS_MAX; i++) {
+        change.time_ms = i == 5 ? 1 : 2;
+        assert_int_equal(put(1, i), 0);
+    }
+    change.time_ms = LIFETIME_MS;
+    assert_int_equal(put(1, USER_BOOKMARKS_MAX), ERR_TOO_LARGE);
+    assert_int_equal(put(1, 0), 0);
+    assert_int_equal(put(2, 0), 0);
+    change.time_ms++;
+    assert_int_equal(put(1, USER_BOOKMARKS_MAX), 0);
+    assert_true(has(&m, 0, 0) && !has(&m, 1, 5));
+}
+
+static void test_full_table_accepts_a_bookmark_once_another_has_expired(void **state)
+{
+    (void)state;
+    for (uint64_t user = 0; user < BOOKMARKS_MAX; user++)
+        assert_int_equal(put(user, 0), 0);
+    assert_int_equal(put(0, 1), ERR_TOO_LARGE);
+    change.time_ms = LIFETIME_MS;
+    assert_int_equal(put(0, 1), 0);
+    assert_int_equal(m.queues.bookmarks.count, BOOKMARKS_MAX);
+}
+
+static void test_snapshot_keeps_bookmarks(void **state)
+{
+    static struct metadata copy;
+    Flotilla__QueuesSnapshot snapshot;
+    (void)state;
+    assert_int_equal(put(1, 2), 0);
+    queues_pack_init(&snapshot, &m.queues);
+    queue_tables_init(&copy.queues);
+    assert_int_equal(queue_tables_restore(&copy, &snapshot), 0);
+    assert_true(has(&copy, 1, 2));
+    queues_pack_close(&snapshot);
+    queue_tables_close(&copy.queues);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_change_of_another_version_is_rejected, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_bookmark, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_bookmark_once_another_has_expired, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_snapshot_keeps_bookmarks, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
