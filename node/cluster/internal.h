@@ -90,7 +90,9 @@ struct reconciler {
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
     bool orphans_checked;
-    bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
+    bool has_deferred;          /* Some new replicas wait until the metadata has caught up. */
+    bool has_recorded_recovery; /* The metadata counts the forced recovery of this process. */
+    uint64_t record_retry_ns;   /* Earliest time of the next request for that. */
 };
 
 struct transfer_all {

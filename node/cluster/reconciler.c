@@ -272,6 +272,37 @@ static bool hold_for_operator(struct cluster *c, struct replica *replica)
     return true;
 }
 
+static void on_forced_recovery_recorded(void *data, int status, const Flotilla__ControllerResponse *response,
+                                        bool uncertain)
+{
+    struct cluster *c = data;
+    (void)uncertain; /* Recording it twice is harmless. */
+    c->reconciler.has_recorded_recovery |= status == 0 && response->error == 0;
+    cluster_wake(c);
+}
+
+/* Returns true if the replica must wait until the metadata has recorded its forced recovery. It may give
+ * known offsets to new records, so the positions that clients keep must become invalid first. */
+static bool awaits_recovery_record(struct cluster *c, const struct replica *replica)
+{
+    struct reconciler *r = &c->reconciler;
+    struct journal_group state;
+    journal_get(c->options.journal, replica->raft_group_id, &state);
+    if (state.mark != JOURNAL_MARK_RECOVER || r->has_recorded_recovery) {
+        return false;
+    }
+    if (env_now_ns(c->env) >= r->record_retry_ns) {
+        Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+        Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
+        body.is_forced = true;
+        request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RECOVER;
+        request.recover = &body;
+        r->record_retry_ns = env_now_ns(c->env) + retry_pause_ns;
+        request_send(c, &request, retry_pause_ns / NS_PER_MS, on_forced_recovery_recorded, c);
+    }
+    return true;
+}
+
 static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
@@ -300,7 +331,8 @@ static void start_next(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     while (!list_empty(&r->waiting)) {
         struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
-        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX)) {
+        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) ||
+            awaits_recovery_record(c, replica)) {
             break;
         }
         list_remove(&replica->node);

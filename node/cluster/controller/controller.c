@@ -366,7 +366,6 @@ static void serve_report_members(struct controller_request *r)
     (void)controller_propose(r, &command);
 }
 
-/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost. */
 static void serve_set_archive(struct controller_request *r)
 {
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
@@ -376,6 +375,7 @@ static void serve_set_archive(struct controller_request *r)
     (void)controller_propose(r, &command);
 }
 
+/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost. */
 static void serve_recover(struct controller_request *r)
 {
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;

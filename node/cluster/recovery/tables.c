@@ -22,6 +22,11 @@ int64_t metadata_recovered_producer_id(const struct metadata *m)
     return m->recovery.first_producer_id;
 }
 
+uint64_t metadata_forced_recoveries(const struct metadata *m)
+{
+    return m->recovery.forced_count;
+}
+
 static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
 {
     r->skipped_group_ids =
@@ -98,6 +103,7 @@ int recovery_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
         shorten(m, command->partitions[i]);
     if (command->skips_ids || command->n_partitions > 0)
         m->recovery.first_producer_id = m->next_producer_id;
+    m->recovery.forced_count += command->is_forced != 0;
     return 0;
 }
 
@@ -112,7 +118,10 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
     record->first_node_id = r->first_node_id;
     record->first_producer_id = r->first_producer_id;
     record->restored_producer_id = r->restored_producer_id;
-    return r->count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 ? record : NULL;
+    record->forced_count = r->forced_count;
+    return r->count > 0 || r->forced_count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0
+               ? record
+               : NULL;
 }
 
 int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot *record)
@@ -124,5 +133,6 @@ int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot 
     r->first_node_id = record->first_node_id;
     r->first_producer_id = record->first_producer_id;
     r->restored_producer_id = record->restored_producer_id;
+    r->forced_count = record->forced_count;
     return 0;
 }
