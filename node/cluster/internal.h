@@ -91,7 +91,7 @@ struct reconciler {
     bool has_run;
     bool orphans_checked;
     bool has_deferred;          /* Some new replicas wait until the metadata has caught up. */
-    bool has_recorded_recovery; /* The metadata counts the forced recovery of this process. */
+    bool has_recorded_recovery; /* The metadata counts this core's forced recovery. */
     uint64_t record_retry_ns;   /* Earliest time of the next request for that. */
 };
 

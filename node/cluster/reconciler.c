@@ -276,7 +276,7 @@ static void on_forced_recovery_recorded(void *data, int status, const Flotilla__
                                         bool uncertain)
 {
     struct cluster *c = data;
-    (void)uncertain; /* Recording it twice is harmless. */
+    (void)uncertain; /* A retry only invalidates the positions once more. */
     c->reconciler.has_recorded_recovery |= status == 0 && response->error == 0;
     cluster_wake(c);
 }
@@ -558,6 +558,20 @@ static void check_directory(void *data, uint64_t raft_group_id)
     }
 }
 
+/* --force-recover also marks the tombstones of moved replicas, which must not start another recovery if they
+ * return. */
+static void clear_unused_recovery_mark(void *data, uint64_t raft_group_id)
+{
+    struct cluster *c = data;
+    const struct partition_meta *partition = partition_of(c, raft_group_id);
+    struct journal_group state;
+    journal_get(c->options.journal, raft_group_id, &state);
+    if (state.mark == JOURNAL_MARK_RECOVER && partition != NULL &&
+        !partition_has_replica(partition, c->self.id) && find(&c->reconciler, raft_group_id) == NULL) {
+        journal_put_mark(c->options.journal, raft_group_id, JOURNAL_MARK_NONE);
+    }
+}
+
 /* Scans the data directory and the journal for deleted and moved partitions. This runs once, after this node
  * has caught up with the metadata. */
 static void check_orphans(struct cluster *c)
@@ -571,6 +585,7 @@ static void check_orphans(struct cluster *c)
         LOG(c->logger, LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
     }
     journal_each(c->options.journal, check_orphan, c);
+    journal_each(c->options.journal, clear_unused_recovery_mark, c);
 }
 
 void cluster_erase_orphans(struct cluster *c)

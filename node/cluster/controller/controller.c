@@ -375,13 +375,15 @@ static void serve_set_archive(struct controller_request *r)
     (void)controller_propose(r, &command);
 }
 
-/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost. */
+/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost, or
+ * a forced recovery (reconciler.c). */
 static void serve_recover(struct controller_request *r)
 {
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = r->request->recover;
-    (void)snprintf(r->summary, sizeof r->summary, "change=recover lost_nodes=%zu", command.recover->n_lost);
+    (void)snprintf(r->summary, sizeof r->summary, "change=recover lost_nodes=%zu forced=%d",
+                   command.recover->n_lost, command.recover->is_forced);
     (void)controller_propose(r, &command);
 }
 

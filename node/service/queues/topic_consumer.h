@@ -1,7 +1,7 @@
 /* A topic consumer gets the records of one partition, and names them by their offsets alone (decision 160).
  *
  * With a subscription, it is a receiver of the attached queue "pulsar:TOPIC:SUBSCRIPTION", which it creates
- * on first use. Without one it is a reader, which stores nothing. Both work on any node and across elections,
+ * on first use. Without one it is a reader, which has no queue. Both work on any node and across elections,
  * and need the right to read the topic.
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service, including

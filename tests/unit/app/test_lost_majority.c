@@ -202,7 +202,14 @@ static void assert_no_mark(void *data, uint64_t group_id)
 
 static void test_force_recover_has_no_further_effect_after_recovery(void **state)
 {
+    uint8_t id[16];
     (void)state;
+    create(SURVIVOR, "moved", NODES, 1, id);
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(cluster.nodes[SURVIVOR]->cluster), id);
+    for (unsigned i = 0; i < NODES; i++) /* A replica that has moved away leaves such a tombstone. */
+        if (!partition_has_replica(&topic->partitions[i], SURVIVOR + 1))
+            journal_put_wiped(cluster.nodes[SURVIVOR]->journal, topic->partitions[i].raft_group_id);
     write_and_kill_all();
     recover_from_survivor();
     journal_each(cluster.nodes[SURVIVOR]->journal, assert_no_mark, cluster.nodes[SURVIVOR]->journal);

@@ -337,17 +337,37 @@ static void on_altered(struct cluster_op *op)
     assert_int_equal(op->status, 0);
 }
 
-static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
+static void set_dedup_window(const char *value)
 {
     struct visitor visitor;
     struct cluster_op op = {0};
+    visitor_init(&visitor, &cluster, 0, NULL);
+    cluster_alter_topic(visitor.session.service->cluster, &op, "t", 0,
+                        &(struct topic_config_entry){"dedup.window.ms", .value = value}, 1, 0, on_altered);
+    run_loop_for(cluster.env, 1000);
+}
+
+static void test_end_of_deduplication_fences_no_producer(void **state)
+{
     (void)state;
     open_cluster("");
     open_producer(&first, 0);
-    visitor_init(&visitor, &cluster, 0, NULL);
-    cluster_alter_topic(visitor.session.service->cluster, &op, "t", 0,
-                        &(struct topic_config_entry){"dedup.window.ms", .value = "60000"}, 1, 0, on_altered);
-    run_loop_for(cluster.env, 1000);
+    send_batch(&first, 0, 0, 1);
+    expect_receipt(&first, 0, 0);
+    set_dedup_window("60000");
+    open_producer(&second, 0);
+    set_dedup_window("0");
+    assert_non_null(reconnect(&second, 1, ticket)->producer_success);
+    send_batch(&second, 0, 1, 1);
+    expect_receipt(&second, 0, 1);
+}
+
+static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
+{
+    (void)state;
+    open_cluster("");
+    open_producer(&first, 0);
+    set_dedup_window("60000");
     send_batch(&first, 0, 0, 1);
     assert_non_null(pulsar_client_receive(&first)->close_producer);
     assert_non_null(present_ticket(&first, ticket)->producer_success);
@@ -590,6 +610,7 @@ int main(void)
         cmocka_unit_test_teardown(test_batch_whose_leader_dies_before_its_response_is_stored_once, tear_down),
         cmocka_unit_test_teardown(test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart, tear_down),
         cmocka_unit_test_teardown(test_new_dedup_window_applies_to_a_connected_producer, tear_down),
+        cmocka_unit_test_teardown(test_end_of_deduplication_fences_no_producer, tear_down),
         cmocka_unit_test_teardown(test_message_fails_if_the_topic_discards_new_ones, tear_down),
         cmocka_unit_test_teardown(test_full_disk_closes_the_producer_and_its_repetition_is_stored_once,
                                   tear_down),

@@ -52,10 +52,11 @@ static const Flotilla__Bookmark *find_stored(const struct topic_consumer *c)
 static void on_stored(struct cluster_op *op)
 {
     struct bookmark *b = container_of(op, struct bookmark, op);
+    b->is_storing = false;
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->message, sizeof op->message,
                  "the metadata is full, or too many consumers have read nothing since their seek (limits: %d "
-                 "per user, %d in all); close some, or retry in two minutes",
+                 "per user, %d in all); close some, and seek again",
                  USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
@@ -78,6 +79,7 @@ static void store(struct bookmark *b, const struct topic_consumer *c, uint64_t e
     change.time_ms = cluster_time_ms(cluster_of(c));
     b->record.expires_ms = change.time_ms + lifetime_ms;
     b->op = (struct cluster_op){.requester = creators_requester(&c->session)};
+    b->is_storing = true;
     cluster_put_bookmark(cluster_of(c), &b->op, &change, on_stored);
 }
 
@@ -137,13 +139,21 @@ static void on_released(struct bookmark *b, int status)
     topic_consumer_unref(container_of(b, struct topic_consumer, bookmark));
 }
 
+/* Returns true for the bookmark of a seek that the client has given up on before it opened this consumer, or
+ * whose application has ended. */
+static bool is_abandoned(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
+{
+    return !stored->is_taken &&
+           (follows_seek(c, stored) || stored->expires_ms < cluster_time_ms(cluster_of(c)));
+}
+
 void bookmark_release(struct topic_consumer *c, bool is_needed)
 {
-    if (!c->holds_bookmark || c->session.service->is_stopped)
+    if (c->bookmark.is_storing || c->session.service->is_stopped)
         return;
-    c->holds_bookmark = false;
     const Flotilla__Bookmark *stored = find_stored(c);
-    if (stored == NULL || stored->version != c->bookmark.record.version)
+    if (stored == NULL ||
+        (stored->version != c->bookmark.record.version && (is_needed || !is_abandoned(c, stored))))
         return;
     c->references++;
     c->bookmark.cb = on_released;

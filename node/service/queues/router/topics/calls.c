@@ -7,6 +7,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { TIMEOUT_MS = 20000 }; /* Clients give up after 30 seconds. */
@@ -90,14 +91,21 @@ static void on_last_located(struct partition_query *query, int status)
 
 static void on_bookmarked(struct bookmark *b, int status)
 {
-    complete(container_of(b, struct call, bookmark), status, b->op.message);
+    struct call *call = container_of(b, struct call, bookmark);
+    char message[sizeof b->op.message + 80];
+    snprintf(message, sizeof message, "%s%s",
+             call->consumer->options.subscription != NULL
+                 ? "the subscription has moved, but may start earlier within a batch: "
+                 : "",
+             b->op.message);
+    complete(call, status, status != 0 ? message : NULL);
 }
 
 static void on_sought(struct inspect_req *req, int status)
 {
     struct call *call = container_of(req, struct call, inspection);
     /* The queue has the position, so a bookmark only reports a batch, or replaces one that did. */
-    if (status == 0 && (call->public.batch_offset >= 0 || call->consumer->holds_bookmark))
+    if (status == 0 && (call->public.batch_offset >= 0 || call->consumer->bookmark.record.is_taken))
         bookmark_put(&call->bookmark, call->consumer, &call->public, on_bookmarked);
     else
         complete(call, status, req->message);

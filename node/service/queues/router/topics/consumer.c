@@ -276,7 +276,6 @@ static void on_bookmark_taken(struct bookmark *b, int status)
     const Flotilla__Bookmark *seek = &b->record;
     bool keeps_start =
         !seek->is_taken || (seek->offset == seek->batch_offset && seek->offset == o->batch_offset);
-    c->holds_bookmark = status == 0 && seek->is_taken;
     if (c->is_finished)
         bookmark_release(c, true);
     else if (status != 0)

@@ -17,6 +17,7 @@ struct bookmark {
     Flotilla__Bookmark record;
     struct cluster_op op;
     bookmark_cb cb;
+    bool is_storing;
 };
 
 struct topic_consumer {
@@ -36,7 +37,6 @@ struct topic_consumer {
 
     struct stream_reader *reader;
     struct bookmark bookmark;
-    bool holds_bookmark; /* It has been taken, and not released. */
 
     /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
      */
@@ -60,7 +60,7 @@ void bookmark_init(struct topic_consumer *c);
 void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
                   bookmark_cb cb);
 void bookmark_take(struct topic_consumer *c, bookmark_cb cb);
-/* Deletes the bookmark that the consumer holds, if any, or lets it expire if a reconnect still needs it. */
+/* Deletes the consumer's bookmark, if any, or lets it expire if a reconnect still needs it. */
 void bookmark_release(struct topic_consumer *c, bool is_needed);
 
 #endif

@@ -14,7 +14,7 @@
 
 enum { BATCH_TARGET_BYTES = 1024 * 1024, POLL_MS = 500 };
 
-#define FENCED "another producer with this name has written to the partition; give each producer its own name"
+#define FENCED "another producer with this name has sent to the partition; give each producer its own name"
 #define UNCERTAIN                                                                                            \
     "the message has an old sequence id after a reconnect, and may be stored already; check that, and "      \
     "create the producer again"
@@ -175,16 +175,18 @@ static void on_checked(void *data, const struct publish_result *result)
 
 /* ---- tickets ---- */
 
-/* A ticket has the low half of the chain's end at the producer's creation, above a random half that is not 0.
- */
-static uint64_t make_ticket(struct chain_end end, uint32_t random)
+/* From the lowest bit, a ticket has 32 random bits that are not all 0, this flag, and the low 31 bits of the
+ * chain's end at the producer's creation. */
+#define TICKET_IS_STRICT (UINT64_C(1) << 32)
+
+static uint64_t make_ticket(const struct sequencer *s, struct chain_end end, uint32_t random)
 {
-    return (uint64_t)(end.offset + 1) << 32 | random;
+    return (uint64_t)(end.offset + 1) << 33 | (s->is_strict ? TICKET_IS_STRICT : 0) | random;
 }
 
-static bool has_grown_since(uint64_t ticket, struct chain_end end)
+static bool has_grown_since_creation(const struct sequencer *s, struct chain_end end)
 {
-    return make_ticket(end, (uint32_t)ticket) != ticket;
+    return make_ticket(s, end, (uint32_t)s->ticket) != s->ticket;
 }
 
 static bool lacks_ticket(const struct sequencer *s)
@@ -218,7 +220,7 @@ static int64_t count_sent_records(struct sequencer *s)
 static void handle_conflict(struct sequencer *s, struct chain_end end)
 {
     if (s->ticket == 0)
-        s->ticket = make_ticket(end, 1 + (uint32_t)(env_random(s->client.router->env) % UINT32_MAX));
+        s->ticket = make_ticket(s, end, 1 + (uint32_t)(env_random(s->client.router->env) % UINT32_MAX));
     bool is_own = end.ticket == s->ticket;
     /* Until a producer that has reconnected writes, its previous connection may do so. */
     bool has_predecessor = s->options.is_resending && !s->has_written;
@@ -228,7 +230,7 @@ static void handle_conflict(struct sequencer *s, struct chain_end end)
         confirm_sent(s, end.offset + 1 - count_sent_records(s));
         return;
     }
-    if (end.offset >= 0 && !may_be_own && (s->knows_end || has_grown_since(s->ticket, end))) {
+    if (end.offset >= 0 && !may_be_own && (s->knows_end || has_grown_since_creation(s, end))) {
         stop(s, ERR_FENCED_PRODUCER, FENCED);
     } else if (s->knows_end && end.offset >= 0) {
         /* This connection may be the one that the client has abandoned, so it must not write again. */
@@ -464,9 +466,13 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
         .topic = {.name = strcpy(s->topic, topic->name), .partition = (int32_t)partition}};
     s->is_strict = topic->config.dedup_window_ms > 0;
     hash_name(s, session->user, options->name);
-    s->ticket = options->ticket;
+    /* Each mode has its own chain. Only a strict one must fence a ticket of the other, or it would drop ids.
+     */
+    if (!s->is_strict && (options->ticket & TICKET_IS_STRICT) != 0)
+        s->options.ticket = 0;
+    s->ticket = s->options.ticket;
     s->mark = (int64_t)(env_random(r->env) & CHAIN_MARK_MAX);
-    s->options.is_resending |= s->ticket != 0;
+    s->options.is_resending |= options->ticket != 0;
     s->max_batch_bytes = topic->config.max_message_bytes;
     s->last_id = -1;
     list_init(&s->groups);

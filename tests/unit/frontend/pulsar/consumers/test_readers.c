@@ -197,6 +197,22 @@ static void test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_ap
     EXPECT(b, 0);
 }
 
+/* The client has given up on its seek through `a`, and reads through `b`. */
+static void test_late_seek_does_not_move_a_reader_that_has_read_on(void **state)
+{
+    (void)state;
+    Pulsar__MessageId next = id_of(1);
+    publish(3);
+    subscribe(a, reader_at(NULL), 0);
+    subscribe(b, reader_at(NULL), 1);
+    seek(a, NULL, INT64_MAX);
+    EXPECT(b, 0);
+    assert_true(acknowledge(b, 0, true));
+    expect_silence(b);
+    subscribe(a, reader_at(&next), 10);
+    EXPECT(a, 1, 2);
+}
+
 static void on_trimmed(struct admin_req *req, int status)
 {
     assert_int_equal(status, 0);
@@ -238,6 +254,7 @@ int main(void)
         TEST(test_go_reader_gets_the_batch_at_its_start_as_one_entry),
         TEST(test_seek_of_an_idle_reader_survives_its_node),
         TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application),
+        TEST(test_late_seek_does_not_move_a_reader_that_has_read_on),
         TEST(test_seek_lasts_until_the_reader_shows_progress),
         TEST(test_go_reader_gets_a_batch_without_its_first_record_as_one_entry),
     };
