@@ -626,6 +626,15 @@ static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool 
     return status;
 }
 
+/* Returns true if the id names no particular message of a batch that the consumer has not got as one entry.
+ */
+static bool is_ambiguous(const struct consumer *k, const Pulsar__MessageId *id)
+{
+    int64_t batch = pulsar_batch_offset(&k->topic, id);
+    bool is_delivered = batch == k->start.offset || (k->first.is_sent && batch == k->first.offset);
+    return k->is_durable && batch >= 0 && id->batch_index < 0 && id->n_ack_set == 0 && !is_delivered;
+}
+
 /* Returns NULL, or the reason for a rejection. */
 static const char *acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, Pulsar__Code *code)
 {
@@ -634,8 +643,15 @@ static const char *acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, P
     *code = PULSAR__CODE__NOT_ALLOWED;
     if (ack->has_transaction_low || ack->has_transaction_high)
         return "transactions are not supported; acknowledge without one";
-    for (size_t i = 0; i < ack->n_ids && status == 0; i++)
-        status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
+    bool has_ambiguous = false;
+    for (size_t i = 0; i < ack->n_ids && status == 0; i++) {
+        if (is_ambiguous(k, ack->ids[i]))
+            has_ambiguous = true;
+        else
+            status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
+    }
+    if (status == 0 && has_ambiguous)
+        return "a producer's id names only a batch; acknowledge the id with which the message has arrived";
     *code = pulsar_code_of(status);
     return status == 0                 ? NULL
            : status == ERR_UNSUPPORTED ? "a shared subscription has no cumulative acknowledgement"

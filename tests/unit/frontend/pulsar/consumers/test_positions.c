@@ -327,6 +327,25 @@ static void test_seek_with_an_index_gets_the_message_under_that_id(void **state)
     EXPECT(a, 3);
 }
 
+/* Clients leave the index out, so the id could mean any message of the batch. */
+static void test_acknowledgement_of_a_producers_batch_id_is_rejected(void **state)
+{
+    (void)state;
+    open_producer(b, "t");
+    send_empty(b, 3);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    EXPECT(a, 0, 1, 2);
+    Pulsar__MessageId batch = batch_at(0), last = id_of(2);
+    assert_false(acknowledge_id(a, batch, true));
+    Pulsar__Ack ack = PULSAR__ACK__INIT;
+    ack.has_request_id = true;
+    ack.n_ids = 2;
+    ack.ids = (Pulsar__MessageId *[]){&batch, &last};
+    assert_int_equal(call(a, TYPE(ACK), &ack)->ack_response->code, PULSAR__CODE__NOT_ALLOWED);
+    redeliver(a, -1, 0);
+    EXPECT(a, 0, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -340,6 +359,7 @@ int main(void)
         TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew),
         TEST(test_seek_without_an_index_gets_the_batch_as_one_entry),
         TEST(test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch),
+        TEST(test_acknowledgement_of_a_producers_batch_id_is_rejected),
         TEST(test_entry_of_a_shared_consumer_covers_only_what_it_has_got),
         TEST(test_seek_with_an_index_gets_the_message_under_that_id),
     };
