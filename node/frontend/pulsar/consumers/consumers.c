@@ -536,11 +536,9 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
     if (c->consumers != NULL && pulsar_report_dismissal(c, &c->consumers->dismissal, s->consumer_id,
                                                         s->request_id, PULSAR__CODE__NOT_ALLOWED))
         return;
-    if (before != NULL && before->state == OPEN) {
-        pulsar_send_success(c, s->request_id);
-        return;
-    }
-    if (before != NULL && before->state != ENDED) {
+    /* An open consumer is replaced, because clients discard their prefetched messages before each subscribe.
+     */
+    if (before != NULL && (before->state == OPENING || before->state == FINISHING)) {
         pulsar_send_error(c, s->request_id, PULSAR__CODE__NOT_READY,
                           "the consumer is not ready; retry later");
         return;

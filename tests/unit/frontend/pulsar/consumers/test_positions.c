@@ -346,6 +346,18 @@ static void test_acknowledgement_of_a_producers_batch_id_is_rejected(void **stat
     EXPECT(a, 0, 1);
 }
 
+static void test_repeated_subscribe_delivers_the_prefetched_messages_again(void **state)
+{
+    (void)state;
+    publish(2);
+    for (unsigned i = 0; i < 2; i++) {
+        subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+        subscribe(b, reader_at(NULL), 10);
+        EXPECT(a, 0, 1);
+        EXPECT(b, 0, 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -360,6 +372,7 @@ int main(void)
         TEST(test_seek_without_an_index_gets_the_batch_as_one_entry),
         TEST(test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch),
         TEST(test_acknowledgement_of_a_producers_batch_id_is_rejected),
+        TEST(test_repeated_subscribe_delivers_the_prefetched_messages_again),
         TEST(test_entry_of_a_shared_consumer_covers_only_what_it_has_got),
         TEST(test_seek_with_an_index_gets_the_message_under_that_id),
     };
