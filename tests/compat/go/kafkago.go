@@ -31,8 +31,10 @@ func kafkaGoMechanism() sasl.Mechanism {
 
 var kafkaGoDialer = &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true, TLS: security.tls, SASLMechanism: kafkaGoMechanism()}
 
+// kafkaGoClient returns a client with fresh metadata. The shared default transport may keep a dead leader for
+// 12 seconds: it refreshes within six, and loses one refresh if that goes to the dead node.
 func kafkaGoClient() *kafka.Client {
-	return &kafka.Client{Addr: kafka.TCP(bootstrap...), Timeout: 20 * time.Second}
+	return &kafka.Client{Addr: kafka.TCP(bootstrap...), Timeout: 20 * time.Second, Transport: &kafka.Transport{}}
 }
 
 func (kafkaGo) create(topic string, partitions int32) error {
