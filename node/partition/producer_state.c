@@ -8,6 +8,7 @@
 #include "node/partition/producers/own_id.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -483,12 +484,14 @@ void producer_table_truncate(struct producer_table *t, int64_t end_offset)
 
 /* ---- expiry ---- */
 
-int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns)
+int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns,
+                                  uint64_t chain_idle_ms)
 {
     int64_t below = 0;
     LIST_FOR_EACH (node, &t->by_age) {
         const struct producer *producer = LIST_ITEM(node, struct producer, order);
-        if (now_ns - producer->applied_ns < idle_ns)
+        uint64_t age_ns = now_ns - producer->applied_ns;
+        if (age_ns < idle_ns || (producer_is_chained(producer->key) && age_ns / NS_PER_MS < chain_idle_ms))
             break;
         below = producer->committed.last_offset + 1;
     }

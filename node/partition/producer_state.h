@@ -158,8 +158,10 @@ void producer_table_truncate(struct producer_table *t, int64_t end_offset);
 /* ---- expiry ---- */
 
 /* Returns the offset for producer_table_expire that removes the producers that have been idle for `idle_ns`
- * or longer, or 0 if there are none. Loading the table from a snapshot resets the idle times. */
-int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns);
+ * or longer, or 0 if there are none. Loading the table from a snapshot resets the idle times.
+ * A chained producer must also have been idle for `chain_idle_ms`. */
+int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns,
+                                  uint64_t chain_idle_ms);
 /* Removes the producers whose last batch or marker begins below `offset`, unless they have an open
  * transaction, and returns their number. */
 size_t producer_table_expire(struct producer_table *t, int64_t offset);

@@ -169,7 +169,13 @@ static void on_completed(void *data, const struct group_result *result)
         dismiss(p);
         return;
     }
-    c->frontend->counters[PULSAR_DUPLICATES] += result->is_duplicate;
+    const struct send_state *state = r->state;
+    if (result->status == 0 && (result->is_duplicate || state->has_duplicates)) {
+        c->frontend->counters[PULSAR_DUPLICATES]++;
+        LOG_REJECTION(&c->base, "dropped duplicates of a Pulsar producer",
+                      "peer=%s topic=%s sequence_id=%" PRIu64, c->base.session.peer, p->topic.name,
+                      (uint64_t)r->correlation);
+    }
     c->frontend->counters[PULSAR_PUBLISHED] += result->status == 0 && !result->is_duplicate;
     if (result->status != 0)
         send_error(c, p->id, r->correlation, result->message);

@@ -98,7 +98,8 @@ static void propose_expiry(struct partition *p, enum batch_control_type type,
 {
     if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
         return;
-    int64_t below = producer_table_idle_below(table, env_now_ns(p->broker->env), idle_ms * NS_PER_MS);
+    int64_t below = producer_table_idle_below(table, env_now_ns(p->broker->env), idle_ms * NS_PER_MS,
+                                              (uint64_t)p->config.dedup_window_ms);
     /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;

@@ -578,7 +578,7 @@ static void commit(struct memory_log *m)
     trim(m);
     spill(m->options.budget);
     int64_t idle_below = producer_table_idle_below(m->producers, env_now_ns(m->log.env),
-                                                   PRODUCER_EXPIRY_S * UINT64_C(1000000000));
+                                                   PRODUCER_EXPIRY_S * UINT64_C(1000000000), 0);
     if (idle_below > 0)
         producer_table_expire(m->producers, idle_below);
 }

@@ -112,6 +112,19 @@ static void test_entry_of_data_format_13_gives_an_owner_without_a_ticket(void **
     assert_true(owner.name_check == OWNER && owner.ticket == 0);
 }
 
+static void test_chain_lasts_for_a_dedup_window_above_the_producer_expiry(void **state)
+{
+    struct fixture *f = *state;
+    f->partition->config.dedup_window_ms = 2 * (int64_t)f->broker->options.producer_expiry_ms;
+    assert_write(f, OWNER, -1, 0, 0);
+    propose_expiry(f);
+    commit_all(f);
+    assert_int_equal(producer_table_count(f->partition->producers), 1);
+    propose_expiry(f);
+    commit_all(f);
+    assert_int_equal(producer_table_count(f->partition->producers), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -126,6 +139,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_batch_is_not_stored_under_the_ticket_of_a_rejected_one,
                                         fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_entry_of_data_format_13_gives_an_owner_without_a_ticket,
+                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_chain_lasts_for_a_dedup_window_above_the_producer_expiry,
                                         fixture_setup, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -238,8 +238,8 @@ static void test_expiry_removes_only_idle_producers(void **state)
     apply_at(t, 2, 0, 0, 1, 0, 5000);
     apply_at(t, 1, 0, 0, 1, 1, 5000);
     apply_at(t, 2, 0, 1, 1, 2, 5001);
-    assert_int_equal(producer_table_idle_below(t, 5000 + IDLE_NS - 1, IDLE_NS), 0);
-    int64_t below = producer_table_idle_below(t, 5000 + IDLE_NS, IDLE_NS);
+    assert_int_equal(producer_table_idle_below(t, 5000 + IDLE_NS - 1, IDLE_NS, 0), 0);
+    int64_t below = producer_table_idle_below(t, 5000 + IDLE_NS, IDLE_NS, 0);
     assert_int_equal(node_count, 2);
     assert_int_equal(producer_table_expire(t, below), 1);
     assert_int_equal(node_count, 1);
@@ -254,7 +254,7 @@ static void test_producer_is_kept_if_it_writes_after_expiry_is_proposed(void **s
     (void)state;
     struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 0);
-    int64_t below = producer_table_idle_below(t, IDLE_NS, IDLE_NS);
+    int64_t below = producer_table_idle_below(t, IDLE_NS, IDLE_NS, 0);
     apply_at(t, 1, 0, 1, 1, 1, IDLE_NS);
     assert_int_equal(producer_table_expire(t, below), 0);
     producer_table_destroy(t);

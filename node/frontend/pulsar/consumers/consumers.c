@@ -624,13 +624,17 @@ static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool 
     return status;
 }
 
-/* Returns true if the id names no particular message of a batch that the consumer has not got as one entry.
- */
-static bool is_ambiguous(const struct consumer *k, const Pulsar__MessageId *id)
+/* Returns NULL, or why the subscription cannot determine which message an acknowledged id names. */
+static const char *check_acknowledged_id(const struct consumer *k, const Pulsar__MessageId *id)
 {
     int64_t batch = pulsar_batch_offset(&k->topic, id);
     bool is_delivered = batch == k->start.offset || (k->first.is_sent && batch == k->first.offset);
-    return k->is_durable && batch >= 0 && id->batch_index < 0 && id->n_ack_set == 0 && !is_delivered;
+    if (batch >= 0 && id->batch_index < 0 && id->n_ack_set == 0 && !is_delivered)
+        return "a producer's id names only a batch; acknowledge the id with which the message has arrived";
+    if ((int64_t)id->entry >= 0 && pulsar_message_offset(&k->topic, id) < 0)
+        return "the id is from another topic, or from before a restore or a recovery; acknowledge the "
+               "message when it arrives again";
+    return NULL;
 }
 
 /* Returns NULL, or the reason for a rejection. */
@@ -641,20 +645,20 @@ static const char *acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, P
     *code = PULSAR__CODE__NOT_ALLOWED;
     if (ack->has_transaction_low || ack->has_transaction_high)
         return "transactions are not supported; acknowledge without one";
-    bool has_ambiguous = false;
+    const char *rejection = NULL;
     for (size_t i = 0; i < ack->n_ids && status == 0; i++) {
-        if (is_ambiguous(k, ack->ids[i]))
-            has_ambiguous = true;
+        const char *fault = k->is_durable ? check_acknowledged_id(k, ack->ids[i]) : NULL;
+        if (fault != NULL)
+            rejection = fault;
         else
             status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
     }
-    if (status == 0 && has_ambiguous)
-        return "a producer's id names only a batch; acknowledge the id with which the message has arrived";
+    if (status == 0)
+        return rejection;
     *code = pulsar_code_of(status);
-    return status == 0                 ? NULL
-           : status == ERR_UNSUPPORTED ? "a shared subscription has no cumulative acknowledgement"
-           : status == ERR_TOO_LARGE   ? "the acknowledgement names too many messages"
-                                       : "the consumer cannot take acknowledgements now; retry later";
+    return status == ERR_UNSUPPORTED ? "a shared subscription has no cumulative acknowledgement"
+           : status == ERR_TOO_LARGE ? "the acknowledgement names too many messages"
+                                     : "the consumer cannot take acknowledgements now; retry later";
 }
 
 static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)

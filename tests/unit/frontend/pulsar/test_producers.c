@@ -248,6 +248,7 @@ static void test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new(voi
     send_batch(&second, 1, 1, 4);
     expect_receipt(&second, 0, -1);
     expect_receipt(&second, 1, -1);
+    assert_int_equal(local_nodes_metric(&cluster, 1, "flotilla_pulsar_duplicates_total"), 2);
     expect_stored(5);
 }
 

@@ -135,7 +135,7 @@ static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **st
 
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     EXPECT(a, 0, 1, 2);
-    assert_true(acknowledge_id(a, old, true));
+    assert_false(acknowledge_id(a, old, true));
     redeliver(a, -1, 0);
     EXPECT(a, 0, 1, 2);
     seek(a, &old, 0);
