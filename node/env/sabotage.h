@@ -198,6 +198,9 @@
     X(PULSAR_SEQUENCE_IGNORED, "a message that a Pulsar producer repeats is stored again")                   \
     X(PULSAR_NAME_UNCHECKED, "two Pulsar producers whose names have one hash share their sequence ids")      \
     X(PULSAR_SEEK_FORGOTTEN, "the seek of a Pulsar reader applies only to its next connection")              \
+    X(PULSAR_READER_UNPACED, "a reader of Pulsar's client for Go prefetches several entries")                \
+    X(PULSAR_ABANDONED_CONSUMER_STAYS,                                                                       \
+      "a consumer that Pulsar's client for Go has abandoned keeps its messages")                             \
     X(PULSAR_ACK_TOO_FAR, "a cumulative acknowledgement of Pulsar also settles the next message")            \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \

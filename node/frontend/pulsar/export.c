@@ -120,6 +120,28 @@ static void export_record(const struct pulsar_topic *topic, const struct record 
     e->metadata = m;
 }
 
+/* The size of the item's metadata, and its field `payload_size` with the value 0. */
+static const unsigned char empty_item[] = {0, 0, 0, 2, 3 << 3, 0};
+
+void pulsar_batch_pad(struct pulsar_batch *batch, size_t count)
+{
+    batch->size += count;
+    for (size_t i = 0; i < count; i++)
+        memcpy(bytes_extend(&batch->items, sizeof empty_item), empty_item, sizeof empty_item);
+}
+
+uint32_t pulsar_batch_padding_max(const struct pulsar_batch *batch)
+{
+    size_t used = batch->items.size + batch->metadata.size + 2 * batch->ack_set.size;
+    return used < PULSAR_MESSAGE_MAX_BYTES ? (uint32_t)((PULSAR_MESSAGE_MAX_BYTES - used) / sizeof empty_item)
+                                           : 0;
+}
+
+static void set_metadata(struct pulsar_batch *batch, const Pulsar__Metadata *m)
+{
+    pulsar__metadata__pack(m, bytes_extend(&batch->metadata, pulsar__metadata__get_packed_size(m)));
+}
+
 void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *topic,
                       const struct record *record, size_t index)
 {
@@ -127,8 +149,7 @@ void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *top
     export_record(topic, record, &e);
     Pulsar__Metadata *m = &e.metadata;
     Pulsar__BatchItem item = PULSAR__BATCH_ITEM__INIT;
-    for (; batch->size < index; batch->size++)
-        append_item(&batch->items, &item);
+    pulsar_batch_pad(batch, index - batch->size);
     item.payload_size = (int32_t)m->uncompressed_size;
     item.properties = m->properties;
     item.n_properties = m->n_properties;
@@ -143,7 +164,7 @@ void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *top
         bytes_append(&batch->items, e.payload, m->uncompressed_size);
     batch->size++;
     if (batch->records++ == 0)
-        pulsar__metadata__pack(m, bytes_extend(&batch->metadata, pulsar__metadata__get_packed_size(m)));
+        set_metadata(batch, m);
     while (batch->ack_set.size / sizeof(int64_t) <= index / 64)
         bytes_append(&batch->ack_set, &(int64_t){0}, sizeof(int64_t));
     ((uint64_t *)(void *)batch->ack_set.data)[index / 64] |= UINT64_C(1) << index % 64;
@@ -153,6 +174,12 @@ void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *top
 
 bool pulsar_batch_send(struct pulsar_batch *batch, struct pulsar_connection *c, Pulsar__Delivery delivery)
 {
+    if (batch->records == 0) { /* Without an ack set, the items would be messages. */
+        Pulsar__Metadata empty = PULSAR__METADATA__INIT;
+        empty.producer_name = field_of("", 0);
+        set_metadata(batch, &empty);
+        bytes_append(&batch->ack_set, &(int64_t){0}, sizeof(int64_t));
+    }
     Pulsar__Metadata *m = pulsar__metadata__unpack(NULL, batch->metadata.size, batch->metadata.data);
     bool fits = m != NULL;
     if (fits) {
@@ -181,11 +208,6 @@ void pulsar_batch_clear(struct pulsar_batch *batch)
 bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record)
 {
-    if (delivery->id->has_batch_index) {
-        struct pulsar_batch batch = {0};
-        pulsar_batch_add(&batch, topic, record, (size_t)delivery->id->batch_index);
-        return pulsar_batch_send(&batch, c, *delivery);
-    }
     struct exported e;
     export_record(topic, record, &e);
     bool fits = pulsar_send_payload(c, PULSAR__COMMAND__TYPE__DELIVERY, delivery, &e.metadata, e.payload,

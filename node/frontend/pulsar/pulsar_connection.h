@@ -113,8 +113,8 @@ uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_met
 
 /* ---- export.c ---- */
 
-/* Sends any record as one message, which is no batch unless its id has a batch index. The caller
- * fills in `delivery`. Returns false, and sends nothing, if the message is too large for clients. */
+/* Sends any record as one message. The caller fills in `delivery`. Returns false, and sends nothing, if the
+ * message is too large for clients. */
 bool pulsar_send_delivery(struct pulsar_connection *c, const struct pulsar_topic *topic,
                           const Pulsar__Delivery *delivery, const struct record *record);
 
@@ -130,7 +130,10 @@ struct pulsar_batch {
 /* `index` is at least batch->size. */
 void pulsar_batch_add(struct pulsar_batch *batch, const struct pulsar_topic *topic,
                       const struct record *record, size_t index);
-/* Sends and clears a batch that has a record. Returns false if it is too large. */
+/* Appends empty, acknowledged items. The second function returns how many of them fit. */
+void pulsar_batch_pad(struct pulsar_batch *batch, size_t count);
+uint32_t pulsar_batch_padding_max(const struct pulsar_batch *batch);
+/* Sends and clears a batch that has an item. Returns false if it is too large. */
 bool pulsar_batch_send(struct pulsar_batch *batch, struct pulsar_connection *c, Pulsar__Delivery delivery);
 void pulsar_batch_clear(struct pulsar_batch *batch);
 

@@ -16,13 +16,18 @@ struct topic_consumer;
 /* The consumers that a partition has at one time must agree on it. */
 enum topic_sharing { SHARING_EXCLUSIVE = 1, SHARING_FAILOVER, SHARING_ANY, SHARING_BY_KEY };
 
+static inline bool topic_sharing_is_ordered(enum topic_sharing sharing)
+{
+    return sharing == SHARING_EXCLUSIVE || sharing == SHARING_FAILOVER;
+}
+
 enum topic_call_kind {
     TOPIC_FLUSH,    /* Waits until the earlier acknowledgements are committed. */
     TOPIC_FINISH,   /* Ends the deliveries, commits the acknowledgements, and returns the other messages. */
     TOPIC_DESCRIBE, /* Sets the results of struct topic_call. */
     /* Finishes the consumer, and restarts the partition at `position`. The subscription's other consumers of
      * that partition end with ERR_LEASE_LOST. The position of a reader applies when that is opened again, on
-     * any node. */
+     * any node. A shared subscription's seek to the start of a batch fails if that record is deleted. */
     TOPIC_SEEK,
     TOPIC_CHECK_ALONE, /* Fails with ERR_IN_USE if the subscription has another consumer of the partition. */
     /* Ends the partition's consumers, and its next one starts as in a new subscription. Deletes the
@@ -49,12 +54,15 @@ struct topic_consumer_options {
     uint32_t partition;
     enum topic_sharing sharing; /* A reader is exclusive. */
     int32_t priority;
-    /* A new subscription starts at the earliest record unless this is STREAM_START_NEXT. */
+    /* A new subscription starts at the earliest record unless this is STREAM_START_NEXT. A reader that is
+     * opened again before it has read a message starts at the same offset. */
     enum stream_start start;
     int64_t start_at;
     /* These identify a consumer after its seek. `request_id` is like the id of a call. */
     const char *reader_name;
     uint64_t reader_id, request_id;
+    /* After its seek to an offset, the consumer can be opened once. Later attempts end with ERR_CONFLICT. */
+    bool opens_once_after_seek;
     /* The first offset of the start's batch, or -1. A reader keeps its start after a seek to that batch. */
     int64_t batch_offset;
 

@@ -2,8 +2,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"reflect"
@@ -115,6 +118,58 @@ func (t test) readAll(start pulsar.MessageID, isInclusive bool) []int {
 		messages = append(messages, must(reader.Next(t.ctx)))
 	}
 	return values(messages)
+}
+
+// network forwards a client's connections to the nodes, and breaks them.
+type network struct {
+	connections  sync.Map
+	isDown       atomic.Bool
+	cutSubscribe atomic.Bool // Breaks the connection of the next subscribe.
+}
+
+func (n *network) forward(client, node net.Conn) {
+	defer client.Close()
+	defer node.Close()
+	n.connections.Store(client, nil)
+	go io.Copy(client, node)
+	for buffer := make([]byte, 1<<16); !n.isDown.Load(); {
+		size, err := client.Read(buffer)
+		if err != nil || bytes.Contains(buffer[:size], []byte("workers")) && n.cutSubscribe.Swap(false) {
+			return
+		}
+		node.Write(buffer[:size])
+	}
+}
+
+// outage lets the client prefetch, and disconnects it while the action runs.
+func (n *network) outage(action func()) {
+	time.Sleep(time.Second)
+	n.isDown.Store(true)
+	n.connections.Range(func(c, _ any) bool { c.(net.Conn).Close(); return true })
+	action()
+	n.isDown.Store(false)
+	time.Sleep(2 * time.Second)
+}
+
+func (t test) behindNetwork() (test, *network) {
+	n, addresses := &network{}, []string{}
+	for _, node := range strings.Split(strings.TrimPrefix(os.Getenv("PULSAR_URL"), "pulsar://"), ",") {
+		listener := must(net.Listen("tcp", "127.0.0.1:0"))
+		addresses = append(addresses, listener.Addr().String())
+		go func() {
+			for {
+				go n.forward(must(listener.Accept()), must(net.Dial("tcp", node)))
+			}
+		}()
+	}
+	t.client = must(pulsar.NewClient(pulsar.ClientOptions{URL: "pulsar://" + strings.Join(addresses, ","), Logger: log.DefaultNopLogger()}))
+	return t, n
+}
+
+func (t test) expectNext(reader pulsar.Reader, from, to int) {
+	for i := from; i < to; i++ {
+		same(string(must(reader.Next(t.ctx)).Payload()), string(text(i)))
+	}
 }
 
 var single, batched = pulsar.ProducerOptions{DisableBatching: true}, pulsar.ProducerOptions{}
@@ -234,9 +289,7 @@ var features = map[string]func(test){
 		reader := must(t.client.CreateReader(pulsar.ReaderOptions{Topic: t.topic, StartMessageID: pulsar.EarliestMessageID(), ReceiverQueueSize: 2}))
 		ok(reader.Seek(ids[7]))
 		t.send(single, 10, 15)
-		for i := 8; i < 15; i++ {
-			same(values([]pulsar.Message{must(reader.Next(t.ctx))}), []int{i})
-		}
+		t.expectNext(reader, 8, 15)
 	},
 	"seek": func(t test) {
 		ids := t.send(single, 0, 5)
@@ -286,6 +339,54 @@ var features = map[string]func(test){
 			_, err = producer.Send(t.ctx, &pulsar.ProducerMessage{Payload: text(0)})
 		}
 		same(t.readAll(pulsar.EarliestMessageID(), false), span(0, 1))
+	},
+	"reconnect_with_prefetch": func(t test) {
+		ids := append(t.send(batched, 0, 10), t.send(batched, 10, 30)...)
+		remote, network := t.behindNetwork()
+		var readers []pulsar.Reader
+		for _, size := range []int{1, 2, 7, 1000} {
+			readers = append(readers, must(remote.client.CreateReader(pulsar.ReaderOptions{Topic: t.topic, StartMessageID: ids[2], ReceiverQueueSize: size})))
+		}
+		for from := 3; from < 23; from += 5 {
+			network.outage(func() {})
+			for _, reader := range readers {
+				t.expectNext(reader, from, from+5)
+			}
+		}
+	},
+	"reconnect_at_latest": func(t test) {
+		t.send(single, 0, 1)
+		remote, network := t.behindNetwork()
+		reader := must(remote.client.CreateReader(pulsar.ReaderOptions{Topic: t.topic, StartMessageID: pulsar.LatestMessageID()}))
+		network.outage(func() { t.send(single, 1, 3) })
+		t.send(single, 3, 4)
+		t.expectNext(reader, 1, 4)
+	},
+	"reconnect_after_seek": func(t test) {
+		ids := t.send(single, 0, 30)
+		remote, network := t.behindNetwork()
+		consumer := remote.consumer(pulsar.ConsumerOptions{Type: pulsar.Failover, StartMessageIDInclusive: true, AckWithResponse: true})
+		t.receive(consumer, 30)
+		ok(consumer.Seek(ids[2]))
+		ok(consumer.Ack(t.receive(consumer, 1)[0]))
+		network.outage(func() {})
+		var err error
+		for err == nil {
+			_, err = consumer.Receive(t.ctx)
+		}
+		fails(err, "consumer closed")
+		same(values(t.receive(t.consumer(pulsar.ConsumerOptions{Type: pulsar.Failover}), 27)), span(3, 30))
+	},
+	"reconnect_twice": func(t test) {
+		remote, network := t.behindNetwork()
+		consumer := remote.consumer(pulsar.ConsumerOptions{Type: pulsar.Failover, ReceiverQueueSize: 10})
+		network.outage(func() { network.cutSubscribe.Store(true) })
+		t.send(single, 0, 30)
+		for seen := map[string]bool{}; len(seen) < 30; {
+			m := t.receive(consumer, 1)[0]
+			seen[string(m.Payload())] = true
+			ok(consumer.Ack(m))
+		}
 	},
 	"node_failures": func(t test) {
 		consumer := t.consumer(pulsar.ConsumerOptions{Type: pulsar.Shared})

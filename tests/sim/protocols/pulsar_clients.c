@@ -2,7 +2,8 @@
  * each message once. The other topic has no deduplication, and its producer reuses sequence ids. It must
  * store a message at the offset in its receipt, and at most as often as it was sent. The consumer has a
  * random subscription type, and drops messages that it has not processed. It and the reader must get no
- * message before an earlier one, unless it is shared. */
+ * message before an earlier one, unless it is shared. Two more clients have the bugs of the client for Go
+ * (node/frontend/pulsar/consumers/go_client.h). */
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
@@ -22,7 +23,7 @@ enum {
     SEEKS_MAX = 3,
     COLLIDING_ID = 1, /* Of the colliding producer and its request. The other producers use 0. */
 };
-enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, READER, ROLES };
+enum role { STREAM_PRODUCER, OWN_PRODUCER, CONSUMER, READER, GO_READER, GO_ABANDONED, ROLES };
 
 struct pending {
     uint64_t sequence_id;
@@ -54,6 +55,10 @@ struct client {
         int64_t offset;
         uint64_t until_ms;
     } waiting; /* The last message, which is not processed yet. */
+
+    int64_t prefetched[PERMITS]; /* The offsets in the queue of Go's reader. */
+    unsigned prefetched_count, unreturned_permits;
+    bool is_retired; /* It does not connect again. */
 };
 
 struct pulsar_clients {
@@ -75,6 +80,10 @@ static void send_command(struct client *c, Pulsar__Command__Type type, const voi
 static void disconnect(struct client *c)
 {
     client_socket_close(&c->socket);
+    if (c->prefetched_count > 1)
+        c->start = c->prefetched[1];
+    c->prefetched_count = c->unreturned_permits = 0;
+    c->is_retired |= c->role == GO_ABANDONED && c->is_ready;
     c->has_greeted = c->is_ready = c->is_seeking = c->waiting.is_set = false;
 }
 
@@ -192,13 +201,14 @@ static void subscribe(struct client *c)
     request.subscription = PULSAR_TEXT("s");
     Pulsar__MessageId start = PULSAR__MESSAGE_ID__INIT;
     start.ledger = c->ledger;
-    start.entry = 2 * (uint64_t)c->start + 1;
+    start.entry = c->ledger != 0 ? 2 * (uint64_t)c->start + 1 : UINT64_MAX;
     request.request_id = ++c->request_id;
     request.type = c->type;
     request.has_epoch = request.has_is_durable = true;
     request.epoch = c->epoch;
-    request.is_durable = c->role == CONSUMER;
-    request.start = c->role == READER && c->ledger != 0 ? &start : NULL;
+    request.is_durable = c->role == CONSUMER || c->role == GO_ABANDONED;
+    request.start = request.is_durable ? NULL : &start;
+    request.consumer_name = PULSAR_TEXT(c->role >= GO_READER ? "go" : "");
     request.has_starts_at_earliest = request.starts_at_earliest = true;
     send_command(c, PULSAR__COMMAND__TYPE__SUBSCRIBE, &request);
 }
@@ -301,6 +311,40 @@ static void on_delivery(struct client *c, const struct pulsar_frame *frame)
     }
 }
 
+/* ---- Go's reader ---- */
+
+static void count_permits(struct client *c, unsigned permits)
+{
+    if ((c->unreturned_permits += permits) < PERMITS / 2)
+        return;
+    grant(c, c->unreturned_permits);
+    c->unreturned_permits = 0;
+}
+
+static void prefetch(struct client *c, const struct pulsar_frame *frame)
+{
+    const Pulsar__MessageId *id = frame->command->delivery->id;
+    ASSERT(c->prefetched_count < PERMITS);
+    c->ledger = id->ledger;
+    c->prefetched[c->prefetched_count++] = (int64_t)id->entry / 2;
+    count_permits(c, frame->metadata->has_batch_size ? (unsigned)frame->metadata->batch_size - 1 : 0);
+}
+
+static void read_prefetched(struct client *c)
+{
+    struct message_history *h = c->all->history;
+    if (!h->has_ended && message_history_draw(h, 16) == 0) {
+        disconnect(c);
+        return;
+    }
+    if (c->prefetched[0] != c->processed_end)
+        message_history_fail(h, "Pulsar's reader for Go has got offset %" PRId64 " instead of %" PRId64,
+                             c->prefetched[0], c->processed_end);
+    c->start = c->processed_end = c->prefetched[0] + 1;
+    memmove(c->prefetched, c->prefetched + 1, --c->prefetched_count * sizeof c->prefetched[0]);
+    count_permits(c, 1);
+}
+
 /* ---- connections ---- */
 
 static void on_frame(struct client *c, const struct pulsar_frame *frame)
@@ -333,7 +377,10 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
         message_history_fail(c->all->history, "a Pulsar message was rejected: %s", command->send_error->text);
         break;
     case PULSAR__COMMAND__TYPE__DELIVERY:
-        on_delivery(c, frame);
+        if (c->role == GO_READER)
+            prefetch(c, frame);
+        else if (c->role != GO_ABANDONED)
+            on_delivery(c, frame);
         break;
     case PULSAR__COMMAND__TYPE__ERROR:
         if (c->role == STREAM_PRODUCER && command->error->request_id == COLLIDING_ID)
@@ -362,12 +409,13 @@ static void step(struct client *c)
     if (client_socket_is_lost(&c->socket) ||
         (c->has_greeted && !c->is_ready && now_ms - c->greeted_ms > REQUEST_TIMEOUT_MS))
         disconnect(c);
-    client_socket_connect_if_due(&c->socket);
+    if (!c->is_retired)
+        client_socket_connect_if_due(&c->socket);
     if (!c->socket.is_open)
         return;
     if (!c->has_greeted) {
         Pulsar__Connect connect = PULSAR__CONNECT__INIT;
-        connect.client_version = PULSAR_TEXT("simulator");
+        connect.client_version = PULSAR_TEXT(c->role >= GO_READER ? "Pulsar-Go-v0.20.0" : "simulator");
         connect.has_protocol_version = true;
         connect.protocol_version = 21;
         send_command(c, PULSAR__COMMAND__TYPE__CONNECT, &connect);
@@ -381,6 +429,8 @@ static void step(struct client *c)
         produce(c);
     if (now_ms >= c->waiting.until_ms)
         process_waiting(c);
+    if (c->prefetched_count > 0)
+        read_prefetched(c);
 }
 
 struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct env *env)
@@ -392,6 +442,8 @@ struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct e
         all->clients[role] =
             (struct client){.socket = {h, env, CLUSTER_PULSAR_PORT}, .all = all, .role = role};
     all->clients[CONSUMER].type = (Pulsar__Subscribe__Type)message_history_draw(h, 4);
+    all->clients[GO_ABANDONED].type = all->clients[CONSUMER].type;
+    all->clients[GO_ABANDONED].is_retired = h->history->pauses != NULL || message_history_draw(h, 4) != 0;
     return all;
 }
 

@@ -3,6 +3,8 @@
 #include "node/frontend/pulsar/consumers/consumers.h"
 
 #include "node/base/hash.h"
+#include "node/env/sabotage.h"
+#include "node/frontend/pulsar/consumers/go_client.h"
 #include "node/frontend/pulsar/message.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
@@ -39,10 +41,19 @@ struct consumer {
     bool is_durable, has_epoch, has_lost_start;
     uint64_t epoch, subscribe_request;
 
-    enum { OPENING, OPEN, FINISHING, ENDED } state;
+    enum { OPENING, OPEN, FINISHING, ABANDONED, ENDED } state;
     struct topic_consumer *source;
     unsigned calls;
-    struct list paused; /* Linked while it waits for the output. */
+    struct list paused;        /* Linked while it waits for the output. */
+    uint32_t advanced_permits; /* The client will return these, but has not granted them. */
+
+    struct {
+        struct go_guards guards;
+        struct go_pacer pacer;
+        int64_t last_offset; /* Of the last entry's last record. */
+        struct go_probe probe;
+        struct env_timer probe_timer;
+    } go;
 
     /* A reader's start or a seek's target, if it has a batch index. Only the client knows whether it wants
      * that message, so it gets the message under this id. */
@@ -59,7 +70,6 @@ struct consumer {
         struct env_timer wait;
         bool is_undecided; /* `end` is unknown until the first delivery. */
         struct pulsar_batch batch;
-        uint32_t advanced_permits;
         struct topic_call last_id; /* If `has_last_id`, its response waits for `end`. */
         bool has_last_id;
     } first;
@@ -87,6 +97,11 @@ static struct consumer *find_consumer(const struct pulsar_connection *c, uint64_
     return k;
 }
 
+static struct env *env_of(const struct consumer *k)
+{
+    return k->connection->base.server->env;
+}
+
 static void destroy(struct consumer *k)
 {
     if (k->source != NULL)
@@ -95,7 +110,8 @@ static void destroy(struct consumer *k)
     list_remove(&k->paused);
     fair_hold_close(&k->memory);
     pulsar_batch_clear(&k->first.batch);
-    env_timer_stop(k->connection->base.server->env, &k->first.wait);
+    env_timer_stop(env_of(k), &k->first.wait);
+    env_timer_stop(env_of(k), &k->go.probe_timer);
     free(k);
 }
 
@@ -135,7 +151,7 @@ static bool is_go_reader(const struct consumer *k)
 
 static bool is_ordered(const struct consumer *k)
 {
-    return types[k->type].sharing == SHARING_EXCLUSIVE || types[k->type].sharing == SHARING_FAILOVER;
+    return topic_sharing_is_ordered(types[k->type].sharing);
 }
 
 /* Returns the value of HEADER_PULSAR_BATCH, or 0. */
@@ -269,6 +285,83 @@ static void unsubscribe(struct consumer *k, uint64_t request_id, bool is_forced)
                                       .tag = PULSAR__COMMAND__TYPE__UNSUBSCRIBE});
 }
 
+/* ---- the guards of go_client.h ---- */
+
+static void send_padding(struct consumer *k, uint32_t count)
+{
+    Pulsar__MessageId id = pulsar_message_id(&k->topic, -1);
+    Pulsar__Delivery delivery = PULSAR__DELIVERY__INIT;
+    struct pulsar_batch batch = {0};
+    delivery.consumer_id = k->id;
+    delivery.id = &id;
+    pulsar_batch_pad(&batch, count);
+    if (count > 0)
+        pulsar_batch_send(&batch, k->connection, delivery);
+}
+
+/* Returns false if the batch is too large. */
+static bool send_paced(struct consumer *k, struct pulsar_batch *batch, Pulsar__Delivery delivery)
+{
+    pulsar_batch_pad(batch,
+                     go_pacer_pad(&k->go.pacer, (uint32_t)batch->size, pulsar_batch_padding_max(batch)));
+    if (!pulsar_batch_send(batch, k->connection, delivery))
+        return false;
+    send_padding(k, go_pacer_pad(&k->go.pacer, 0, UINT32_MAX));
+    return true;
+}
+
+/* The permits replace the acknowledgement, which the client omits for a padded entry. It may free the
+ * consumer. */
+static void pace(struct consumer *k, uint32_t permits)
+{
+    bool has_sent = k->go.pacer.outstanding > 0;
+    const char *fault = go_pacer_add_permits(&k->go.pacer, permits);
+    if (fault != NULL) {
+        dismiss(k, fault);
+        return;
+    }
+    send_padding(k, go_pacer_pad(&k->go.pacer, 0, UINT32_MAX));
+    if (k->go.pacer.outstanding > 0)
+        return;
+    if (has_sent) {
+        topic_consumer_acknowledge(k->source, k->go.last_offset, true);
+        topic_consumer_redeliver(k->source, 0, INT64_MAX); /* What on_deliver has held back. */
+    }
+    if (topic_consumer_credit(k->source) == 0)
+        topic_consumer_add_credit(k->source, 1);
+}
+
+/* The client is not told, because it would abandon its current consumer as well. If it was only slow, its
+ * permits arrive later, and it is disconnected then. */
+static bool end_abandoned(struct consumer *k)
+{
+    if (topic_consumer_call(k->source, &(struct topic_call){.kind = TOPIC_FINISH}) != 0)
+        return false;
+    k->calls++;
+    k->state = ABANDONED;
+    pulsar_note_rejection(
+        k->connection, PULSAR__CODE__CONSUMER_NOT_FOUND,
+        "a Go client no longer responds for one of its consumers, whose messages are delivered again");
+    return true;
+}
+
+static void on_probe_tick(struct env_timer *timer)
+{
+    struct consumer *k = container_of(timer, struct consumer, go.probe_timer);
+    if (k->state != OPEN)
+        return;
+    bool is_stalled = topic_consumer_unacknowledged(k->source) > 0 || topic_consumer_credit(k->source) == 0;
+    bool is_congested = connection_output_full(&k->connection->base) || k->connection->waits != 0;
+    enum go_probe_step step = is_congested ? GO_PROBE_WAIT : go_probe_tick(&k->go.probe, is_stalled);
+    if (step == GO_PROBE_ABANDONED && end_abandoned(k))
+        return;
+    if (step == GO_PROBE_SEND) {
+        k->advanced_permits += k->go.probe.padding;
+        send_padding(k, k->go.probe.padding);
+    }
+    env_timer_start(env_of(k), timer, GO_PROBE_TICK_MS * NS_PER_MS, on_probe_tick);
+}
+
 /* ---- the events of a topic consumer ---- */
 
 /* A reader names the batch of its seek again when it subscribes, and a subscription's consumer does not. */
@@ -307,6 +400,8 @@ static void on_opened(void *data)
         return;
     }
     follow_last_seek(k);
+    if (k->go.guards.probes && !env_sabotaged(env_of(k), SABOTAGE_PULSAR_ABANDONED_CONSUMER_STAYS))
+        env_timer_start(env_of(k), &k->go.probe_timer, GO_PROBE_TICK_MS * NS_PER_MS, on_probe_tick);
     k->state = OPEN;
     pulsar_send_success(k->connection, k->subscribe_request);
 }
@@ -321,6 +416,18 @@ static void reject_oversized(struct consumer *k, int64_t offset)
              "clients can receive; consume it with another protocol, or move the subscription past it",
              offset, k->topic.partition, k->topic.name);
     dismiss(k, text);
+}
+
+/* Returns false if the entry is too large. */
+static bool send_entry(struct consumer *k, const struct record *record, Pulsar__Delivery delivery)
+{
+    if (record != NULL && !delivery.id->has_batch_index && !k->go.guards.paces)
+        return pulsar_send_delivery(k->connection, &k->topic, &delivery, record);
+    struct pulsar_batch single = {0}, *batch = record != NULL ? &single : &k->first.batch;
+    if (record != NULL)
+        pulsar_batch_add(batch, &k->topic, record, (size_t)max_i64(delivery.id->batch_index, 0));
+    return k->go.guards.paces ? send_paced(k, batch, delivery)
+                              : pulsar_batch_send(batch, k->connection, delivery);
 }
 
 /* Sends the record, or without one the first batch. Returns false if that has ended the consumer. */
@@ -340,8 +447,7 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
     delivery.redelivery_count = redeliveries;
     delivery.has_epoch = k->has_epoch;
     delivery.epoch = k->epoch;
-    if (record != NULL ? !pulsar_send_delivery(c, &k->topic, &delivery, record)
-                       : !pulsar_batch_send(&k->first.batch, c, delivery)) {
+    if (!send_entry(k, record, delivery)) {
         reject_oversized(k, offset);
         return false;
     }
@@ -361,8 +467,8 @@ static void find_first_batch(struct consumer *k, const struct record *record)
     if (size > 0 && (index == 0 || (index > 0 && is_ordered(k))) &&
         index <= PULSAR_BATCH_MESSAGES_MAX - size) {
         k->first.end = record->offset + size;
-        k->first.advanced_permits = (uint32_t)size - 1;
-        topic_consumer_add_credit(k->source, k->first.advanced_permits);
+        k->advanced_permits += (uint32_t)size - 1;
+        topic_consumer_add_credit(k->source, (uint32_t)size - 1);
     }
     if (k->first.has_last_id)
         send_last_id(k, &k->first.last_id);
@@ -387,6 +493,9 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
     bool continues = is_ordered(k) ? index >= batch->size : index == batch->size;
     if (batch->records > 0 && !continues && !deliver(k, NULL, 0))
         return;
+    if (k->go.pacer.outstanding > 0) /* Compaction has left the first batch with spare credit. */
+        return;
+    k->go.last_offset = record->offset;
     if (is_in_first(k, record->offset) && k->first.is_sent && !is_ordered(k)) { /* They return one by one. */
         k->first.end = k->first.offset;
         k->first.is_sent = false;
@@ -399,8 +508,7 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
     if (record->offset + 1 == k->first.end || batch->items.size > PULSAR_DELIVERY_MAX_BYTES)
         deliver(k, NULL, 0);
     else if (k->is_durable)
-        env_timer_start(k->connection->base.server->env, &k->first.wait, FIRST_WAIT_MS * NS_PER_MS,
-                        on_first_waited);
+        env_timer_start(env_of(k), &k->first.wait, FIRST_WAIT_MS * NS_PER_MS, on_first_waited);
 }
 
 /* The client keeps the last id, so that must be the id under which the message will arrive. */
@@ -451,6 +559,10 @@ static void on_completed(void *data, const struct topic_call *call, int status, 
 {
     struct consumer *k = data;
     k->calls--;
+    if (call->tag == 0) { /* It is from end_abandoned. */
+        tidy(k);
+        return;
+    }
     if (status == 0)
         complete_call(k, call);
     else
@@ -465,6 +577,11 @@ static void on_ended(void *data, int status, const char *message)
     struct consumer *k = data;
     if (status == ERR_EXCLUSIVE_CONSUMER)
         message = "the subscription has an exclusive consumer, or consumers of another type";
+    if (status == ERR_CONFLICT && k->go.guards.ends_after_seek) {
+        status = ERR_UNSUPPORTED;
+        message = "after a seek to a message id, Go's client loses messages when it reconnects; create the "
+                  "consumer again, which continues with the unacknowledged messages";
+    }
     /* The subscription may have been deleted or moved meanwhile, which the next attempt survives. */
     bool is_passing = status == ERR_UNKNOWN_QUEUE || status == ERR_LEASE_LOST;
     if (k->state == OPENING)
@@ -521,7 +638,10 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                       const struct pulsar_topic *topic)
 {
     struct consumer *before = find_consumer(c, s->consumer_id);
-    const char *rejection = check_subscribe(s);
+    struct go_guards guards;
+    const char *rejection = go_choose_guards(c, s, &guards);
+    if (rejection == NULL)
+        rejection = check_subscribe(s);
     bool is_same = before != NULL && before->topic.partition == topic->partition &&
                    strcmp(before->topic.name, topic->name) == 0 &&
                    before->is_durable == (s->is_durable != 0) &&
@@ -562,6 +682,7 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                            .has_epoch = s->has_epoch,
                            .epoch = s->epoch,
                            .subscribe_request = s->request_id,
+                           .go.guards = guards,
                            .start.offset = -1};
     list_init(&k->paused);
     snprintf(k->subscription, sizeof k->subscription, "%s", s->subscription);
@@ -573,6 +694,7 @@ void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *s,
                                              /* A seek must not apply to another ledger. */
                                              .reader_id = s->consumer_id + topic->ledger,
                                              .request_id = s->request_id,
+                                             .opens_once_after_seek = guards.ends_after_seek,
                                              .partition = topic->partition,
                                              .sharing = types[s->type].sharing,
                                              .priority = s->priority_level > 0 ? -s->priority_level : 0,
@@ -665,6 +787,8 @@ static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
 {
     struct consumer *k = find_consumer(c, ack->consumer_id);
     Pulsar__Code code = PULSAR__CODE__NOT_READY;
+    if (k != NULL && k->go.probe.ticks > 0) /* An earlier one may precede the second subscribe. */
+        env_timer_stop(env_of(k), &k->go.probe_timer);
     const char *rejection = k != NULL ? acknowledge_ids(k, ack, &code) : "the consumer is not connected";
     if (rejection != NULL)
         pulsar_note_rejection(c, code, rejection);
@@ -684,6 +808,11 @@ static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
 static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
 {
     k->connection->frontend->counters[PULSAR_REDELIVERY_REQUESTS]++;
+    if (k->go.guards.paces && k->state == OPEN) { /* Its acknowledgements are unknown. */
+        dismiss(k, "after a seek to a message id, a non-durable Go consumer cannot get messages again; use a "
+                   "durable subscription");
+        return;
+    }
     if (command->has_epoch && k->has_epoch && command->epoch > k->epoch)
         k->epoch = command->epoch;
     if (command->n_ids == 0 || command->n_ids > IDS_MAX || is_ordered(k)) {
@@ -703,10 +832,27 @@ static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
 
 /* ---- other commands ---- */
 
+/* It may free the consumer. */
 static void add_permits(struct consumer *k, uint32_t permits)
 {
-    uint32_t repaid = (uint32_t)min_u64(permits, k->first.advanced_permits);
-    k->first.advanced_permits -= repaid;
+    if (k->state == ABANDONED) {
+        disconnect(k);
+        tidy(k);
+        return;
+    }
+    /* These permits are for a replaced consumer, and the client would drop a message that they bring. */
+    if (k->state != OPEN && pulsar_is_go_client(k->connection))
+        return;
+    if (k->go.pacer.threshold == 0 &&
+        (permits <= 1 || env_sabotaged(env_of(k), SABOTAGE_PULSAR_READER_UNPACED)))
+        k->go.guards.paces = false; /* The client prefetches nothing. */
+    if (k->go.guards.paces) {
+        pace(k, permits);
+        return;
+    }
+    go_probe_add_permits(&k->go.probe, permits);
+    uint32_t repaid = (uint32_t)min_u64(permits, k->advanced_permits);
+    k->advanced_permits -= repaid;
     topic_consumer_add_credit(k->source, permits - repaid);
 }
 

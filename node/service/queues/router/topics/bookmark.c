@@ -1,5 +1,6 @@
-/* A bookmark carries a client's seek to its next subscribe, which may reach any node, through the cluster
- * metadata (node/cluster/metadata/queues/bookmarks.h).
+/* A bookmark carries a client's seek, or a reader's start at the end or at an age, to its next subscribe.
+ * That may reach any node, so the bookmark is in the cluster metadata
+ * (node/cluster/metadata/queues/bookmarks.h).
  *
  * The client sends the same start with each subscribe until it has read a message, so the bookmark stays
  * until the client shows progress. The first subscribe *takes* it, and from then on it applies only to that
@@ -55,8 +56,9 @@ static void on_stored(struct cluster_op *op)
     b->is_storing = false;
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->message, sizeof op->message,
-                 "the metadata is full, or too many consumers have read nothing since their seek (limits: %d "
-                 "per user, %d in all); close some, and seek again",
+                 "the metadata is full, or too many consumers have read nothing since their start or seek "
+                 "(limits: %d "
+                 "per user, %d in all); close some, and try again",
                  USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
@@ -96,6 +98,25 @@ void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const stru
     store(b, c, 0, DISCONNECTED_MS);
 }
 
+bool bookmark_is_in_use(const struct topic_consumer *c)
+{
+    const Flotilla__Bookmark *stored = find_stored(c);
+    return stored != NULL &&
+           stored->expires_ms - cluster_time_ms(cluster_of(c)) > (stored->is_taken ? 2 * DISCONNECTED_MS : 0);
+}
+
+void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb)
+{
+    struct bookmark *b = &c->bookmark;
+    b->cb = cb;
+    b->record.is_taken = true;
+    b->record.offset = offset;
+    b->record.batch_offset = -1;
+    b->record.request_id = c->options.request_id + 1; /* A restarted application may repeat this request. */
+    b->record.version = new_version(c);
+    store(b, c, 0, CONNECTED_MS);
+}
+
 /* Returns false for a subscribe that the client has abandoned before the seek, and for that of a restarted
  * application with the same names. Clients number their requests from 0 or from a random start. */
 static bool follows_seek(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
@@ -113,6 +134,7 @@ static void on_caught_up(struct cluster_op *op)
         return;
     }
     bool has_same_start = stored->start == b->record.start && stored->start_at == b->record.start_at;
+    b->was_taken = stored->is_taken;
     b->record.is_taken =
         !stored->is_taken ||
         (has_same_start && !env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_SEEK_FORGOTTEN));

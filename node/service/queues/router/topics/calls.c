@@ -104,8 +104,11 @@ static void on_bookmarked(struct bookmark *b, int status)
 static void on_sought(struct inspect_req *req, int status)
 {
     struct call *call = container_of(req, struct call, inspection);
-    /* The queue has the position, so a bookmark only reports a batch, or replaces one that did. */
-    if (status == 0 && (call->public.batch_offset >= 0 || call->consumer->bookmark.record.is_taken))
+    const struct topic_consumer *c = call->consumer;
+    /* The queue has the position, so a bookmark only reports a batch, limits reconnects, or replaces another.
+     */
+    bool limits_reconnects = c->options.opens_once_after_seek && !call->public.is_time;
+    if (status == 0 && (call->public.batch_offset >= 0 || limits_reconnects || c->bookmark.record.is_taken))
         bookmark_put(&call->bookmark, call->consumer, &call->public, on_bookmarked);
     else
         complete(call, status, req->message);
@@ -126,9 +129,35 @@ static void on_target_located(struct partition_query *query, int status)
         complete(call, status, NULL);
 }
 
-static void seek(struct call *call)
+static void locate_target(struct call *call)
 {
     locate(call, call->public.is_time ? call->public.position : LOCATE_END, on_target_located);
+}
+
+static void on_batch_start_read(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    if (status == ERR_NOT_FOUND)
+        complete(call, status,
+                 "the id names a producer's batch whose first message is deleted; seek to a "
+                 "consumer's id, to a time, or to the earliest message");
+    else if (status != 0 && status != ERR_TOO_LARGE)
+        complete(call, status, NULL);
+    else
+        locate_target(call);
+}
+
+/* A shared consumer cannot tell a batch's deleted records from those that others have got, so it would
+ * deliver the rest from before the client's target. */
+static void seek(struct call *call)
+{
+    const struct topic_consumer *c = call->consumer;
+    if (topic_sharing_is_ordered(c->options.sharing) || call->public.position != call->public.batch_offset) {
+        locate_target(call);
+        return;
+    }
+    call->query = (struct partition_query){.topic = c->options.topic, .partition = c->options.partition};
+    partition_query_read(&c->session, &call->query, call->public.position, on_batch_start_read);
 }
 
 /* The call for another partition may have deleted the queue. */

@@ -17,11 +17,6 @@
 /* Beyond this, a reader remembers its acknowledgements less exactly, and a redelivery may repeat some. */
 enum { READER_RANGES_MAX = 4096 };
 
-static bool is_ordered(enum topic_sharing sharing)
-{
-    return sharing == SHARING_EXCLUSIVE || sharing == SHARING_FAILOVER;
-}
-
 static struct lease_range range_at(int64_t offset)
 {
     return (struct lease_range){.first = offset, .count = 1};
@@ -73,12 +68,13 @@ static void on_rejected(struct env_task *task)
 static void create(const struct creation *arguments, const struct topic_consumer_options *o)
 {
     struct creation *n = memory_dup(arguments, sizeof *n);
-    const struct queue_setting settings[] = {
-        {"topic", n->topic},
-        {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
-        {"max-attempts", "none"},
-        {"backoff-on", "none"},
-        {SUBSCRIPTION_LABEL, is_ordered(o->sharing) ? SUBSCRIPTION_ORDERED : SUBSCRIPTION_SHARED}};
+    const struct queue_setting settings[] = {{"topic", n->topic},
+                                             {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
+                                             {"max-attempts", "none"},
+                                             {"backoff-on", "none"},
+                                             {SUBSCRIPTION_LABEL, topic_sharing_is_ordered(o->sharing)
+                                                                      ? SUBSCRIPTION_ORDERED
+                                                                      : SUBSCRIPTION_SHARED}};
     _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
     memcpy(n->settings, settings, sizeof settings);
     snprintf(n->topic, sizeof n->topic, "%s", o->topic);
@@ -111,11 +107,27 @@ void topic_subscription_create(const struct session *session, const char *topic,
 
 /* ---- the events of receivers and readers ---- */
 
+static void on_bookmark_taken(struct bookmark *b, int status);
+
+/* Such a start would be at a later offset after a reconnect. */
+static bool has_moving_start(const struct topic_consumer *c)
+{
+    return c->reader != NULL && c->options.start != STREAM_START_OFFSET && !c->bookmark.record.is_taken;
+}
+
 static void on_opened(void *data)
 {
     struct topic_consumer *c = data;
     if (c->is_opened) /* A redelivery reopens the reader. */
         return;
+    if (has_moving_start(c) && !bookmark_is_in_use(c)) {
+        int64_t offset = stream_reader_offset(c->reader);
+        stream_reader_close(c->reader);
+        c->reader = NULL;
+        c->references++;
+        bookmark_put_start(c, offset, on_bookmark_taken);
+        return;
+    }
     c->is_opened = true;
     c->options.opened(c->options.data);
 }
@@ -148,7 +160,7 @@ static void on_lease_lost(void *data, struct message_ref ref, int cause)
     (void)cause;
     if (ref.delivery == 0)
         c->has_undelivered_ack = true;
-    else if (is_ordered(c->options.sharing))
+    else if (topic_sharing_is_ordered(c->options.sharing))
         on_ended(c, ERR_LEASE_LOST, "the consumer has lost its messages; subscribe again");
     else
         receiver_settle(c->receiver, ref, OUTCOME_RELEASE, 0, NULL);
@@ -172,7 +184,7 @@ static void note_order(struct topic_consumer *c, int64_t offset, bool is_delayed
 static void on_delivery(void *data, const struct delivery *d)
 {
     struct topic_consumer *c = data;
-    bool ordered = is_ordered(c->options.sharing);
+    bool ordered = topic_sharing_is_ordered(c->options.sharing);
     int64_t due_ms;
     bool is_delayed = ordered != c->ignores_delays &&
                       message_header_number(message_header(&d->record, HEADER_DUE), &due_ms);
@@ -251,7 +263,7 @@ static void open_receiver(struct topic_consumer *c)
         .is_consumer = true,
         .is_exclusive = o->sharing == SHARING_EXCLUSIVE,
         /* The next exclusive consumer must also wait until the messages of its predecessor have returned. */
-        .is_failover = is_ordered(o->sharing),
+        .is_failover = topic_sharing_is_ordered(o->sharing),
         .affinity = o->sharing == SHARING_BY_KEY ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_NONE,
         .is_topic_consumer = true,
         .has_credit = true,
@@ -280,6 +292,8 @@ static void on_bookmark_taken(struct bookmark *b, int status)
         bookmark_release(c, true);
     else if (status != 0)
         on_ended(c, status, b->op.message);
+    else if (seek->is_taken && b->was_taken && o->opens_once_after_seek)
+        on_ended(c, ERR_CONFLICT, "the consumer has been opened since its seek; create a new one");
     else if (o->subscription != NULL)
         open_receiver(c);
     else
@@ -418,13 +432,13 @@ static uint64_t acknowledge_held(struct topic_consumer *c, int64_t first, int64_
 
 int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is_cumulative)
 {
-    if (is_cumulative && !is_ordered(c->options.sharing))
+    if (is_cumulative && !topic_sharing_is_ordered(c->options.sharing))
         return ERR_UNSUPPORTED;
     if (c->receiver == NULL && c->reader == NULL)
         return ERR_OVERLOADED;
     if (offset < 0)
         return 0;
-    if (c->is_opened && (c->receiver != NULL || c->delivered_end > 0))
+    if (c->is_opened && !c->options.opens_once_after_seek && (c->receiver != NULL || c->delivered_end > 0))
         bookmark_release(c, false);
     offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
     int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
@@ -461,7 +475,7 @@ void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t e
     if (c->reader != NULL && c->marked.size > 0) {
         stream_reader_close(c->reader);
         open_reader(c, STREAM_START_OFFSET, c->marked.ranges[0].first);
-    } else if (c->receiver != NULL && is_ordered(c->options.sharing)) {
+    } else if (c->receiver != NULL && topic_sharing_is_ordered(c->options.sharing)) {
         lease_set_clear(&c->marked);
         c->delivered_end = c->dropped_end;
         receiver_rewind(c->receiver);

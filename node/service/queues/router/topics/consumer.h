@@ -18,6 +18,7 @@ struct bookmark {
     struct cluster_op op;
     bookmark_cb cb;
     bool is_storing;
+    bool was_taken; /* By an earlier subscribe. */
 };
 
 struct topic_consumer {
@@ -55,10 +56,14 @@ void topic_calls_cancel(struct topic_consumer *c);
 
 /* Needs `options.reader_name`, which the consumer does not keep. */
 void bookmark_init(struct topic_consumer *c);
-/* These two call back exactly once. Taking sets `record.is_taken` if a bookmark applies, and may call
+/* Returns true if a consumer with the same names relies on the bookmark. This one may then come from a
+ * subscribe that the client has given up on. */
+bool bookmark_is_in_use(const struct topic_consumer *c);
+/* These three call back exactly once. Taking sets `record.is_taken` if a bookmark applies, and may call
  * back immediately for a subscription. */
 void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
                   bookmark_cb cb);
+void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb);
 void bookmark_take(struct topic_consumer *c, bookmark_cb cb);
 /* Deletes the consumer's bookmark, if any, or lets it expire if a reconnect still needs it. */
 void bookmark_release(struct topic_consumer *c, bool is_needed);

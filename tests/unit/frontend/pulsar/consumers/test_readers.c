@@ -1,5 +1,4 @@
 /* Tests Pulsar's readers. */
-#include "node/service/admin/admin.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 
@@ -77,54 +76,6 @@ static void test_empty_value_in_a_compacted_topic_is_a_tombstone(void **state)
         expect_delivery(&clients[i], 0);
         assert_int_equal(clients[i].frame.metadata->value_is_null, i == 0);
     }
-}
-
-static void connect_as_go(void)
-{
-    pulsar_client_close(a);
-    pulsar_client_connect(a, local_nodes_env(cluster, leader), PULSAR_TEST_PORT, NULL);
-    Pulsar__Connect connect = PULSAR__CONNECT__INIT;
-    connect.client_version = PULSAR_TEXT("Pulsar-Go-v0.20.0");
-    connect.has_protocol_version = true;
-    connect.protocol_version = 20;
-    assert_non_null(call(a, TYPE(CONNECT), &connect)->connected);
-}
-
-static void test_go_reader_gets_the_batch_at_its_start_as_one_entry(void **state)
-{
-    (void)state;
-    open_producer(b, "t");
-    send_empty(b, 3);
-    connect_as_go();
-    Pulsar__MessageId id = batch_at(0);
-    subscribe(a, reader_at(&id), 0);
-    pulsar_client_send(a, TYPE(LAST_ID), &(Pulsar__ConsumerRequest)PULSAR__CONSUMER_REQUEST__INIT);
-    expect_silence(a);
-    flow(a, 1);
-    assert_int_equal(receive(a)->last_id_response->last->batch_index, 2);
-    assert_int_equal(expect_batch(a, 0)->ack_set[0], 7);
-    assert_int_equal(a->frame.metadata->batch_size, 3);
-    send_empty(b, 2);
-    flow(a, 3); /* The batch has taken two of them in advance. */
-    EXPECT(a, 3);
-    assert_int_equal(last_id(a)->last->entry, ENTRY(4));
-
-    id.has_batch_index = true;
-    id.batch_index = 1;
-    seek(a, &id, 0);
-    id = batch_at(0);
-    subscribe(a, reader_at(&id), 10);
-    expect_batch(a, 0);
-    EXPECT(a, 3, 4);
-    seek(a, NULL, INT64_MAX);
-    subscribe(a, reader_at(&id), 10);
-    assert_int_equal(last_id(a)->last->entry, ENTRY(4)); /* No delivery will come. */
-    send_empty(b, 2);
-    EXPECT(a, 5, 6);
-    Pulsar__Subscribe other = reader_at(&id);
-    other.consumer_name = PULSAR_TEXT("other");
-    subscribe(b, other, 10);
-    EXPECT(b, 0, 1, 2, 3, 4, 5, 6);
 }
 
 static void reconnect(struct pulsar_client *c)
@@ -213,35 +164,39 @@ static void test_late_seek_does_not_move_a_reader_that_has_read_on(void **state)
     EXPECT(a, 1, 2);
 }
 
-static void on_trimmed(struct admin_req *req, int status)
+static void test_start_at_the_end_survives_the_node_and_a_late_subscribe(void **state)
 {
-    assert_int_equal(status, 0);
-    req->data = req;
+    (void)state;
+    Pulsar__MessageId latest = id_of(INT64_MAX);
+    Pulsar__Subscribe s = reader_at(&latest), given_up = s;
+    publish(1);
+    s.request_id++;
+    subscribe(b, s, 10);
+    pulsar_client_close(b);
+    local_nodes_kill_node(cluster, (leader + 2) % 3);
+    publish(2);
+    subscribe(a, given_up, 0);
+    reconnect(b);
+    s.request_id++;
+    subscribe(b, s, 10);
+    EXPECT(b, 1, 2);
 }
 
-static void test_go_reader_gets_a_batch_without_its_first_record_as_one_entry(void **state)
+static void test_restarted_application_starts_at_the_new_end(void **state)
 {
-    uint8_t topic_id[16];
-    struct admin_req req = {0};
     (void)state;
-    local_nodes_connect(cluster, 0, &admin);
-    create_configured_topic(&admin, "table", 1, 3, "'cleanup.policy': 'delete'", topic_id);
-    struct visitor at_leader;
-    visitor_init(&at_leader, cluster, find_leader(&admin, "table", 0, 0) - 1, NULL);
-    client_close(&admin);
-    open_producer(b, "table");
-    send_empty(b, 4);
-    Pulsar__MessageId id = *b->frame.command->send_receipt->id;
-    struct record_deletion deletion = {.offset = 1};
-    admin_delete_records(&at_leader.session, &req, "table", &deletion, 1, on_trimmed);
-    AWAIT(req.data != NULL);
-    assert_int_equal(deletion.status, 0);
-    connect_as_go();
-    Pulsar__Subscribe s = reader_at(&id);
-    s.topic = PULSAR_TEXT("table");
+    Pulsar__MessageId latest = id_of(INT64_MAX);
+    Pulsar__Subscribe s = reader_at(&latest);
+    for (unsigned i = 0; i < 2; i++) {
+        subscribe(a, s, 10);
+        expect_silence(a);
+        reconnect(a);
+        publish(1);
+        expect_silence(a);
+    }
+    s.request_id++;
     subscribe(a, s, 10);
-    assert_int_equal(expect_batch(a, 0)->ack_set[0], 14);
-    assert_int_equal(last_id(a)->last->batch_index, 3);
+    EXPECT(a, 1);
 }
 
 int main(void)
@@ -251,12 +206,12 @@ int main(void)
         TEST(test_reader_keeps_its_seek_and_the_id_of_a_batch),
         TEST(test_last_id_skips_markers_and_aborted_records),
         TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
-        TEST(test_go_reader_gets_the_batch_at_its_start_as_one_entry),
         TEST(test_seek_of_an_idle_reader_survives_its_node),
         TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application),
         TEST(test_late_seek_does_not_move_a_reader_that_has_read_on),
         TEST(test_seek_lasts_until_the_reader_shows_progress),
-        TEST(test_go_reader_gets_a_batch_without_its_first_record_as_one_entry),
+        TEST(test_start_at_the_end_survives_the_node_and_a_late_subscribe),
+        TEST(test_restarted_application_starts_at_the_new_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
