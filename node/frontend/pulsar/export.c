@@ -126,8 +126,9 @@ static const unsigned char empty_item[] = {0, 0, 0, 2, 3 << 3, 0};
 void pulsar_batch_pad(struct pulsar_batch *batch, size_t count)
 {
     batch->size += count;
+    unsigned char *out = count > 0 ? bytes_extend(&batch->items, count * sizeof empty_item) : NULL;
     for (size_t i = 0; i < count; i++)
-        memcpy(bytes_extend(&batch->items, sizeof empty_item), empty_item, sizeof empty_item);
+        memcpy(out + i * sizeof empty_item, empty_item, sizeof empty_item);
 }
 
 uint32_t pulsar_batch_padding_max(const struct pulsar_batch *batch)

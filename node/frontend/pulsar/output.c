@@ -57,6 +57,12 @@ bool pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type
     return true;
 }
 
+uint64_t pulsar_send_ping(struct pulsar_connection *c)
+{
+    pulsar_send(c, PULSAR__COMMAND__TYPE__PING, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
+    return ++c->pings;
+}
+
 void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id)
 {
     Pulsar__Success success = PULSAR__SUCCESS__INIT;

@@ -97,7 +97,7 @@ static void on_keep_alive(struct env_timer *timer)
         return;
     }
     if (c->base.state == CONNECTION_OPEN)
-        pulsar_send(c, PULSAR__COMMAND__TYPE__PING, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
+        pulsar_send_ping(c);
     env_timer_start(c->base.server->env, timer, PULSAR_KEEP_ALIVE_MS * NS_PER_MS, on_keep_alive);
 }
 
@@ -160,6 +160,7 @@ static void execute(struct pulsar_connection *c, const Pulsar__Command *command,
         pulsar_send(c, PULSAR__COMMAND__TYPE__PONG, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
         break;
     case PULSAR__COMMAND__TYPE__PONG:
+        c->pongs++;
         break;
     case PULSAR__COMMAND__TYPE__NEW_TRANSACTION:
     case PULSAR__COMMAND__TYPE__COORDINATOR_CONNECT:

@@ -43,6 +43,7 @@ struct pulsar_connection {
     struct discovery metadata_wait;
     struct env_timer keep_alive, refresh;
     unsigned silent_intervals;
+    uint64_t pings, pongs; /* Sent and received by the node. */
     bool refreshes_login;
     uint64_t lineage; /* The backup_state_lineage on which its producers and consumers rely. */
 };
@@ -90,6 +91,8 @@ void pulsar_send(struct pulsar_connection *c, Pulsar__Command__Type type, const 
 /* Works like pulsar_send for a command with a payload. Returns false if it is too large for clients. */
 bool pulsar_send_payload(struct pulsar_connection *c, Pulsar__Command__Type type, const void *body,
                          const Pulsar__Metadata *metadata, const void *payload, size_t size);
+/* Returns the value of `pongs` that shows that the client has read all earlier output. */
+uint64_t pulsar_send_ping(struct pulsar_connection *c);
 void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id);
 /* Counts and logs a rejection, which the caller sends. */
 void pulsar_note_rejection(struct pulsar_connection *c, Pulsar__Code code, const char *text);

@@ -381,6 +381,9 @@ var features = map[string]func(test){
 		remote, network := t.behindNetwork()
 		consumer := remote.consumer(pulsar.ConsumerOptions{Type: pulsar.Failover, ReceiverQueueSize: 10})
 		network.outage(func() { network.cutSubscribe.Store(true) })
+		for ; network.cutSubscribe.Load(); time.Sleep(time.Second) {
+			ok(t.ctx.Err())
+		}
 		t.send(single, 0, 30)
 		for seen := map[string]bool{}; len(seen) < 30; {
 			m := t.receive(consumer, 1)[0]

@@ -367,6 +367,9 @@ static void on_frame(struct client *c, const struct pulsar_frame *frame)
     case PULSAR__COMMAND__TYPE__PRODUCER_SUCCESS:
         on_producer_opened(c, command->producer_success);
         break;
+    case PULSAR__COMMAND__TYPE__PING:
+        send_command(c, PULSAR__COMMAND__TYPE__PONG, &(Pulsar__Empty)PULSAR__EMPTY__INIT);
+        break;
     case PULSAR__COMMAND__TYPE__SUCCESS:
         on_success(c);
         break;

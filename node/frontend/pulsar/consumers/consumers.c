@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 enum {
+    NO_COMMAND = 0,         /* The tag of a call that gets no response. */
     CONSUMER_BYTES = 4096,  /* The memory of a consumer, without its receiver or reader. */
     IDS_MAX = 65536,        /* In one command. A consumer has no more unacknowledged messages. */
     FIRST_WAIT_MS = 1000,   /* For the rest of a batch, which other consumers may have got. */
@@ -52,6 +53,7 @@ struct consumer {
         struct go_pacer pacer;
         int64_t last_offset; /* Of the last entry's last record. */
         struct go_probe probe;
+        uint64_t probe_ping;
         struct env_timer probe_timer;
     } go;
 
@@ -299,17 +301,6 @@ static void send_padding(struct consumer *k, uint32_t count)
         pulsar_batch_send(&batch, k->connection, delivery);
 }
 
-/* Returns false if the batch is too large. */
-static bool send_paced(struct consumer *k, struct pulsar_batch *batch, Pulsar__Delivery delivery)
-{
-    pulsar_batch_pad(batch,
-                     go_pacer_pad(&k->go.pacer, (uint32_t)batch->size, pulsar_batch_padding_max(batch)));
-    if (!pulsar_batch_send(batch, k->connection, delivery))
-        return false;
-    send_padding(k, go_pacer_pad(&k->go.pacer, 0, UINT32_MAX));
-    return true;
-}
-
 /* The permits replace the acknowledgement, which the client omits for a padded entry. It may free the
  * consumer. */
 static void pace(struct consumer *k, uint32_t permits)
@@ -335,7 +326,7 @@ static void pace(struct consumer *k, uint32_t permits)
  * permits arrive later, and it is disconnected then. */
 static bool end_abandoned(struct consumer *k)
 {
-    if (topic_consumer_call(k->source, &(struct topic_call){.kind = TOPIC_FINISH}) != 0)
+    if (topic_consumer_call(k->source, &(struct topic_call){TOPIC_FINISH, .tag = NO_COMMAND}) != 0)
         return false;
     k->calls++;
     k->state = ABANDONED;
@@ -351,13 +342,15 @@ static void on_probe_tick(struct env_timer *timer)
     if (k->state != OPEN)
         return;
     bool is_stalled = topic_consumer_unacknowledged(k->source) > 0 || topic_consumer_credit(k->source) == 0;
-    bool is_congested = connection_output_full(&k->connection->base) || k->connection->waits != 0;
-    enum go_probe_step step = is_congested ? GO_PROBE_WAIT : go_probe_tick(&k->go.probe, is_stalled);
+    const struct pulsar_connection *c = k->connection;
+    bool is_behind = c->pongs < k->go.probe_ping || c->base.paused || connection_output_full(&c->base);
+    enum go_probe_step step = is_behind ? GO_PROBE_WAIT : go_probe_tick(&k->go.probe, is_stalled);
     if (step == GO_PROBE_ABANDONED && end_abandoned(k))
         return;
     if (step == GO_PROBE_SEND) {
         k->advanced_permits += k->go.probe.padding;
         send_padding(k, k->go.probe.padding);
+        k->go.probe_ping = pulsar_send_ping(k->connection);
     }
     env_timer_start(env_of(k), timer, GO_PROBE_TICK_MS * NS_PER_MS, on_probe_tick);
 }
@@ -370,6 +363,7 @@ static void follow_last_seek(struct consumer *k)
     int64_t position, batch;
     if (!topic_consumer_last_seek(k->source, &position, &batch))
         return;
+    k->go.guards.probes &= !k->go.guards.ends_after_seek; /* A second subscribe is rejected anyway. */
     if (!k->is_durable) {
         k->first.is_undecided &= position == k->first.offset;
     } else if (position == batch) {
@@ -418,16 +412,28 @@ static void reject_oversized(struct consumer *k, int64_t offset)
     dismiss(k, text);
 }
 
-/* Returns false if the entry is too large. */
-static bool send_entry(struct consumer *k, const struct record *record, Pulsar__Delivery delivery)
+/* Sends the record as a batch, or without one the first batch. Returns false if that has ended the consumer.
+ */
+static bool send_batch(struct consumer *k, const struct record *record, Pulsar__Delivery delivery)
 {
-    if (record != NULL && !delivery.id->has_batch_index && !k->go.guards.paces)
-        return pulsar_send_delivery(k->connection, &k->topic, &delivery, record);
-    struct pulsar_batch single = {0}, *batch = record != NULL ? &single : &k->first.batch;
+    struct pulsar_batch *batch = &k->first.batch; /* It is empty before any other entry. */
     if (record != NULL)
         pulsar_batch_add(batch, &k->topic, record, (size_t)max_i64(delivery.id->batch_index, 0));
-    return k->go.guards.paces ? send_paced(k, batch, delivery)
-                              : pulsar_batch_send(batch, k->connection, delivery);
+    if (k->go.guards.paces) {
+        pulsar_batch_pad(batch,
+                         go_pacer_pad(&k->go.pacer, (uint32_t)batch->size, pulsar_batch_padding_max(batch)));
+        const char *fault = go_pacer_check_entry(&k->go.pacer, k->connection);
+        if (fault != NULL) {
+            dismiss(k, fault);
+            return false;
+        }
+    }
+    if (!pulsar_batch_send(batch, k->connection, delivery)) {
+        reject_oversized(k, record != NULL ? record->offset : k->first.offset);
+        return false;
+    }
+    send_padding(k, go_pacer_pad(&k->go.pacer, 0, UINT32_MAX));
+    return true;
 }
 
 /* Sends the record, or without one the first batch. Returns false if that has ended the consumer. */
@@ -447,7 +453,10 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
     delivery.redelivery_count = redeliveries;
     delivery.has_epoch = k->has_epoch;
     delivery.epoch = k->epoch;
-    if (!send_entry(k, record, delivery)) {
+    if (record == NULL || id.has_batch_index || k->go.guards.paces) {
+        if (!send_batch(k, record, delivery))
+            return false;
+    } else if (!pulsar_send_delivery(c, &k->topic, &delivery, record)) {
         reject_oversized(k, offset);
         return false;
     }
@@ -559,7 +568,7 @@ static void on_completed(void *data, const struct topic_call *call, int status, 
 {
     struct consumer *k = data;
     k->calls--;
-    if (call->tag == 0) { /* It is from end_abandoned. */
+    if (call->tag == NO_COMMAND) {
         tidy(k);
         return;
     }

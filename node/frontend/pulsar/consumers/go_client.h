@@ -38,6 +38,8 @@ const char *go_pacer_add_permits(struct go_pacer *p, uint32_t permits);
 /* Counts `items` as sent. Returns, and also counts, the padding after which the client will return all
  * permits, but at most `max`. */
 uint32_t go_pacer_pad(struct go_pacer *p, uint32_t items, uint32_t max);
+/* Returns NULL, or a static reason why the entry that was just counted must not be sent. */
+const char *go_pacer_check_entry(const struct go_pacer *p, const struct pulsar_connection *c);
 
 enum go_probe_step { GO_PROBE_WAIT, GO_PROBE_SEND, GO_PROBE_ABANDONED };
 
@@ -45,13 +47,14 @@ enum go_probe_step { GO_PROBE_WAIT, GO_PROBE_SEND, GO_PROBE_ABANDONED };
 struct go_probe {
     uint32_t padding;              /* Enough to make the client return permits. */
     uint32_t ticks, stalled_ticks; /* The latter are in a row. */
-    bool is_pending;
+    uint32_t grace_ticks;          /* Until a pending probe fails, or 0. */
 };
 
 enum { GO_PROBE_TICK_MS = 5000 };
 
 void go_probe_add_permits(struct go_probe *p, uint32_t permits);
-/* `is_stalled` is true if the consumer has unacknowledged messages, or no permits. */
+/* The caller skips ticks until the client has read the last probe. `is_stalled` is true if the consumer has
+ * unacknowledged messages, or no permits. */
 enum go_probe_step go_probe_tick(struct go_probe *p, bool is_stalled);
 
 #endif

@@ -57,8 +57,7 @@ static void on_stored(struct cluster_op *op)
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->message, sizeof op->message,
                  "the metadata is full, or too many consumers have read nothing since their start or seek "
-                 "(limits: %d "
-                 "per user, %d in all); close some, and try again",
+                 "(limits: %d per user, %d in all); close some, or start readers at a message id",
                  USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
@@ -129,15 +128,16 @@ static void on_caught_up(struct cluster_op *op)
     struct topic_consumer *c = container_of(op, struct topic_consumer, bookmark.op);
     struct bookmark *b = &c->bookmark;
     const Flotilla__Bookmark *stored = op->status == 0 && !c->is_finished ? find_stored(c) : NULL;
-    if (stored == NULL || !follows_seek(c, stored)) {
+    if (stored == NULL || (!follows_seek(c, stored) && bookmark_is_in_use(c))) {
         b->cb(b, op->status);
         return;
     }
     bool has_same_start = stored->start == b->record.start && stored->start_at == b->record.start_at;
     b->was_taken = stored->is_taken;
     b->record.is_taken =
-        !stored->is_taken ||
-        (has_same_start && !env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_SEEK_FORGOTTEN));
+        follows_seek(c, stored) &&
+        (!stored->is_taken ||
+         (has_same_start && !env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_SEEK_FORGOTTEN)));
     b->record.version = new_version(c);
     b->record.offset = stored->offset;
     b->record.batch_offset = stored->batch_offset;
@@ -177,6 +177,8 @@ void bookmark_release(struct topic_consumer *c, bool is_needed)
     if (stored == NULL ||
         (stored->version != c->bookmark.record.version && (is_needed || !is_abandoned(c, stored))))
         return;
+    if (c->options.opens_once_after_seek && !c->is_opened) /* A failed attempt does not count. */
+        c->bookmark.record.is_taken = c->bookmark.was_taken;
     c->references++;
     c->bookmark.cb = on_released;
     store(&c->bookmark, c, stored->version, is_needed ? DISCONNECTED_MS : 0);

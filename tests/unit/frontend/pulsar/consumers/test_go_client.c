@@ -126,6 +126,11 @@ static void test_reader_gets_an_entry_once_it_has_taken_the_last(void **state)
         assert_int_equal(expect_delivery(a, offset)->ack_set[0], 1);
         assert_int_equal(a->frame.metadata->batch_size, 5);
     }
+    publish(1);
+    flow(a, 8); /* An abandoned reader has sent the message too, and the application has taken neither. */
+    expect_padding(3);
+    flow(a, 5);
+    EXPECT(a, 9);
 }
 
 static void test_reader_that_cannot_be_paced_is_rejected(void **state)
@@ -136,9 +141,19 @@ static void test_reader_that_cannot_be_paced_is_rejected(void **state)
     subscribe(a, reader_at(&id), 65537);
     assert_non_null(receive(a)->close_consumer);
     assert_int_equal(rejection_of(a, reader_at(&id)), PULSAR__CODE__NOT_ALLOWED);
-    connect_as("Pulsar Go v0.12.0");
+    connect_as("Pulsar Go v0.14.0");
     assert_int_equal(rejection_of(a, reader_at(&id)), PULSAR__CODE__NOT_ALLOWED);
     subscribe(a, unsafe_reader_at(&id), 10);
+
+    connect_as("Pulsar-Go-v0.18.0");
+    open_producer(b, "t");
+    send_empty(b, 7);
+    id = batch_at(0);
+    subscribe(a, reader_at(&id), 10);
+    assert_non_null(receive(a)->close_consumer);
+    assert_int_equal(rejection_of(a, reader_at(&id)), PULSAR__CODE__NOT_ALLOWED);
+    subscribe(a, reader_at(&id), 14);
+    expect_batch(a, 0);
 }
 
 static void test_consumer_subscribes_once_after_its_seek_to_an_id(void **state)
@@ -153,7 +168,14 @@ static void test_consumer_subscribes_once_after_its_seek_to_an_id(void **state)
     subscribe(a, s, 0);
     subscribe(a, s, 0);
     seek(a, &id, 0);
+    Pulsar__Subscribe obstacle = SUBSCRIPTION(EXCLUSIVE);
+    obstacle.consumer_name = PULSAR_TEXT("other");
+    subscribe(b, obstacle, 0);
+    assert_int_equal(rejection_of(a, s), PULSAR__CODE__CONSUMER_BUSY); /* This attempt does not count. */
+    close_consumer(b);
+    expect_silence(a);
     subscribe(a, s, 10);
+    sim_run_for(cluster->sim, 20 * NS_PER_S); /* A probe would end the consumer, and with it the guard. */
     EXPECT(a, 1, 2);
     assert_true(acknowledge(a, 1, false));
     for (unsigned i = 0; i < 2; i++) {
@@ -161,7 +183,10 @@ static void test_consumer_subscribes_once_after_its_seek_to_an_id(void **state)
         expect_silence(a);
         assert_int_equal(rejection_of(a, s), PULSAR__CODE__NOT_ALLOWED);
     }
-    s.consumer_name = PULSAR_TEXT("new");
+    expect_silence(a);
+    s.request_id--; /* The application restarts, and then reconnects. */
+    subscribe(a, s, 0);
+    s.request_id++;
     subscribe(a, s, 10);
     EXPECT(a, 2);
 }
@@ -177,7 +202,9 @@ static void test_consumer_keeps_its_messages_only_while_it_answers_probes(void *
     expect_padding(2);
     flow(a, 2);
     expect_padding(2);
+    sim_run_for(cluster->sim, 15 * NS_PER_S); /* A frozen client has not abandoned its consumer. */
     expect_silence(b);
+    expect_silence(a); /* It answers the ping. */
     EXPECT(b, 0, 1, 2);
     expect_silence(a);
     flow(a, 2);
