@@ -339,6 +339,11 @@ var features = map[string]func(test){
 			_, err = producer.Send(t.ctx, &pulsar.ProducerMessage{Payload: text(0)})
 		}
 		same(t.readAll(pulsar.EarliestMessageID(), false), span(0, 1))
+		options := pulsar.ConsumerOptions{Topic: t.topic, SubscriptionName: "s", SubscriptionMode: pulsar.NonDurable}
+		_, err = t.client.Subscribe(options)
+		fails(err, "use a reader")
+		options.Properties = map[string]string{"flotilla.unsafe-prefetch": "true"}
+		same(values(t.receive(t.consumer(options), 1)), []int{0})
 	},
 	"reconnect_with_prefetch": func(t test) {
 		ids := append(t.send(batched, 0, 10), t.send(batched, 10, 30)...)

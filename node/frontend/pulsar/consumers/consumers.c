@@ -817,11 +817,6 @@ static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
 static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
 {
     k->connection->frontend->counters[PULSAR_REDELIVERY_REQUESTS]++;
-    if (k->go.guards.paces && k->state == OPEN) { /* Its acknowledgements are unknown. */
-        dismiss(k, "after a seek to a message id, a non-durable Go consumer cannot get messages again; use a "
-                   "durable subscription");
-        return;
-    }
     if (command->has_epoch && k->has_epoch && command->epoch > k->epoch)
         k->epoch = command->epoch;
     if (command->n_ids == 0 || command->n_ids > IDS_MAX || is_ordered(k)) {

@@ -35,9 +35,12 @@ const char *go_choose_guards(const struct pulsar_connection *c, const Pulsar__Su
         if (!is_unsafe && !equals(p->value, "false"))
             return "the property " GO_UNSAFE_PROPERTY " must be true or false";
     }
-    guards->paces = !is_unsafe && !s->is_durable && s->start != NULL;
+    guards->paces = !is_unsafe && !s->is_durable;
     guards->ends_after_seek = !is_unsafe && s->is_durable && is_since(c, KEEPS_SEEK_TARGET);
     guards->probes = s->is_durable && is_since(c, SUBSCRIBES_TWICE);
+    if (guards->paces && s->start == NULL)
+        return "Go's non-durable subscriptions skip or repeat messages when they reconnect; use a reader or "
+               "a durable subscription, or set the property " GO_UNSAFE_PROPERTY " to true";
     if (guards->paces && !is_since(c, KEEPS_SEEK_TARGET))
         return "this client's readers skip messages when they reconnect or seek; upgrade to 0.15 or later, "
                "or set "

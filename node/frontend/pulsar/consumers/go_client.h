@@ -9,7 +9,7 @@
 
 #include "node/frontend/pulsar/pulsar_connection.h"
 
-/* A consumer with this property set to "true" accepts the first two bugs. */
+/* A consumer with this property set to "true" accepts that a reconnect skips or repeats messages. */
 #define GO_UNSAFE_PROPERTY "flotilla.unsafe-prefetch"
 
 struct go_guards {

@@ -138,6 +138,8 @@ static void test_reader_that_cannot_be_paced_is_rejected(void **state)
     (void)state;
     Pulsar__MessageId id = id_of(0);
     connect_as(GO);
+    assert_int_equal(rejection_of(a, reader_at(NULL)), PULSAR__CODE__NOT_ALLOWED);
+    subscribe(a, unsafe_reader_at(NULL), 0);
     subscribe(a, reader_at(&id), 65537);
     assert_non_null(receive(a)->close_consumer);
     assert_int_equal(rejection_of(a, reader_at(&id)), PULSAR__CODE__NOT_ALLOWED);
