@@ -2,13 +2,11 @@
  * entry of its own, so acknowledgements and redeliveries are exact (decision 160). */
 #include "node/frontend/pulsar/consumers/consumers.h"
 
-#include "node/base/hash.h"
 #include "node/env/sabotage.h"
-#include "node/frontend/pulsar/consumers/go_client.h"
+#include "node/frontend/pulsar/consumers/consumer.h"
 #include "node/frontend/pulsar/message.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
-#include "node/service/queues/topic_consumer.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
@@ -21,7 +19,6 @@
 enum {
     NO_COMMAND = 0,         /* The tag of a call that gets no response. */
     CONSUMER_BYTES = 4096,  /* The memory of a consumer, without its receiver or reader. */
-    IDS_MAX = 65536,        /* In one command. A consumer has no more unacknowledged messages. */
     FIRST_WAIT_MS = 1000,   /* For the rest of a batch, which other consumers may have got. */
     BATCH_INDEX_MAX = 32768 /* See `start` in struct consumer. */
 };
@@ -29,53 +26,6 @@ enum {
 #define LOST_ID                                                                                              \
     "the message id is from another system, or from before a restore or a recovery, so its place is "        \
     "unknown; start at a time, or at the earliest message"
-
-struct consumer {
-    uint64_t id;
-    UT_hash_handle hh;
-    struct pulsar_connection *connection;
-    struct fair_hold memory;
-    struct pulsar_topic topic;
-    char subscription[QUEUE_NAME_MAX + 2]; /* A name that was cut to this size is still too long. */
-    char name[QUEUE_NAME_MAX + 1];
-    Pulsar__Subscribe__Type type;
-    bool is_durable, has_epoch, has_lost_start;
-    uint64_t epoch, subscribe_request;
-
-    enum { OPENING, OPEN, FINISHING, ABANDONED, ENDED } state;
-    struct topic_consumer *source;
-    unsigned calls;
-    struct list paused;        /* Linked while it waits for the output. */
-    uint32_t advanced_permits; /* The client will return these, but has not granted them. */
-
-    struct {
-        struct go_guards guards;
-        struct go_pacer pacer;
-        int64_t last_offset; /* Of the last entry's last record. */
-        struct go_probe probe;
-        uint64_t probe_ping;
-        struct env_timer probe_timer;
-    } go;
-
-    /* A reader's start or a seek's target, if it has a batch index. Only the client knows whether it wants
-     * that message, so it gets the message under this id. */
-    struct {
-        int64_t offset; /* Of the batch, or -1. */
-        int32_t index;
-    } start;
-
-    /* Go's reader, and a seek to a producer's id from Java or C++, send no batch index. The client drops the
-     * earlier messages itself, so it gets the offsets [offset, end) of a producer's batch as one entry. */
-    struct {
-        int64_t offset, end;
-        bool is_sent; /* To a subscription's consumer, whose acknowledgement of the entry then covers all. */
-        struct env_timer wait;
-        bool is_undecided; /* `end` is unknown until the first delivery. */
-        struct pulsar_batch batch;
-        struct topic_call last_id; /* If `has_last_id`, its response waits for `end`. */
-        bool has_last_id;
-    } first;
-};
 
 struct pulsar_consumers {
     struct consumer *by_id;
@@ -144,8 +94,6 @@ static void dismiss(struct consumer *k, const char *text)
     tidy(k);
 }
 
-/* ---- message ids ---- */
-
 static bool is_go_reader(const struct consumer *k)
 {
     return !k->is_durable && pulsar_is_go_client(k->connection);
@@ -162,50 +110,6 @@ static int64_t rest_of_batch(const struct record *record)
     int64_t size;
     bool is_known = message_header_number(message_header(record, HEADER_PULSAR_BATCH), &size);
     return is_known && size > 0 && size <= PULSAR_BATCH_MESSAGES_MAX ? size : 0;
-}
-
-static bool is_in_first(const struct consumer *k, int64_t offset)
-{
-    return offset >= k->first.offset && offset < k->first.end;
-}
-
-static Pulsar__MessageId id_of(const struct consumer *k, int64_t offset)
-{
-    bool is_start = k->start.offset >= 0 && offset == k->start.offset + k->start.index;
-    if (!is_start && !is_in_first(k, offset))
-        return pulsar_message_id(&k->topic, offset);
-    int64_t batch = is_start ? k->start.offset : k->first.offset;
-    Pulsar__MessageId id = pulsar_batch_id(&k->topic, batch);
-    id.has_batch_index = true;
-    id.batch_index = (int32_t)(offset - batch);
-    return id;
-}
-
-/* Sets [*first, *end) to the messages that the consumer has got under the entry of the id. */
-static void find_entry(const struct consumer *k, const Pulsar__MessageId *id, int64_t *first, int64_t *end)
-{
-    int64_t offset = min_i64(pulsar_message_offset(&k->topic, id), INT64_MAX - 1);
-    int64_t batch = pulsar_batch_offset(&k->topic, id);
-    *first = batch >= 0 && batch == k->start.offset ? batch + k->start.index : offset;
-    *end = k->first.is_sent && batch == k->first.offset && offset == batch ? k->first.end : *first + 1;
-}
-
-static bool is_unacknowledged(const Pulsar__MessageId *id, size_t index)
-{
-    return index / 64 < id->n_ack_set && ((uint64_t)id->ack_set[index / 64] >> index % 64 & 1) != 0;
-}
-
-/* Returns the offset of the first message that the id's ack set leaves, or else that of the id. */
-static int64_t first_offset_of(const struct consumer *k, const Pulsar__MessageId *id)
-{
-    Pulsar__MessageId first = *id;
-    for (size_t i = 0; i < id->n_ack_set && i < IDS_MAX / 64; i++) {
-        if (id->ack_set[i] != 0) {
-            first.batch_index = (int32_t)i * 64 + __builtin_ctzll((uint64_t)id->ack_set[i]);
-            break;
-        }
-    }
-    return pulsar_message_offset(&k->topic, &first);
 }
 
 /* ---- responses ---- */
@@ -226,7 +130,7 @@ static void send_ack_response(struct pulsar_connection *c, uint64_t consumer_id,
 static void send_last_id(const struct consumer *k, const struct topic_call *call)
 {
     Pulsar__LastIdResponse response = PULSAR__LAST_ID_RESPONSE__INIT;
-    Pulsar__MessageId last = id_of(k, call->last_offset);
+    Pulsar__MessageId last = pulsar_delivery_id(k, call->last_offset);
     /* Clients compare the two, so a position behind transaction markers must not exceed the last message. */
     Pulsar__MessageId acknowledged =
         pulsar_message_id(&k->topic, min_i64(call->offset - 1, call->last_offset));
@@ -442,7 +346,8 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
     struct pulsar_connection *c = k->connection;
     Pulsar__Delivery delivery = PULSAR__DELIVERY__INIT;
     int64_t offset = record != NULL ? record->offset : k->first.offset;
-    Pulsar__MessageId id = record != NULL ? id_of(k, offset) : pulsar_batch_id(&k->topic, offset);
+    Pulsar__MessageId id =
+        record != NULL ? pulsar_delivery_id(k, offset) : pulsar_batch_id(&k->topic, offset);
     if (record == NULL && k->is_durable) {
         k->first.end = k->first.offset + (int64_t)k->first.batch.size;
         k->first.is_sent = true;
@@ -498,18 +403,20 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
         return;
     if (k->first.is_undecided)
         find_first_batch(k, record);
-    size_t index = is_in_first(k, record->offset) ? (size_t)(record->offset - k->first.offset) : 0;
+    size_t index =
+        pulsar_is_in_first_batch(k, record->offset) ? (size_t)(record->offset - k->first.offset) : 0;
     bool continues = is_ordered(k) ? index >= batch->size : index == batch->size;
     if (batch->records > 0 && !continues && !deliver(k, NULL, 0))
         return;
     if (k->go.pacer.outstanding > 0) /* Compaction has left the first batch with spare credit. */
         return;
     k->go.last_offset = record->offset;
-    if (is_in_first(k, record->offset) && k->first.is_sent && !is_ordered(k)) { /* They return one by one. */
+    if (pulsar_is_in_first_batch(k, record->offset) && k->first.is_sent &&
+        !is_ordered(k)) { /* They return one by one. */
         k->first.end = k->first.offset;
         k->first.is_sent = false;
     }
-    if (!is_in_first(k, record->offset)) {
+    if (!pulsar_is_in_first_batch(k, record->offset)) {
         deliver(k, record, redeliveries);
         return;
     }
@@ -729,76 +636,14 @@ void pulsar_subscription_create(struct pulsar_connection *c, const struct pulsar
 
 /* ---- acknowledgements ---- */
 
-/* Returns 0 or an error. `budget` limits the messages of one command. */
-static int acknowledge_id(struct consumer *k, const Pulsar__MessageId *id, bool is_cumulative, size_t *budget)
-{
-    int64_t offset, end, batch = pulsar_batch_offset(&k->topic, id);
-    find_entry(k, id, &offset, &end);
-    if (batch < 0 && is_unacknowledged(id, 0))
-        return 0;
-    if (batch < 0 || batch == k->start.offset || (id->n_ack_set == 0 && end == offset + 1))
-        return topic_consumer_acknowledge(k->source, offset, is_cumulative);
-    size_t size = id->n_ack_set == 0   ? (size_t)(end - offset)
-                  : id->batch_size > 0 ? (size_t)id->batch_size
-                                       : 0;
-    if (size == 0) /* The bits above the highest one need not belong to the batch. */
-        for (size_t i = 0; i < id->n_ack_set; i++)
-            if (id->ack_set[i] != 0)
-                size = i * 64 + 64 - (size_t)__builtin_clzll((uint64_t)id->ack_set[i]);
-    if (size > *budget)
-        return ERR_TOO_LARGE;
-    *budget -= size;
-    int status = 0;
-    for (size_t i = 0; i < size && status == 0 && !(is_cumulative && is_unacknowledged(id, i)); i++)
-        if (!is_unacknowledged(id, i))
-            status = topic_consumer_acknowledge(k->source, batch + (int64_t)i, is_cumulative);
-    return status;
-}
-
-/* Returns NULL, or why the subscription cannot determine which message an acknowledged id names. */
-static const char *check_acknowledged_id(const struct consumer *k, const Pulsar__MessageId *id)
-{
-    int64_t batch = pulsar_batch_offset(&k->topic, id);
-    bool is_delivered = batch == k->start.offset || (k->first.is_sent && batch == k->first.offset);
-    if (batch >= 0 && id->batch_index < 0 && id->n_ack_set == 0 && !is_delivered)
-        return "a producer's id names only a batch; acknowledge the id with which the message has arrived";
-    if ((int64_t)id->entry >= 0 && pulsar_message_offset(&k->topic, id) < 0)
-        return "the id is from another topic, or from before a restore or a recovery; acknowledge the "
-               "message when it arrives again";
-    return NULL;
-}
-
-/* Returns NULL, or the reason for a rejection. */
-static const char *acknowledge_ids(struct consumer *k, const Pulsar__Ack *ack, Pulsar__Code *code)
-{
-    size_t budget = IDS_MAX;
-    int status = ack->n_ids <= (ack->is_cumulative ? 1 : IDS_MAX) ? 0 : ERR_TOO_LARGE;
-    *code = PULSAR__CODE__NOT_ALLOWED;
-    if (ack->has_transaction_low || ack->has_transaction_high)
-        return "transactions are not supported; acknowledge without one";
-    const char *rejection = NULL;
-    for (size_t i = 0; i < ack->n_ids && status == 0; i++) {
-        const char *fault = k->is_durable ? check_acknowledged_id(k, ack->ids[i]) : NULL;
-        if (fault != NULL)
-            rejection = fault;
-        else
-            status = acknowledge_id(k, ack->ids[i], ack->is_cumulative, &budget);
-    }
-    if (status == 0)
-        return rejection;
-    *code = pulsar_code_of(status);
-    return status == ERR_UNSUPPORTED ? "a shared subscription has no cumulative acknowledgement"
-           : status == ERR_TOO_LARGE ? "the acknowledgement names too many messages"
-                                     : "the consumer cannot take acknowledgements now; retry later";
-}
-
 static void acknowledge(struct pulsar_connection *c, const Pulsar__Ack *ack)
 {
     struct consumer *k = find_consumer(c, ack->consumer_id);
     Pulsar__Code code = PULSAR__CODE__NOT_READY;
     if (k != NULL && k->go.probe.ticks > 0) /* An earlier one may precede the second subscribe. */
         env_timer_stop(env_of(k), &k->go.probe_timer);
-    const char *rejection = k != NULL ? acknowledge_ids(k, ack, &code) : "the consumer is not connected";
+    const char *rejection =
+        k != NULL ? pulsar_acknowledge_ids(k, ack, &code) : "the consumer is not connected";
     if (rejection != NULL)
         pulsar_note_rejection(c, code, rejection);
     if (ack->has_request_id && rejection != NULL)
@@ -829,7 +674,7 @@ static void redeliver(struct consumer *k, const Pulsar__Redeliver *command)
     }
     for (size_t i = 0; i < command->n_ids; i++) {
         int64_t first, end;
-        find_entry(k, command->ids[i], &first, &end);
+        pulsar_find_entry(k, command->ids[i], &first, &end);
         topic_consumer_redeliver(k->source, first, end);
     }
 }
@@ -865,7 +710,7 @@ static void seek(struct consumer *k, const Pulsar__Seek *command)
     struct topic_call call = {TOPIC_SEEK, command->request_id, PULSAR__COMMAND__TYPE__SEEK,
                               .is_time = command->id == NULL};
     call.position = call.is_time ? (int64_t)min_u64(command->publish_time_ms, INT64_MAX)
-                                 : max_i64(first_offset_of(k, command->id), 0);
+                                 : max_i64(pulsar_first_offset_of(k, command->id), 0);
     call.batch_offset = call.is_time ? -1 : pulsar_batch_offset(&k->topic, command->id);
     if (call.batch_offset >= 0 && is_go_reader(k)) /* See `first` in struct consumer. */
         call.position = call.batch_offset;
