@@ -121,6 +121,10 @@ eventually has jobs '"dead_letters":3'
 prints 'rejected 1 k poison exit status 65' queue dead list jobs
 prints 'Reason delivery_limit Attempts 2 Error .* 1000 server down History [^ ]+ It used up its attempts in jobs.* x-trace=7 Body flaky $' \
     queue dead show jobs --reason delivery_limit
+for command in list show status 'redrive --all' 'purge --all --yes'; do
+    # shellcheck disable=SC2086
+    exits 1 'jobs.dead holds dead letters of jobs.* list jobs --source jobs.dead' queue dead $command jobs.dead
+done
 exits 1 'no matching dead letter 0:99' queue dead show jobs 0:99
 exits 1 'position|expected' queue dead list jobs --filter 'key ='
 exits 2 '--all' queue dead redrive jobs

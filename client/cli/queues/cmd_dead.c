@@ -131,6 +131,37 @@ static int describe_source(struct cli_session *s, const struct flotilla_queue_in
     }
 }
 
+/* Fails if the queue holds the dead letters of another one. Lists, traces and alerts show the name of such a
+ * queue, so a user who gives that name means those messages. */
+static int check_is_not_holder(struct cli_session *s)
+{
+    const char *queue = s->rest[0];
+    json_t *summary = NULL, *group;
+    int status = cli_call(s, "summarizeDeadLetters",
+                          session_arguments(s, NULL, json_pack("{ss}", "queue", queue)), &summary);
+    for (size_t i = 0; status == 0 && (group = json_array_get(cli_member(summary, "groups"), i)) != NULL;
+         i++) {
+        const char *origin = cli_member_text(group, "queue");
+        if (strcmp(origin, queue) == 0)
+            continue;
+        snprintf(CLI_ERROR(*s),
+                 "%s holds dead letters of %s, and has none of its own. Name the queue from which they came, "
+                 "as in `flotilla queue dead list %s --source %s`",
+                 queue, origin, origin, queue);
+        status = FLOTILLA_ERR_INVALID_ARGUMENT;
+    }
+    json_decref(summary);
+    /* A user may have the right to read only the queue's dead letters. */
+    return status == FLOTILLA_ERR_QUEUE_DENIED ? 0 : status;
+}
+
+static bool may_be_only_holder(const struct flotilla_queue_info *q)
+{
+    const struct flotilla_queue_stats *stats = q->stats;
+    return stats != NULL && stats->ready + stats->in_flight + stats->delayed > 0 &&
+           stats->dead_lettered == 0 && q->dead_letters <= 0;
+}
+
 /* Completes the selection. Returns 0, or a library error that is explained in the session. */
 static int locate(struct dead_letters *d)
 {
@@ -141,6 +172,8 @@ static int locate(struct dead_letters *d)
     d->selection.queue = d->holder;
     const struct flotilla_queue_info *source = NULL;
     int status = describe_source(s, &source);
+    if (status == 0 && may_be_only_holder(source))
+        status = check_is_not_holder(s);
     if (status == 0)
         status = follow_settings(d, source);
     flotilla_result_free(source);
