@@ -69,8 +69,7 @@ static int call_describe_no_response(struct core *core, const struct core_call *
             snprintf(out, size, "%s", why);
         return ERR_LEADER_NOT_AVAILABLE;
     }
-    core_describe_unreachable(core, out, size);
-    return ERR_UNREACHABLE;
+    return core_describe_unreachable(core, out, size);
 }
 
 /* Returns ERR_NOT_FOUND if the call targets a node that is not in the cluster metadata, otherwise 0. */

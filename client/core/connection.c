@@ -198,7 +198,8 @@ static void endpoint_lost(struct core_endpoint *e, int status)
     }
     bool is_new_rejection = core_error_is_rejection(status) && status != e->rejection;
     e->retry_ns = core->now + core_access_on_failure(e, status);
-    e->error = status;
+    e->was_login_unfinished =
+        status == ERR_NOT_READY || (status == ERR_CONNECTION_LOST && e->authenticate.endpoint != NULL);
     e->subscriptions = 0;
     core_timer_clear(&core->timers, &e->renewal);
     core_log(core, is_first || is_new_rejection ? FLOTILLA_LOG_WARNING : FLOTILLA_LOG_DEBUG,

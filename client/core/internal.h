@@ -89,7 +89,7 @@ struct core_endpoint {
     uint64_t failing_since_ns;
     uint64_t retry_ns;
     char reason[CORE_MESSAGE_SIZE]; /* Description of the last failure. */
-    int error;                      /* Error code of the last failure. */
+    bool was_login_unfinished;      /* True if the last connection ended without a verdict on its login. */
     /* The error with which TLS or the login failed in the last attempt, or 0. See access.c. */
     int rejection;
     uint64_t rejected_since_ns;                /* Start of the current series of rejections. */
@@ -260,8 +260,9 @@ const char *core_describe_unreachable_leader(struct core *core, const struct cor
 /* Returns the endpoint of the partition's last known leader, or NULL. `topic` may be NULL. */
 const struct core_endpoint *core_last_leader(struct core *core, const struct core_topic *topic,
                                              uint32_t partition);
-/* Describes why no node is reachable. Returns `out`. */
-const char *core_describe_unreachable(const struct core *core, char *out, size_t size);
+/* Describes why no node serves the client. Returns ERR_NOT_READY if one responds but completes no login,
+ * otherwise ERR_UNREACHABLE. */
+int core_describe_unreachable(const struct core *core, char *out, size_t size);
 
 /* ---- access.c: rejected connections and denied requests ---- */
 

@@ -578,17 +578,24 @@ const char *core_describe_unreachable_leader(struct core *core, const struct cor
     return out;
 }
 
-const char *core_describe_unreachable(const struct core *core, char *out, size_t size)
+int core_describe_unreachable(const struct core *core, char *out, size_t size)
 {
     snprintf(out, size, "no node responded");
     for (uint32_t i = 0; i < core->endpoint_count; i++) {
         const struct core_endpoint *e = core->endpoints[i];
-        if (e->state == ENDPOINT_READY || e->reason[0] == '\0')
+        if (e->state == ENDPOINT_READY)
             continue;
-        snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
-        /* A node that runs but accepts no login yet explains more than the nodes that are down. */
-        if (e->error == ERR_NOT_READY)
-            break;
+        /* A node that runs explains more than the nodes that are down. */
+        if (e->authenticate.endpoint != NULL || e->was_login_unfinished) {
+            snprintf(out, size,
+                     "%s:%u responds, but has not completed the login. After a restart, a node cannot check "
+                     "credentials until it reaches a majority of the cluster%s",
+                     e->host, e->port,
+                     core->security.mechanism == MECHANISM_OAUTHBEARER ? " and the token's issuer" : "");
+            return ERR_NOT_READY;
+        }
+        if (e->reason[0] != '\0')
+            snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
     }
-    return out;
+    return ERR_UNREACHABLE;
 }

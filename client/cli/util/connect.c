@@ -256,6 +256,11 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
                   "or FLOTILLA_BOOTSTRAP points to it",
                   cli_bootstrap(target), text);
         return CLI_UNREACHABLE;
+    case FLOTILLA_ERR_NOT_READY:
+        cli_error(command,
+                  "%s. Start the other nodes, or connect with the certificate of a super user (--cert-file)",
+                  text);
+        return CLI_UNREACHABLE;
     case FLOTILLA_ERR_TIMED_OUT:
         cli_error(command, "%s", text);
         return CLI_UNREACHABLE;

@@ -159,9 +159,10 @@ static void producer_check_wanted(struct core_producer *producer)
                                   message);
     }
     producer->wanted_count = kept;
-    if (kept > 0)
-        accumulator_set_unreachable_reason(producer->accumulator,
-                                           core_describe_unreachable(producer->core, reason, sizeof(reason)));
+    if (kept > 0) {
+        core_describe_unreachable(producer->core, reason, sizeof(reason));
+        accumulator_set_unreachable_reason(producer->accumulator, reason);
+    }
 }
 
 void core_producer_wake(struct core_producer *producer)

@@ -352,8 +352,7 @@ static void give_up_opening(struct core_receiver *r)
         status = ERR_TIMED_OUT;
         snprintf(why, sizeof(why), "its leader does not respond");
     } else {
-        status = ERR_UNREACHABLE;
-        core_describe_unreachable(r->stream.core, why, sizeof(why));
+        status = core_describe_unreachable(r->stream.core, why, sizeof(why));
     }
     snprintf(message, sizeof(message), "gave up opening queue '%s': %s", lease_buffer_queue(r->leases), why);
     end(r, status, message);

@@ -305,13 +305,14 @@ static void expire_oldest(struct core_sender *s)
     const struct core_endpoint *e = s->stream.endpoint;
     char why[CORE_MESSAGE_SIZE], message[2 * CORE_MESSAGE_SIZE];
 
+    int status = ERR_TIMED_OUT;
     if (e != NULL)
         snprintf(why, sizeof(why), "%s:%u has not confirmed it; check that the queue has a leader", e->host,
                  e->port);
     else
-        core_describe_unreachable(s->stream.core, why, sizeof(why));
+        status = core_describe_unreachable(s->stream.core, why, sizeof(why));
     snprintf(message, sizeof(message), "gave up on the message after %u ms: %s", s->timeout_ms, why);
-    fail_batch(s, b, e != NULL || b->is_unknown ? ERR_TIMED_OUT : ERR_UNREACHABLE, message);
+    fail_batch(s, b, b->is_unknown ? ERR_TIMED_OUT : status, message);
     report_responses(s);
 }
 

@@ -85,6 +85,7 @@ struct broker_access {
     bool is_optional;                  /* Anonymous connections are accepted too. */
     bool is_off[BROKER_NODES + 1];     /* By node id: access control is off on this node. */
     int login_error[BROKER_NODES + 1]; /* By node id: the error for every login. */
+    bool delays_logins;                /* No login gets a response. */
     enum broker_forgery forgery;
     bool requires_tls; /* Responds to HELLO with a TLS alert. */
     uint64_t lifetime_ms;

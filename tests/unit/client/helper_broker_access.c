@@ -81,6 +81,8 @@ static bool login_step(struct broker_session *s, const Flotilla__AuthenticateReq
 static void on_authenticate(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
 {
     struct broker_access *a = &s->broker->access;
+    if (a->delays_logins)
+        return;
     Flotilla__AuthenticateRequest *request =
         flotilla__authenticate_request__unpack(NULL, head->header_length, data);
     Flotilla__AuthenticateResponse m = FLOTILLA__AUTHENTICATE_RESPONSE__INIT;

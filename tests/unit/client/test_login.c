@@ -212,7 +212,8 @@ static void test_login_is_retried_while_nodes_are_not_ready(void **state)
         n->broker.access.login_error[node] = ERR_NOT_READY;
     struct result r = ping(n, 0);
     assert_int_equal(r.elapsed_ms, 10000);
-    assert_non_null(strstr(r.message, "cannot check credentials yet"));
+    assert_int_equal(r.status, ERR_NOT_READY);
+    assert_non_null(strstr(r.message, "responds, but has not completed the login"));
     n->broker.access.login_error[2] = 0;
     r = ping(n, 0);
     assert_int_equal(r.status, 0);
@@ -229,7 +230,21 @@ static void test_timeout_names_the_running_node_if_the_others_are_down(void **st
     for (uint32_t node = 2; node <= BROKER_NODES; node++)
         network_kill(n, node);
     struct result r = ping(n, 0);
-    assert_non_null(strstr(r.message, "cannot check credentials yet"));
+    assert_int_equal(r.status, ERR_NOT_READY);
+    assert_non_null(strstr(r.message, "responds, but has not completed the login"));
+    network_close(n);
+}
+
+static void test_timeout_during_login_reports_that_the_node_responds(void **state)
+{
+    struct network *n = secure_network(with_token);
+
+    (void)state;
+    n->broker.access.delays_logins = true;
+    assert_int_equal(ping(n, 0).status, ERR_NOT_READY);
+    for (uint32_t node = 1; node <= BROKER_NODES; node++)
+        network_kill(n, node);
+    assert_int_equal(ping(n, 0).status, ERR_UNREACHABLE);
     network_close(n);
 }
 
@@ -418,6 +433,7 @@ int main(void)
         cmocka_unit_test(test_rejected_client_reconnects_rarely_and_recovers),
         cmocka_unit_test(test_login_is_retried_while_nodes_are_not_ready),
         cmocka_unit_test(test_timeout_names_the_running_node_if_the_others_are_down),
+        cmocka_unit_test(test_timeout_during_login_reports_that_the_node_responds),
         cmocka_unit_test(test_misconfigured_node_fails_only_calls_that_need_it),
         cmocka_unit_test(test_call_waits_for_restarting_nodes_despite_misconfigured_node),
         cmocka_unit_test(test_wrong_password_is_reported_while_other_nodes_are_down),
