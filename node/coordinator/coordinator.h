@@ -120,9 +120,10 @@ struct group_info {
     size_t members;
     const struct consumer_group *group; /* The native group with its members, or NULL. */
 };
-void coordinator_each_group(const struct coordinator *c,
-                            void (*each)(void *data, const struct group_info *info), void *data);
-/* Fills `info`. Returns false if the group does not exist. */
+/* Visits each group for which coordinator_knows_group is true, exactly once. */
+void coordinator_each_group(const struct coordinator *c, void (*each)(void *data, const char *name),
+                            void *data);
+/* Fills `info`. Returns false if the group has neither native state nor offsets. */
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
 /* Returns the fraction of the limit on the coordinator's groups that is in use. */
 double coordinator_fullness(const struct coordinator *c);

@@ -1,6 +1,7 @@
 /* Implements the parts that all coordinators of a node share: metrics, membership logging and group
  * queries. */
 #include "node/coordinator/coordinator_internal.h"
+#include "node/env/sabotage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -223,32 +224,50 @@ static struct group_info describe(const char *name, const struct consumer_group 
     return info;
 }
 
+static bool has_classic_state(const struct coordinator *c, const char *name)
+{
+    struct classic_view view;
+    if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
+        return false;
+    classic_view_close(&view);
+    return true;
+}
+
+/* A name can be in the native table, among the classic groups and in the table of offsets. It is listed from
+ * the first of these that has it. */
 struct listing {
     const struct coordinator *coordinator;
-    void (*each)(void *data, const struct group_info *info);
+    void (*each)(void *data, const char *name);
     void *data;
 };
 
-/* Lists a group that has only offsets. Other groups are listed from the native or the classic table. */
-static void list_named(void *data, const char *name)
+static void list_unless_native(const struct listing *l, const char *name)
 {
-    const struct listing *l = data;
-    const struct group_state *state = l->coordinator->state;
-    if (group_table_find(&state->groups, name) != NULL || classic_table_find(&state->classic, name) != NULL)
-        return;
-    struct group_info info = describe(name, NULL);
-    l->each(l->data, &info);
+    if (group_table_find(&l->coordinator->state->groups, name) == NULL)
+        l->each(l->data, name);
 }
 
-void coordinator_each_group(const struct coordinator *c,
-                            void (*each)(void *data, const struct group_info *info), void *data)
+static void list_classic(void *listing, const struct classic_view *view)
+{
+    list_unless_native(listing, view->group);
+}
+
+static void list_with_offsets(void *data, const char *name)
+{
+    const struct listing *l = data;
+    if (!has_classic_state(l->coordinator, name))
+        list_unless_native(l, name);
+}
+
+void coordinator_each_group(const struct coordinator *c, void (*each)(void *data, const char *name),
+                            void *data)
 {
     struct listing l = {c, each, data};
-    for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next) {
-        struct group_info info = describe(g->name, g);
-        each(data, &info);
-    }
-    offsets_table_each_group(c->state->offsets, list_named, &l);
+    for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next)
+        each(data, g->name);
+    if (!env_sabotaged(c->service->options.env, SABOTAGE_CLASSIC_GROUPS_UNLISTED))
+        classic_each(classic_coordinator_groups(c->classic), list_classic, &l);
+    offsets_table_each_group(c->state->offsets, list_with_offsets, &l);
 }
 
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info)
@@ -269,25 +288,14 @@ double coordinator_fullness(const struct coordinator *c)
 
 bool coordinator_knows_group(const struct coordinator *c, const char *name)
 {
-    struct classic_view view;
-    if (group_table_find(&c->state->groups, name) != NULL || offsets_table_has_group(c->state->offsets, name))
-        return true;
-    if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
-        return false;
-    classic_view_close(&view);
-    return true;
+    return group_table_find(&c->state->groups, name) != NULL ||
+           offsets_table_has_group(c->state->offsets, name) || has_classic_state(c, name);
 }
 
 bool coordinator_is_native(const struct coordinator *c, const char *name)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
-    struct classic_view view;
-    if (g == NULL || g->members != NULL)
-        return g != NULL;
-    if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
-        return true;
-    classic_view_close(&view);
-    return false;
+    return g != NULL && (g->members != NULL || !has_classic_state(c, name));
 }
 
 /* Adds the topics that the regular expressions of the group select. Every partition of a selected topic is in

@@ -163,6 +163,7 @@
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \
     X(TAIL_SKIPS, "a queue's tail skips a message between two polls")                                        \
+    X(CLASSIC_GROUPS_UNLISTED, "a coordinator omits the classic groups from its groups")                     \
     X(SHARES_UNCOUNTED, "a point of a history is reported although a partition's share is missing")          \
     X(LAGGARD_COUNTED, "the stop check counts a live voter that lacks committed entries")                    \
     X(RETURN_UNDELAYED, "a returned node gets its leaderships before leader-return-delay has passed")        \

@@ -73,13 +73,6 @@ void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
                           void *data);
 /* Appends to `text` a clause that names the topics and queues which use most of this node's disk. */
 void queue_host_describe_space(const struct queue_host *host, char *text, size_t size);
-/* Visits the queue partitions in this node's metrics that have ready messages, or in which messages have
- * become dead letters within the last `window_ms`. The messages in a dead-letter queue do not count as
- * ready. Returns the number of all partitions in the metrics, including inboxes. */
-size_t queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
-                               void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
-                                            bool has_dead_letters),
-                               void *data);
 /* Returns the messages that this node's transient queues have stored. */
 struct traffic queue_host_transient_traffic(const struct queue_host *host);
 

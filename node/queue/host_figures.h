@@ -2,6 +2,7 @@
 #ifndef QUEUE_HOST_FIGURES_H
 #define QUEUE_HOST_FIGURES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct queue_host;
@@ -10,12 +11,19 @@ struct queue_meta;
 struct queue_figures {
     uint64_t published, acknowledged, retried; /* Since the queue's creation. */
     uint64_t ready, in_flight, delayed;
+    uint64_t unsettled; /* Those three, and the moving messages. */
+    int64_t first_unsettled_offset;
+    uint64_t dead_letter_ms; /* The env_now_ms at which new dead letters were last found, or 0. */
+    bool is_dead_letter_queue;
 };
 
 typedef void (*queue_figures_visitor)(void *data, const struct queue_meta *q, const struct queue_figures *f);
 
-/* Visits the partitions in this node's metrics, whose figures are up to a second old, and then the transient
- * queues that are not exclusive. */
+/* Visits the partitions in this node's metrics, including inboxes. Their figures are up to a second old. The
+ * alerts and the history both start here, so they cover the same queues as the metrics. */
 void queue_host_each_figures(const struct queue_host *host, queue_figures_visitor each, void *data);
+/* Returns the figures of one of those partitions, or NULL. They are valid during the loop iteration. */
+const struct queue_figures *queue_host_find_figures(const struct queue_host *host, uint64_t queue_id,
+                                                    uint64_t log_id);
 
 #endif

@@ -50,6 +50,7 @@ enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_INBOX, REQUEST_BREAK
 
 struct host_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */
+    size_t replicated_series, transient_series;
     uint64_t generation;
     uint64_t marked_generation; /* The host's generation for which holds_dead_letters was computed. */
     uint64_t omitted, moved_keys;

@@ -1,6 +1,5 @@
 /* Exports the counts of each queue partition that this node leads. Clients create queues, so the number of
- * series is limited. Exclusive queues and other transient ones are left out, because their names change
- * constantly. */
+ * series is limited. */
 #include "node/queue/host_internal.h"
 
 #include "node/queue/host_figures.h"
@@ -12,7 +11,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { REFRESH_MS = 1000, QUEUE_PARTITIONS_MAX = 5000, LABEL_SIZE = 3 * QUEUE_NAME_MAX + 1 };
+enum {
+    REFRESH_MS = 1000,
+    /* The transient queues have a second limit of this size, so that they displace no replicated queue. */
+    QUEUE_PARTITIONS_MAX = 5000,
+    /* The names of exclusive queues change constantly, so one has no series until it is this far behind. */
+    EXCLUSIVE_BACKLOG_MIN = 100,
+    LABEL_SIZE = 3 * QUEUE_NAME_MAX + 1,
+};
 
 /* Each row is X(NAME, metric name, help, value), where `s` is the stats, `q` the queue and `k` its
  * known_queue. */
@@ -64,7 +70,6 @@ struct queue_series {
     double gauges[GAUGES];
     uint64_t counters[COUNTERS];
     struct queue_figures figures;
-    uint64_t dead_letter_ms; /* The last refresh that found new dead letters, or 0. */
     struct metric metrics[GAUGES + COUNTERS];
     UT_hash_handle hh;
 };
@@ -76,6 +81,12 @@ static double read_gauge(void *data)
     return *(const double *)data;
 }
 
+/* Returns the number of series that share a limit with those of the log. */
+static size_t *series_count(struct host_metrics *metrics, uint64_t log_id)
+{
+    return log_id & QUEUE_LOG_TRANSIENT ? &metrics->transient_series : &metrics->replicated_series;
+}
+
 static struct queue_series *series_create(struct queue_host *host, const struct queue_meta *q,
                                           const struct queue_log *log)
 {
@@ -84,6 +95,7 @@ static struct queue_series *series_create(struct queue_host *host, const struct 
     struct queue_series *series = memory_zalloc(sizeof *series);
     series->key = (struct series_key){q->id, log->id};
     HASH_ADD(hh, host->metrics.series, key, sizeof series->key, series);
+    ++*series_count(&host->metrics, log->id);
     metrics_encode_label(q->vhost, vhost, sizeof vhost);
     metrics_encode_label(q->name, queue, sizeof queue);
     char partition[12] = "inbox";
@@ -103,18 +115,23 @@ static struct queue_series *series_create(struct queue_host *host, const struct 
     return series;
 }
 
-static struct queue_figures figures_of(const struct queue_stats *s)
+static void figures_set(struct queue_figures *f, const struct queue_stats *s)
 {
-    uint64_t unsettled = s->ready + s->in_flight + s->delayed + s->moving,
-             settled = s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
-    return (struct queue_figures){unsettled + settled, s->acknowledged, s->retried, s->ready,
-                                  s->in_flight,        s->delayed};
+    f->unsettled = s->ready + s->in_flight + s->delayed + s->moving;
+    f->published = f->unsettled + s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
+    f->acknowledged = s->acknowledged;
+    f->retried = s->retried;
+    f->ready = s->ready;
+    f->in_flight = s->in_flight;
+    f->delayed = s->delayed;
+    f->first_unsettled_offset = s->position.ack_floor;
 }
 
 static void series_set(struct queue_series *series, const struct queue_stats *s, const struct queue_meta *q,
                        const struct known_queue *k)
 {
-    series->figures = figures_of(s);
+    figures_set(&series->figures, s);
+    series->figures.is_dead_letter_queue = k->holds_dead_letters;
 #define X(id, name, help, value) series->gauges[GAUGE_##id] = (double)(value);
     GAUGE_TABLE(X)
 #undef X
@@ -132,6 +149,7 @@ static void sweep(struct host_metrics *metrics)
             continue;
         for (int i = 0; i < GAUGES + COUNTERS; i++)
             metrics_remove(&series->metrics[i]);
+        --*series_count(metrics, series->key.log_id);
         HASH_DEL(metrics->series, series);
         free(series);
     }
@@ -180,7 +198,9 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     if (q == NULL || k == NULL)
         return;
     HASH_FIND(hh, metrics->series, &key, sizeof key, series);
-    if (series == NULL && HASH_COUNT(metrics->series) >= QUEUE_PARTITIONS_MAX) {
+    if (series == NULL && q->owner.session_id != 0 && stats->ready + stats->in_flight < EXCLUSIVE_BACKLOG_MIN)
+        return;
+    if (series == NULL && *series_count(metrics, key.log_id) >= QUEUE_PARTITIONS_MAX) {
         metrics->omitted++;
         return;
     }
@@ -188,7 +208,7 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
         series = series_create(walk->host, q, walk->log);
     if (stats->dead_lettered > stats->inherited_dead_lettered &&
         stats->dead_lettered > series->counters[COUNTER_dead_lettered])
-        series->dead_letter_ms = env_now_ms(walk->host->options.env);
+        series->figures.dead_letter_ms = env_now_ms(walk->host->options.env);
     series->generation = metrics->generation;
     series_set(series, stats, q, k);
 }
@@ -201,7 +221,7 @@ static void continue_refresh(struct env_timer *timer)
     struct walk walk = {.host = host};
     for (struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next) {
         host->metrics.moved_keys += queue_engine_take_moved_keys(h->engine);
-        if ((h->log_id & QUEUE_LOG_TRANSIENT) || h->stats_generation == host->metrics.generation)
+        if (h->stats_generation == host->metrics.generation)
             continue;
         if (walk.visited >= VISITS_PER_ITERATION) {
             env_timer_start(host->options.env, timer, 0, continue_refresh);
@@ -230,38 +250,6 @@ void host_metrics_wake(struct queue_host *host)
         env_timer_start(host->options.env, &host->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-size_t queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
-                               void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
-                                            bool has_dead_letters),
-                               void *data)
-{
-    for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
-        uint64_t ready = s->gauges[GAUGE_DEAD] > 0 ? 0 : (uint64_t)s->gauges[GAUGE_READY];
-        bool has_dead_letters =
-            s->dead_letter_ms != 0 && env_now_ms(host->options.env) - s->dead_letter_ms < window_ms;
-        if (ready == 0 && !has_dead_letters)
-            continue;
-        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), s->key.queue_id);
-        if (q != NULL)
-            each(data, q, ready, has_dead_letters);
-    }
-    return HASH_COUNT(host->metrics.series);
-}
-
-struct transient_visit {
-    const struct queue_meta *queue;
-    queue_figures_visitor each;
-    void *data;
-};
-
-static void visit_transient(void *data, uint64_t queue_id, const struct queue_stats *stats)
-{
-    (void)queue_id;
-    const struct transient_visit *visit = data;
-    const struct queue_figures figures = figures_of(stats);
-    visit->each(visit->data, visit->queue, &figures);
-}
-
 void queue_host_each_figures(const struct queue_host *host, queue_figures_visitor each, void *data)
 {
     for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
@@ -269,14 +257,15 @@ void queue_host_each_figures(const struct queue_host *host, queue_figures_visito
         if (q != NULL)
             each(data, q, &s->figures);
     }
-    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next) {
-        if (!(h->log_id & QUEUE_LOG_TRANSIENT))
-            continue;
-        const struct queue_meta *q =
-            metadata_queue_by_id(host_metadata(host), h->log_id & ~QUEUE_LOG_TRANSIENT);
-        if (q != NULL && q->owner.session_id == 0)
-            queue_engine_each_stats(h->engine, visit_transient, &(struct transient_visit){q, each, data});
-    }
+}
+
+const struct queue_figures *queue_host_find_figures(const struct queue_host *host, uint64_t queue_id,
+                                                    uint64_t log_id)
+{
+    const struct series_key key = {queue_id, log_id};
+    const struct queue_series *series;
+    HASH_FIND(hh, host->metrics.series, &key, sizeof key, series);
+    return series != NULL ? &series->figures : NULL;
 }
 
 /* ---- the node's totals ---- */

@@ -129,6 +129,10 @@ def test_transient_queue_has_a_history_unless_it_is_exclusive():
         eventually(lambda: newest(api, "queues/auto-delete", "ready") == [1])
         assert api("GET", "/queues/auto-delete")["transient"]
         assert api("GET", "/queues/exclusive/history", status=409)["code"] == "queue_locked"
+        assert b'queue="exclusive"' not in api.send("GET", "/metrics")[2]
+        for _ in range(100):
+            api("POST", "/queues/exclusive/messages", {})
+        eventually(lambda: b'ready_messages{vhost="/",queue="exclusive",partition="0"} 100\n' in api.send("GET", "/metrics")[2])
         amqp.close()
 
 

@@ -1,18 +1,27 @@
 #!/usr/bin/env python3
 """test_one_answer.py BUILD_DIR: asks the tool, HTTP, the metrics and the history the same questions, on a healthy
 cluster, after a trim, with a leaderless partition and with a majority down. They must agree, and must show what is
-unknown as unknown. In this file, None stands for unknown."""
+unknown as unknown. They must also report each reader of readers.py. In this file, None stands for unknown."""
+import contextlib
+import glob
 import json
 import math
+import os
 import re
 import subprocess
 import sys
 import time
 
 sys.dont_write_bytecode = True
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat"))
+from install import TREE, VENV, NotInstalled, pip
 from test_http_api import STABLE_LEADERS, Client, cluster, run_cases
 
 RATES = {"records_in_per_s", "records_out_per_s", "bytes_in_per_s", "bytes_out_per_s"}
+CLIENTS = {"boto3": "boto3", "confluent-kafka": "confluent_kafka", "nats-py": "nats.js", "pika": "pika", "pulsar-client": "pulsar",
+           "python-qpid-proton": "proton", "stomp.py": "stomp"}
+FRONTENDS_WITHOUT_READERS = {"common", "management"}
+BACKLOG_STATES = "ready", "in_flight", "delayed"
 
 
 def soon(check, *arguments):
@@ -216,6 +225,77 @@ def test_all_interfaces_agree():
 
         i.kill(max(i.nodes))
         soon(check_nothing_is_known, i)
+
+
+def load_readers():
+    try:
+        for package, module in CLIENTS.items():
+            pip(package, module)()
+    except NotInstalled as e:
+        print("skipped:", e)
+        sys.exit(77)
+    sys.path[:0] = glob.glob(os.path.join(VENV, "lib", "*", "site-packages"))
+    import readers
+    return readers
+
+
+def lags_of(i, kind, name, topic):
+    """Returns the lag of a group, or the backlog of a queue, according to each interface."""
+    if kind == "group":
+        fields, metrics = ["lag"], [i.metric("flotilla_consumer_lag_records", f'group="{name}",topic="{topic}"')]
+    else:
+        fields, metrics = BACKLOG_STATES, [i.metric(f"flotilla_queue_{state}_messages", f'vhost="/",queue="{name}"') for state in BACKLOG_STATES]
+    described, samples = i.nodes[1]("GET", f"/{kind}s/{name}"), [{}] + i.nodes[2]("GET", f"/{kind}s/{name}/history")["samples"]
+    return {"description": total(map(described.get, fields)), "history": total(map(samples[-1].get, fields)),
+            "metric": total(metric.get("0") for metric in metrics)}
+
+
+def without_alert(i, objects):
+    alerts = {(alert["code"], alert["subject"]) for alert in i.nodes[3]("GET", "/alerts")["items"]}
+    return [(kind, name) for kind, name in objects if (f"{kind}_backlog", f"{kind} {name}") not in alerts]
+
+
+def check_readers(i, readers, objects, expected):
+    """Reports all gaps together. A reader with a queue appears in a trace as that queue."""
+    gaps = [f"{kind} {name} has no alert" for kind, name in without_alert(i, objects)]
+    for kind, name in objects:
+        lags = lags_of(i, kind, name, readers.TOPIC)
+        if len(set(lags.values())) > 1 or lags["description"] not in expected:
+            gaps.append(f"{kind} {name} has the lags {lags} instead of one in {expected}")
+    trace = i.text("trace", "last")
+    for r in readers.READERS:
+        line = f"queue {r.queue}: (ready|in-flight|delayed)" if r.queue else f"group {r.group}: not passed yet"
+        if not re.search(line, trace):
+            gaps.append(f"the trace lacks '{line}'")
+    assert not gaps, "\n".join(gaps)
+
+
+def test_every_reader_has_a_metric_an_alert_a_history_and_a_trace():
+    readers = load_readers()
+    frontends = {entry.name for entry in os.scandir(os.path.join(TREE, "node", "frontend")) if entry.is_dir()}
+    missing = frontends - FRONTENDS_WITHOUT_READERS - {r.protocol for r in readers.READERS}
+    assert not missing, f"readers.py needs a reader for {missing}"
+    objects = [(kind, name) for r in readers.READERS for kind, name in (("group", r.group), ("queue", r.queue)) if name]
+    with cluster(STABLE_LEADERS) as c, contextlib.ExitStack() as stack:
+        i, offered, unread = Interfaces(c), 0, 0
+        waiting = []
+        for r in readers.READERS:
+            waiting.append(next(generator := r.open(c)))
+            stack.callback(next, generator, None)
+        publish = stack.enter_context(readers.publisher(c))
+        while waiting:  # Most clients start at the end of the topic, at a moment that they do not reveal.
+            assert offered < 60, f"{waiting} received nothing"
+            publish(1)
+            offered += 1
+            waiting = [read for read in waiting if not read()]
+        deadline = time.monotonic() + 180  # An alert needs a backlog that has grown for 80 s.
+        while without_alert(i, objects) and time.monotonic() < deadline:
+            publish(40)
+            unread += 40
+            time.sleep(2)
+        publish(1, "last")
+        unread += 1
+        soon(check_readers, i, readers, objects, range(unread, unread + offered + 1))
 
 
 if __name__ == "__main__":

@@ -2,8 +2,9 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
-#include "node/service/groups/inspect.h"
+#include "node/service/groups/positions.h"
 #include "node/service/groups/reset.h"
+#include "node/service/share/share_offsets.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -181,7 +182,7 @@ static const struct field progress_fields[] = {
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
     STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
-    INTEGER("lag", OPTIONAL, "The number of offsets that remain to be read."),
+    INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
     INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record, or 0."),
     {0},
 };
@@ -199,7 +200,8 @@ static const struct field group_fields[] = {
 struct collector {
     const struct session *session;
     json_t *rows, *rows_by_name;
-    json_t *topics; /* Those of the member whose subscription is being read. */
+    json_t *topics;     /* Those of the member whose subscription is being read. */
+    json_t *share_lags; /* See struct describing. */
     /* The number of topics and partitions that may still be decoded, for all classic members together. */
     size_t subscribed_budget, assigned_budget;
 };
@@ -297,8 +299,9 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
     if (is_classic && strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
         (void)consumer_subscription_read(m->subscription.data, m->subscription.size, add_subscribed, c);
     if (is_classic)
-        group_read_assignment(c->session->service, group->protocol_type, m->assignment, &c->assigned_budget,
-                              &decoded);
+        (void)group_read_assignment(c->session->service, group->protocol_type, m->assignment,
+                                    &c->assigned_budget, &decoded);
+    partition_set_sort(&decoded);
     json_t *assigned = list_partitions(c, is_classic ? &decoded : m->assigned, id);
     json_t *target = is_classic ? json_incref(assigned) : list_partitions(c, m->target, NULL);
     partition_set_close(&decoded);
@@ -310,10 +313,32 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
                      text_unless_empty(m->pattern), "assigned", assigned, "target", target);
 }
 
+struct describing {
+    struct group_read_req req;
+    json_t *result;
+    /* A share group settles records in any order, so its lag does not follow from its offsets. This array has
+     * the `row` and the `lag` of each of its partitions. */
+    json_t *share_lags;
+};
+
+static void add_share_lag(void *data, const uint8_t *topic_id, const struct share_offset *offset)
+{
+    struct collector *c = data;
+    json_t *row = find_or_add_row(c, view_visible_topic_by_id(c->session, topic_id), offset->partition);
+    if (row != NULL)
+        json_array_append_new(c->share_lags,
+                              json_pack("{sO sI}", "row", row, "lag", (json_int_t)offset->lag));
+}
+
 static void respond_with_lag(struct api_call *call, json_t *rows)
 {
-    json_t *result = call->state, *topics = json_array();
+    const struct describing *d = call->state;
+    json_t *result = d->result, *topics = json_array();
     int64_t total = 0, oldest_ms = 0;
+    for (size_t i = 0; i < json_array_size(d->share_lags); i++) {
+        const json_t *item = json_array_get(d->share_lags, i);
+        row_set_integer(json_object_get(item, "row"), "lag", row_integer(item, "lag"));
+    }
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         int64_t lag = row_integer(row, "lag"), lag_ms = row_integer(row, "lag_ms");
@@ -337,13 +362,16 @@ static void on_described(struct group_req *base, int status)
         return;
     }
     struct api_call *call = base->data;
-    const struct group_read_req *req = container_of(base, struct group_read_req, base);
-    const struct group_description *group = req->description;
+    struct describing *d = call->state;
+    const struct group_description *group = d->req.description;
     struct collector c = collector_create(call);
-    json_t *members = api_keep(call, json_array()), *result = call->state = summarize(&group->summary);
+    json_t *members = api_keep(call, json_array()), *result = d->result = summarize(&group->summary);
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
-    group_each_offset(req, add_offset, &c);
+    group_each_offset(&d->req, add_offset, &c);
+    d->share_lags = c.share_lags = api_keep(call, json_array());
+    if (d->req.positions != NULL)
+        share_offsets_each_lag(&d->req, add_share_lag, &c);
     rows_sort(c.rows);
     if (call->operation->result == group_fields) { /* A list needs only the figures. */
         json_object_set(result, "members", members);
@@ -357,7 +385,8 @@ static void on_described(struct group_req *base, int status)
 
 static void get_group(struct api_call *call)
 {
-    group_describe(call->session, create_request(call, sizeof(struct group_read_req)), on_described);
+    struct describing *d = call->state = create_request(call, sizeof(*d));
+    group_describe(call->session, &d->req, on_described);
 }
 
 /* ---- resetting ---- */

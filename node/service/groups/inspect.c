@@ -7,7 +7,6 @@
 #include "node/service/share/share_members.h"
 #include "node/service/share/share_offsets.h"
 #include "proto/error.h"
-#include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -70,78 +69,70 @@ static const struct classic *classic_groups(struct coordinator *coordinator)
     return classic_coordinator_groups(coordinator_classic(coordinator));
 }
 
-/* ---- the assignments of classic members ---- */
-
-struct assignment_reader {
-    const struct metadata *metadata;
-    size_t *budget;
-    struct partition_set *owned;
-};
-
-static bool add_assigned(void *data, const struct consumer_topic *assigned)
-{
-    const struct assignment_reader *r = data;
-    char name[TOPIC_NAME_MAX + 1] = "";
-    if (assigned->partition_count >= *r->budget)
-        return false;
-    *r->budget -= 1 + (size_t)assigned->partition_count;
-    if (assigned->name.size <= TOPIC_NAME_MAX)
-        memcpy(name, assigned->name.data, (size_t)assigned->name.size);
-    const struct topic_meta *topic = metadata_topic(r->metadata, name);
-    for (uint32_t i = 0; topic != NULL && i < assigned->partition_count; i++)
-        if (consumer_topic_partition(assigned, i) < topic->partition_count)
-            partition_set_append(r->owned, topic->id, consumer_topic_partition(assigned, i));
-    return true;
-}
-
-void group_read_assignment(const struct service *s, const char *protocol_type,
-                           struct classic_bytes assignment, size_t *budget, struct partition_set *owned)
-{
-    if (strcmp(protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
-        (void)consumer_assignment_read(assignment.data, assignment.size, add_assigned,
-                                       &(struct assignment_reader){view_metadata(s), budget, owned});
-    partition_set_sort(owned);
-}
-
 /* ---- list ---- */
 
-struct listing {
-    const struct session *session;
-    bool sees_all;
-    struct coordinator *coordinator;
+struct enumeration {
+    struct partition *replica;
     void (*each)(void *data, const struct group_summary *group);
     void *data;
 };
 
-static void report(const struct listing *listing, struct group_summary summary)
+static void visit_stored(void *data, const char *name)
 {
-    if (listing->sees_all || authorize_permits(listing->session, ACL_DESCRIBE, ACL_GROUP, summary.name))
-        listing->each(listing->data, &summary);
-}
-
-static void list_native(void *data, const struct group_info *info)
-{
-    const struct listing *listing = data;
-    struct classic_view view;
-    if (info->members == 0 && classic_get_view(classic_groups(listing->coordinator), info->name, &view)) {
-        classic_view_close(&view);
-        return;
-    }
-    report(listing, summarize_native(info));
-}
-
-static void list_classic(void *data, const struct classic_view *view)
-{
-    const struct listing *listing = data;
+    const struct enumeration *e = data;
+    struct coordinator *coordinator = coordinator_of(e->replica);
     struct group_info native;
-    if (coordinator_find_group(listing->coordinator, view->group, &native) && native.members > 0)
-        return;
-    report(listing, summarize_classic(view));
+    struct classic_view classic;
+    (void)coordinator_find_group(coordinator, name, &native);
+    struct group_summary summary = summarize_native(&native);
+    if (native.members == 0 && classic_get_view(classic_groups(coordinator), name, &classic)) {
+        summary = summarize_classic(&classic);
+        classic_view_close(&classic);
+    }
+    summary.replica = e->replica;
+    e->each(e->data, &summary);
 }
 
-static void list_share(void *data, const struct share_group *g)
+static void visit_share(void *data, const struct share_group *g)
 {
-    report(data, summarize_share(g->name, g));
+    const struct enumeration *e = data;
+    const struct group_summary summary = summarize_share(g->name, g);
+    e->each(e->data, &summary);
+}
+
+void group_each_stored(struct partition *replica, void (*each)(void *data, const struct group_summary *group),
+                       void *data)
+{
+    coordinator_each_group(coordinator_of(replica), visit_stored, &(struct enumeration){replica, each, data});
+}
+
+void group_each_local(const struct service *s, void (*each)(void *data, const struct group_summary *group),
+                      void *data)
+{
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
+    if (topic == NULL || !view_is_loaded(s))
+        return;
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct partition *replica = broker_partition(s->broker, topic->partitions[i].raft_group_id);
+        if (replica != NULL && coordinator_of(replica) != NULL)
+            group_each_stored(replica, each, data);
+    }
+    share_members_each_group(coordinators_share_members(s->coordinators), visit_share,
+                             &(struct enumeration){NULL, each, data});
+}
+
+struct listing {
+    const struct session *session;
+    bool sees_all;
+    void (*each)(void *data, const struct group_summary *group);
+    void *data;
+};
+
+static void list_if_visible(void *data, const struct group_summary *group)
+{
+    const struct listing *listing = data;
+    if (listing->sees_all || authorize_permits(listing->session, ACL_DESCRIBE, ACL_GROUP, group->name))
+        listing->each(listing->data, group);
 }
 
 /* Returns true if the partition has a replica on this node and no coordinator anywhere. */
@@ -170,23 +161,9 @@ static int check_coordinators(const struct service *s)
 int group_list_available(const struct session *session,
                          void (*each)(void *data, const struct group_summary *group), void *data)
 {
-    const struct service *s = session->service;
-    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
-    uint32_t partition_count = topic != NULL && view_is_loaded(s) ? topic->partition_count : 0;
     bool sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    for (uint32_t i = 0; i < partition_count; i++) {
-        struct partition *partition = broker_partition(s->broker, topic->partitions[i].raft_group_id);
-        struct listing listing = {session, sees_all, partition != NULL ? coordinator_of(partition) : NULL,
-                                  each, data};
-        if (listing.coordinator == NULL)
-            continue;
-        classic_each(classic_groups(listing.coordinator), list_classic, &listing);
-        coordinator_each_group(listing.coordinator, list_native, &listing);
-    }
-    if (partition_count > 0)
-        share_members_each_group(coordinators_share_members(s->coordinators), list_share,
-                                 &(struct listing){session, sees_all, NULL, each, data});
-    return check_coordinators(s);
+    group_each_local(session->service, list_if_visible, &(struct listing){session, sees_all, each, data});
+    return check_coordinators(session->service);
 }
 
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
@@ -201,52 +178,6 @@ uint32_t group_visible_coordinator(const struct session *session, const char *gr
     const struct partition_meta *partition = group_partition(session->service, group);
     bool is_visible = partition != NULL && authorize_permits(session, ACL_DESCRIBE, ACL_GROUP, group);
     return is_visible ? view_live_leader(session->service, partition) : 0;
-}
-
-/* ---- the topics of all groups ---- */
-
-enum { READER_OFFSETS_MAX = 100000 }; /* Limits the time on the event loop. */
-
-struct reader_listing {
-    const struct session *session;
-    void (*each)(void *data, const char *group, const struct topic_meta *topic);
-    void *data;
-    size_t offsets;
-    struct partition_set topics; /* Those of the current group, each with partition 0. */
-};
-
-static void note_topic(void *data, const struct offset_commit *commit)
-{
-    struct reader_listing *l = data;
-    l->offsets++;
-    partition_set_append(&l->topics, commit->topic_id, 0);
-}
-
-static void list_topics_of(void *data, const struct group_summary *group)
-{
-    struct reader_listing *l = data;
-    const struct service *s = l->session->service;
-    if (l->offsets > READER_OFFSETS_MAX ||
-        !authorize_permits(l->session, ACL_DESCRIBE, ACL_GROUP, group->name))
-        return;
-    l->topics = (struct partition_set){0};
-    (void)offsets_each(broker_partition(s->broker, group_partition(s, group->name)->raft_group_id),
-                       group->name, NULL, note_topic, l);
-    partition_set_sort(&l->topics);
-    for (size_t i = 0; i < l->topics.count; i++) {
-        const struct topic_meta *topic = view_visible_topic_by_id(l->session, l->topics.items[i].topic_id);
-        if (topic != NULL)
-            l->each(l->data, group->name, topic);
-    }
-    partition_set_close(&l->topics);
-}
-
-bool group_list_readers(const struct session *session,
-                        void (*each)(void *data, const char *group, const struct topic_meta *topic),
-                        void *data)
-{
-    struct reader_listing l = {.session = session, .each = each, .data = data};
-    return group_list_available(session, list_topics_of, &l) == 0 && l.offsets <= READER_OFFSETS_MAX;
 }
 
 /* ---- describe ---- */

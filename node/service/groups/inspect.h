@@ -33,6 +33,7 @@ struct group_summary {
     const char *assignor;      /* May be empty. */
     int64_t epoch;             /* The group epoch, or the generation of a classic group. */
     size_t member_count;
+    struct partition *replica; /* Private to the service: the argument of group_each_stored, or NULL. */
 };
 
 struct group_member_view {
@@ -50,7 +51,7 @@ struct group_member_view {
     const char *pattern; /* A glob, or the regular expression of a member that polls. */
     bool polls;
     bool is_classic; /* True if a member that polls uses Kafka's classic protocol. */
-    bool is_away; /* True if a static member has stopped, and its partitions wait for its successor. */
+    bool is_away;    /* True if a static member has stopped, and its partitions wait for its successor. */
     const struct partition_set *assigned;
     const struct partition_set *target;
 
@@ -64,11 +65,13 @@ struct group_description {
     const struct group_member_view *members; /* Array of summary.member_count entries. */
 };
 
-/* Appends the existing partitions in the assignment of a classic member to `owned`, and sorts it. Only the
- * assignments of consumers can be decoded. `budget` is the number of topics and partitions that may still be
- * decoded, which limits the time on the event loop. */
-void group_read_assignment(const struct service *s, const char *protocol_type, struct classic_bytes assignment,
-                           size_t *budget, struct partition_set *owned);
+/* Visits every group that this node coordinates, of every kind, exactly once, and checks no right. The lists,
+ * the metrics, the alerts and the history all start here, so they cover the same groups. */
+void group_each_local(const struct service *s, void (*each)(void *data, const struct group_summary *group),
+                      void *data);
+/* Visits those that `replica` stores, which are all but its share groups. It must have a coordinator. */
+void group_each_stored(struct partition *replica, void (*each)(void *data, const struct group_summary *group),
+                       void *data);
 
 /* Visits the groups that this node coordinates; a client queries every node and merges the results. A session
  * that may not describe the cluster sees only the groups that it may describe. The strings of a summary are
@@ -79,11 +82,6 @@ int group_list(const struct session *session, void (*each)(void *data, const str
 /* Works like group_list, but visits the available groups even if it returns the error. */
 int group_list_available(const struct session *session,
                          void (*each)(void *data, const struct group_summary *group), void *data);
-/* Visits each of those groups once for every visible topic in which it has an offset. The offsets are not
- * confirmed with a quorum. Returns false if a coordinator is missing, or if there are too many offsets. */
-bool group_list_readers(const struct session *session,
-                        void (*each)(void *data, const char *group, const struct topic_meta *topic),
-                        void *data);
 /* Returns the live coordinator of a listed group. Returns 0, and records no denial, if there is none or if
  * the session may not describe the group. */
 uint32_t group_visible_coordinator(const struct session *session, const char *group);

@@ -1,10 +1,11 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
 #include "node/service/monitor/consumer_lag.h"
 #include "node/coordinator/coordinator.h"
-#include "node/coordinator/native/group_table.h"
 #include "node/partition/removal/removal.h"
-#include "node/service/groups/inspect.h"
+#include "node/queue/host_figures.h"
+#include "node/service/groups/group_op.h"
 #include "node/service/groups/lag.h"
+#include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "proto/error.h"
@@ -19,15 +20,20 @@
 
 enum {
     QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
-    REQUEST_BYTES_MAX = 16 + 10 * CONSUMER_LAG_SERIES_MAX, /* One varint per series, plus overhead. */
+    REQUEST_BYTES_MAX = 16 + 20 * CONSUMER_LAG_SERIES_MAX, /* Two varints per series, plus overhead. */
     GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* Groups with longer names are omitted. */
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
 
+struct range_key {
+    uint64_t raft_group_id;
+    uint64_t queue_id; /* As in struct group_position. */
+};
+
 /* The range of a partition for which a series exists. */
 struct lag_watermark {
-    uint64_t raft_group_id;
-    int64_t start, end;  /* The log start offset and the high watermark, which is -1 if it is unknown. */
+    struct range_key key;
+    int64_t start, end;  /* See measure_range. `end` is -1 if they are unknown. */
     uint32_t source;     /* The partition's live leader, or 0. */
     uint64_t generation; /* Last refresh that needed this watermark. */
     UT_hash_handle hh;
@@ -36,20 +42,22 @@ struct lag_watermark {
 struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
-    int64_t committed; /* -1 if the partition only has an owner. */
+    int64_t committed;           /* As in struct group_position. */
+    bool is_partial;             /* True if the group has further positions that are omitted. */
+    struct lag_series *previous; /* Links the series of a group during its visit. */
     char *group;
     uint8_t topic_id[TOPIC_ID_SIZE];
-    uint64_t generation; /* Last refresh that found the offset or the owner. */
+    uint64_t generation; /* Last refresh that found the position. */
     UT_hash_handle hh;
     char labels[];
 };
 
 /* ---- high watermarks ---- */
 
-static struct lag_watermark *find_watermark(const struct consumer_lag *lag, uint64_t raft_group_id)
+static struct lag_watermark *find_watermark(const struct consumer_lag *lag, struct range_key key)
 {
     struct lag_watermark *w;
-    HASH_FIND(hh, lag->watermarks, &raft_group_id, sizeof(raft_group_id), w);
+    HASH_FIND(hh, lag->watermarks, &key, sizeof(key), w);
     return w;
 }
 
@@ -60,28 +68,49 @@ static struct partition *find_led_replica(const struct service *s, uint64_t raft
                                                               : NULL;
 }
 
-/* A follower's values are not used, because they stay unchanged without a leader, and because each replica
+/* Finds the log start offset and the high watermark. A queue's range instead starts at its first unsettled
+ * offset, and its length is the number of unsettled records. Returns false if this node cannot measure it.
+ *
+ * A follower's values are not used, because they stay unchanged without a leader, and because each replica
  * applies the retention by itself. */
+static bool measure_range(const struct service *s, struct range_key key, int64_t *start, int64_t *end)
+{
+    const struct partition *p = find_led_replica(s, key.raft_group_id);
+    if (p == NULL)
+        return false;
+    if (key.queue_id == 0) {
+        *start = partition_first_offset(p);
+        *end = partition_high_watermark(p);
+        return true;
+    }
+    const struct queue_figures *f = queue_host_find_figures(s->queue_host, key.queue_id, key.raft_group_id);
+    if (f == NULL)
+        return false;
+    *start = f->first_unsettled_offset;
+    *end = *start + (int64_t)f->unsettled;
+    return true;
+}
+
 static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
-                                                  const struct partition_meta *partition)
+                                                  const struct group_position *position)
 {
     const struct service *s = lag->service;
-    struct lag_watermark *w = find_watermark(lag, partition->raft_group_id);
+    const struct partition_meta *partition = &position->topic->partitions[position->partition];
+    const struct range_key key = {partition->raft_group_id, position->queue_id};
+    struct lag_watermark *w = find_watermark(lag, key);
     if (w == NULL) {
         w = memory_zalloc(sizeof(*w));
-        w->raft_group_id = partition->raft_group_id;
+        w->key = key;
         w->end = -1;
-        HASH_ADD(hh, lag->watermarks, raft_group_id, sizeof(w->raft_group_id), w);
+        HASH_ADD(hh, lag->watermarks, key, sizeof(key), w);
     }
     if (w->generation == lag->generation)
         return w;
     w->generation = lag->generation;
     w->source = view_live_leader(s, partition);
-    if (w->source == 0 || w->source == cluster_self(s->cluster)) {
-        const struct partition *p = find_led_replica(s, w->raft_group_id);
-        w->start = p != NULL ? partition_first_offset(p) : -1;
-        w->end = p != NULL ? partition_high_watermark(p) : -1;
-    }
+    bool is_remote = w->source != 0 && w->source != cluster_self(s->cluster);
+    if (!is_remote && !measure_range(s, key, &w->start, &w->end))
+        w->end = -1;
     return w;
 }
 
@@ -111,13 +140,15 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     }
     invalidate(lag, node_id);
     Flotilla__WatermarksResponse *m =
-        status == 0 && response->header_size <= 3 * REQUEST_BYTES_MAX
+        status == 0 && response->header_size <= 2 * REQUEST_BYTES_MAX
             ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
             : NULL;
     if (m == NULL)
         return;
-    for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks && i < m->n_start_offsets; i++) {
-        struct lag_watermark *w = find_watermark(lag, m->group_ids[i]);
+    size_t count = m->n_group_ids;
+    bool is_valid = m->n_queue_ids == count && m->n_high_watermarks == count && m->n_start_offsets == count;
+    for (size_t i = 0; is_valid && i < count; i++) {
+        struct lag_watermark *w = find_watermark(lag, (struct range_key){m->group_ids[i], m->queue_ids[i]});
         if (w == NULL || w->source != node_id)
             continue;
         w->start = m->start_offsets[i];
@@ -133,9 +164,13 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
         node_id == cluster_self(lag->service->cluster))
         return;
     m.group_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.group_ids));
-    for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
-        if (w->source == node_id)
-            m.group_ids[m.n_group_ids++] = w->raft_group_id;
+    m.queue_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.queue_ids));
+    for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next) {
+        if (w->source != node_id)
+            continue;
+        m.group_ids[m.n_group_ids++] = w->key.raft_group_id;
+        m.queue_ids[m.n_queue_ids++] = w->key.queue_id;
+    }
     if (m.n_group_ids > 0) {
         struct lag_query *q = memory_alloc(sizeof(*q));
         *q = (struct lag_query){.request.data = lag, .node_id = node_id};
@@ -148,6 +183,7 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
         }
     }
     free(m.group_ids);
+    free(m.queue_ids);
 }
 
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
@@ -162,16 +198,19 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         rpc_respond(call, ERR_PROTOCOL, NULL);
         return;
     }
-    response.group_ids = m->group_ids; /* The request's array is filtered in place. */
+    response.group_ids = m->group_ids; /* The request's arrays are filtered in place. */
+    response.queue_ids = m->queue_ids;
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     response.start_offsets = memory_alloc((m->n_group_ids + 1) * sizeof(*response.start_offsets));
-    for (size_t i = 0; i < m->n_group_ids; i++) {
-        const struct partition *p = find_led_replica(lag->service, m->group_ids[i]);
-        if (p == NULL)
+    for (size_t i = 0; i < m->n_group_ids && i < m->n_queue_ids; i++) {
+        const struct range_key key = {m->group_ids[i], m->queue_ids[i]};
+        int64_t start, end;
+        if (!measure_range(lag->service, key, &start, &end))
             continue;
-        response.group_ids[response.n_group_ids++] = m->group_ids[i];
-        response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
-        response.start_offsets[response.n_start_offsets++] = partition_first_offset(p);
+        response.group_ids[response.n_group_ids++] = key.raft_group_id;
+        response.queue_ids[response.n_queue_ids++] = key.queue_id;
+        response.high_watermarks[response.n_high_watermarks++] = end;
+        response.start_offsets[response.n_start_offsets++] = start;
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
@@ -199,29 +238,26 @@ static double read_omitted(void *data)
 /* The state of one refresh. */
 struct walk {
     struct consumer_lag *lag;
-    struct partition *coordinator;
-    unsigned budget;        /* Number of series that may still be visited. */
-    size_t decoding_budget; /* For group_read_assignment. */
-    bool is_truncated;      /* True if offsets of the current group were omitted. */
+    unsigned budget;         /* Number of series that may still be visited. */
+    size_t position_budget;  /* For group_each_position. */
+    bool is_truncated;       /* True if positions of the current group were omitted. */
+    struct lag_series *last; /* The current group's last series, or NULL. */
     const char *name;
     char group[GROUP_LABEL_SIZE];
 };
 
-/* The first visit of a partition counts, so the committed offsets must precede the owners. */
-static void visit_partition(struct walk *walk, const uint8_t *topic_id, uint32_t partition, int64_t committed)
+static void visit_position(void *data, const struct group_position *position)
 {
+    struct walk *walk = data;
     struct consumer_lag *lag = walk->lag;
     if (walk->budget == 0) {
         walk->is_truncated = true;
         return;
     }
-    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(lag->service->cluster), topic_id);
-    if (topic == NULL || partition >= topic->partition_count)
-        return;
     char labels[LABELS_SIZE];
     size_t length =
         (size_t)snprintf(labels, sizeof(labels), "group=\"%s\",topic=\"%s\",partition=\"%" PRIu32 "\"",
-                         walk->group, topic->name, partition);
+                         walk->group, position->topic->name, position->partition);
     struct lag_series *series;
     HASH_FIND(hh, lag->series, labels, length, series);
     if (series != NULL && series->generation == lag->generation)
@@ -237,67 +273,36 @@ static void visit_partition(struct walk *walk, const uint8_t *topic_id, uint32_t
                           "partition has no leader.",
                           labels, read_lag, series);
     }
-    series->watermark = need_watermark(lag, &topic->partitions[partition]);
-    series->committed = committed;
-    memcpy(series->topic_id, topic_id, TOPIC_ID_SIZE);
-    if (walk->budget == 0)
-        lag->cut_group = series->group;
+    series->watermark = need_watermark(lag, position);
+    series->committed = position->committed;
+    memcpy(series->topic_id, position->topic->id, TOPIC_ID_SIZE);
     series->generation = lag->generation;
+    series->previous = walk->last;
+    walk->last = series;
 }
 
-static void visit_offset(void *walk, const struct offset_commit *commit)
+/* Returns true if this node would serve the groups of a partition of OFFSETS_TOPIC. */
+static bool coordinates(const struct service *s, const struct partition_meta *partition)
 {
-    if (commit->offset >= 0)
-        visit_partition(walk, commit->topic_id, commit->partition, commit->offset);
+    struct partition *replica = find_led_replica(s, partition->raft_group_id);
+    return view_is_loaded(s) && replica != NULL && coordinator_of(replica) != NULL;
 }
 
-static void visit_owned(struct walk *walk, const struct partition_set *owned)
-{
-    for (size_t i = 0; i < owned->count && !walk->is_truncated; i++)
-        visit_partition(walk, owned->items[i].topic_id, owned->items[i].partition, -1);
-}
-
-static const struct classic *classic_groups(const struct walk *walk)
-{
-    return classic_coordinator_groups(coordinator_classic(coordinator_of(walk->coordinator)));
-}
-
-static void visit_owners(struct walk *walk, const struct consumer_group *native)
-{
-    struct classic_view classic;
-    for (const struct consumer_member *m = native != NULL ? native->members : NULL; m != NULL; m = m->hh.next)
-        visit_owned(walk, &m->share.assigned);
-    if (!classic_get_view(classic_groups(walk), walk->name, &classic))
-        return;
-    for (size_t i = 0; i < classic.member_count; i++) {
-        struct partition_set owned = {0};
-        group_read_assignment(walk->lag->service, classic.protocol_type, classic.members[i].assignment,
-                              &walk->decoding_budget, &owned);
-        visit_owned(walk, &owned);
-        partition_set_close(&owned);
-    }
-    classic_view_close(&classic);
-}
-
-static void visit_group(void *data, const struct group_info *info)
+static void visit_group(void *data, const struct group_summary *group)
 {
     struct walk *walk = data;
-    walk->name = info->name;
+    const struct service *s = walk->lag->service;
+    if (!coordinates(s, group_partition(s, group->name)))
+        return;
+    walk->name = group->name;
+    walk->last = NULL;
     walk->is_truncated =
-        walk->budget == 0 || !metrics_encode_label(info->name, walk->group, sizeof walk->group);
-    if (!walk->is_truncated) {
-        offsets_each(walk->coordinator, info->name, NULL, visit_offset, walk);
-        visit_owners(walk, info->group);
-    }
+        walk->budget == 0 || !metrics_encode_label(group->name, walk->group, sizeof walk->group);
+    if (!walk->is_truncated && !group_each_position(s, group, &walk->position_budget, visit_position, walk))
+        walk->is_truncated = true;
+    for (struct lag_series *series = walk->last; series != NULL; series = series->previous)
+        series->is_partial = walk->is_truncated;
     walk->lag->omitted_groups += walk->is_truncated;
-}
-
-static void visit_group_without_offsets(void *data, const struct classic_view *classic)
-{
-    const struct walk *walk = data;
-    struct group_info visited;
-    if (!coordinator_find_group(coordinator_of(walk->coordinator), classic->group, &visited))
-        visit_group(data, &(struct group_info){.name = classic->group});
 }
 
 /* Deletes the series and watermarks that the current refresh has not visited. */
@@ -327,20 +332,13 @@ static void on_refresh(struct env_timer *timer)
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
     struct walk walk = {
-        .lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .decoding_budget = 4 * CONSUMER_LAG_SERIES_MAX};
+        .lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .position_budget = 10 * CONSUMER_LAG_SERIES_MAX};
     lag->generation++;
     lag->omitted_groups = 0;
-    lag->cut_group = NULL;
     lag->coordinators = 0;
-    for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++) {
-        walk.coordinator = find_led_replica(s, offsets->partitions[i].raft_group_id);
-        const struct coordinator *c = walk.coordinator != NULL ? coordinator_of(walk.coordinator) : NULL;
-        if (c == NULL)
-            continue;
-        lag->coordinators++;
-        coordinator_each_group(c, visit_group, &walk);
-        classic_each(classic_groups(&walk), visit_group_without_offsets, &walk);
-    }
+    for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++)
+        lag->coordinators += coordinates(s, &offsets->partitions[i]);
+    group_each_local(s, visit_group, &walk);
     sweep(lag);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
         query(lag, cluster_peer_at(s->cluster, i).id);
@@ -387,7 +385,7 @@ void consumer_lag_each_partition(const struct consumer_lag *lag,
                                  void (*each)(void *data, const struct partition_lag *p), void *data)
 {
     for (const struct lag_series *s = lag->series; s != NULL; s = s->hh.next) {
-        bool is_cut = lag->cut_group != NULL && strcmp(s->group, lag->cut_group) == 0;
-        each(data, &(struct partition_lag){s->group, s->topic_id, s->committed, is_cut ? -1 : lag_of(s)});
+        int64_t committed = s->watermark->key.queue_id != 0 ? s->watermark->start : s->committed;
+        each(data, &(struct partition_lag){s->group, s->topic_id, committed, s->is_partial ? -1 : lag_of(s)});
     }
 }

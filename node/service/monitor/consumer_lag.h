@@ -1,6 +1,7 @@
-/* Exports the metric flotilla_consumer_lag_records, which is lag_offsets (groups/lag.h) for each consumer
- * group and partition. The group's coordinator exports it, because only that node knows the committed offsets
- * and the owners. It queries the partition's leader, and the value is NaN while there is no response.
+/* Exports the metric flotilla_consumer_lag_records for each position of each group (groups/positions.h). It
+ * is lag_offsets (groups/lag.h), or the unsettled records of a share group. The group's coordinator exports
+ * it, because only that node knows the positions. It queries the partition's leader, and the value is NaN
+ * while there is no response.
  *
  * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
 #ifndef SERVICE_MONITOR_CONSUMER_LAG_H
@@ -23,10 +24,9 @@ struct consumer_lag {
     struct env_timer timer;
     uint64_t generation;              /* Incremented at every refresh. */
     struct lag_series *series;        /* Hash table, keyed by labels. */
-    struct lag_watermark *watermarks; /* Hash table, keyed by Raft group id. */
+    struct lag_watermark *watermarks; /* Hash table, keyed by Raft group and queue. */
     uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
     uint64_t omitted_groups;
-    const char *cut_group; /* The group in which the last refresh has reached the limit, or NULL. */
     struct metric omitted_metric;
     struct id_map queries; /* The requests in flight, by node id. */
 };

@@ -100,6 +100,8 @@ static void count_topic(void *data, const struct topic_meta *topic)
 static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
 {
     struct census *c = data;
+    if (q->owner.session_id != 0)
+        return;
     const struct series_key key = queue_key(q->id);
     struct entry *e = entry_of(&c->entries, &key);
     e->message.partitions++;

@@ -7,6 +7,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
 #include "node/queue/host.h"
+#include "node/queue/host_figures.h"
 #include "node/service/queues/policies.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/storage/storage_quota.h"
@@ -72,13 +73,22 @@ static void unwatch(struct observer *o, struct watched *w)
     free(w);
 }
 
-static void count_queue(void *data, const struct queue_meta *q, uint64_t ready, bool has_dead_letters)
+/* The backlog includes the messages in flight, because a consumer without a prefetch limit, which is the
+ * default in AMQP, falls behind without leaving any ready. Dead letters have an alert of their own. */
+static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
 {
     struct observer *o = data;
+    uint64_t backlog = f->is_dead_letter_queue ? 0 : f->ready + f->in_flight;
+    bool has_dead_letters =
+        f->dead_letter_ms != 0 && env_now_ms(o->service->env) - f->dead_letter_ms < DEAD_LETTER_WINDOW_MS;
+    /* A transient queue ends with its node, so the cluster's total does not wait for it. */
+    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
+    o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
+    if (backlog == 0 && !has_dead_letters)
+        return;
     struct watched *w = watch(o, false, q->vhost, q->name);
-    w->backlog += ready;
+    w->backlog += backlog;
     w->has_dead_letters |= has_dead_letters;
-    o->sample.values[SAMPLE_QUEUE_READY] += ready;
 }
 
 static void count_group(void *data, const char *group, int64_t lag)
@@ -101,8 +111,7 @@ static void sample_backlogs(struct observer *o)
         w->is_unknown = false;
         w->has_dead_letters = false;
     }
-    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] =
-        queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
+    queue_host_each_figures(o->service->queue_host, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
         if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */

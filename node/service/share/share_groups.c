@@ -18,16 +18,6 @@ enum {
 
 /* ---- names ---- */
 
-static bool is_consumer_group(struct coordinator *coordinator, const char *group)
-{
-    struct group_info native;
-    struct classic_view classic;
-    if (!classic_get_view(classic_coordinator_groups(coordinator_classic(coordinator)), group, &classic))
-        return coordinator_find_group(coordinator, group, &native);
-    classic_view_close(&classic);
-    return true;
-}
-
 bool share_group_has_members(const struct service *s, const char *group)
 {
     const struct share_group *g = share_members_find(coordinators_share_members(s->coordinators), group);
@@ -40,7 +30,7 @@ bool share_group_exists(const struct service *s, const char *group)
         metadata_group_setting(view_metadata(s), group, SHARE_KEPT_MARK) == NULL)
         return false;
     struct coordinator *coordinator = group_local_coordinator(s, group);
-    return coordinator != NULL && !is_consumer_group(coordinator, group);
+    return coordinator != NULL && !coordinator_knows_group(coordinator, group);
 }
 
 int share_group_check(struct group_req *req)
@@ -48,7 +38,7 @@ int share_group_check(struct group_req *req)
     struct coordinator *coordinator = group_local_coordinator(req->service, req->group);
     if (coordinator == NULL || !view_is_loaded(req->service))
         return ERR_LEADER_NOT_AVAILABLE;
-    if (!is_consumer_group(coordinator, req->group))
+    if (!coordinator_knows_group(coordinator, req->group))
         return 0;
     req->message = "the group is a consumer group, not a share group; use another group id";
     return ERR_UNKNOWN_GROUP;

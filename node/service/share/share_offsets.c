@@ -220,6 +220,19 @@ void share_offsets_each(const struct group_read_req *req,
     }
 }
 
+void share_offsets_each_lag(const struct group_read_req *req,
+                            void (*each)(void *data, const uint8_t *topic_id,
+                                         const struct share_offset *offset),
+                            void *data)
+{
+    for (size_t i = 0; i < req->positions->count; i++) {
+        const struct share_topic_offsets *t = &req->positions->topics[i];
+        for (size_t k = 0; t->status == 0 && k < t->count; k++)
+            if (t->offsets[k].start_offset >= 0)
+                each(data, t->id, &t->offsets[k]);
+    }
+}
+
 /* ---- alter ---- */
 
 static void on_opened(struct definition_req *creation, int status)

@@ -42,6 +42,12 @@ void share_offsets_alter(const struct session *session, struct share_offsets_req
 /* Deletes the queues of the topics. Fails with ERR_GROUP_NOT_EMPTY or ERR_UNKNOWN_GROUP. */
 void share_offsets_delete(const struct session *session, struct share_offsets_req *req, group_cb cb);
 
+/* Visits the partitions in which a share group has a lag, during the callback of group_describe. */
+void share_offsets_each_lag(const struct group_read_req *req,
+                            void (*each)(void *data, const uint8_t *topic_id,
+                                         const struct share_offset *offset),
+                            void *data);
+
 /* ---- for the service layer ---- */
 
 /* Continues group_describe for a share group: sets `positions`, and calls `read` again. */

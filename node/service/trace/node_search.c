@@ -3,6 +3,7 @@
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/service/access/authorize.h"
+#include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
 #include "node/service/trace/log_search.h"
 #include "node/service/trace/traced_log.h"
@@ -18,6 +19,7 @@ enum {
                   free. */
     LOGS_PER_STEP = 256,
     OFFSET_LOOKUPS_PER_LOG_MAX = 50000,
+    OWNED_PARTITIONS_PER_LOG_MAX = 50000,
     REQUEST_BYTES_MAX = 2 * 1024 * 1024,
 };
 
@@ -122,39 +124,51 @@ static void start_lanes(struct node_search *n)
     }
 }
 
-/* ---- committed offsets ---- */
+/* ---- consumer groups. A share group appears as its queue. ---- */
 
 struct group_walk {
     struct node_search *search;
-    struct partition *replica;
-    size_t lookups;
+    size_t lookups, owner_budget;
+    bool is_truncated;
 };
 
-static void add_commits_of_group(void *data, const struct group_info *group)
+/* A trace has few partitions, so it looks their offsets up instead of visiting all of a group's positions. */
+static void add_commits_of_group(void *data, const struct group_summary *group)
 {
     struct group_walk *walk = data;
     struct node_search *n = walk->search;
+    struct partition_set owned = {0};
     walk->lookups += n->request->n_partitions;
-    for (uint32_t i = 0; i < n->request->n_partitions && walk->lookups <= OFFSET_LOOKUPS_PER_LOG_MAX; i++) {
+    if (walk->lookups > OFFSET_LOOKUPS_PER_LOG_MAX ||
+        !authorize_permits(&n->session, ACL_DESCRIBE, ACL_GROUP, group->name))
+        return;
+    walk->is_truncated |= !group_find_owned(n->session.service, group, &walk->owner_budget, &owned);
+    for (uint32_t i = 0; i < n->request->n_partitions; i++) {
         const Flotilla__Trace__Partition *p = n->request->partitions[i];
         const struct topic_meta *topic = metadata_topic(view_metadata(n->session.service), p->topic);
+        struct topic_partition key = {.partition = p->index};
         struct offset_commit commit;
-        if (topic != NULL && offsets_find(walk->replica, group->name, topic->id, p->index, &commit) &&
-            authorize_permits(&n->session, ACL_DESCRIBE, ACL_GROUP, group->name))
+        if (topic == NULL)
+            continue;
+        memcpy(key.topic_id, topic->id, TOPIC_ID_SIZE);
+        if (offsets_find(group->replica, group->name, topic->id, p->index, &commit))
             findings_add_commit(&n->findings, group->name, i, commit.offset);
+        else if (partition_set_has(&owned, &key))
+            findings_add_commit(&n->findings, group->name, i, -1);
     }
+    partition_set_close(&owned);
 }
 
 static void add_commits(struct node_search *n, uint64_t log_id)
 {
-    struct group_walk walk = {.search = n, .replica = broker_partition(n->session.service->broker, log_id)};
-    bool stores_offsets = walk.replica != NULL && strcmp(partition_topic(walk.replica), OFFSETS_TOPIC) == 0;
-    const struct coordinator *c = stores_offsets ? coordinator_of(walk.replica) : NULL;
-    if (c != NULL)
-        coordinator_each_group(c, add_commits_of_group, &walk);
+    struct group_walk walk = {.search = n, .owner_budget = OWNED_PARTITIONS_PER_LOG_MAX};
+    struct partition *replica = broker_partition(n->session.service->broker, log_id);
+    bool stores_offsets = replica != NULL && strcmp(partition_topic(replica), OFFSETS_TOPIC) == 0;
+    if (stores_offsets && coordinator_of(replica) != NULL)
+        group_each_stored(replica, add_commits_of_group, &walk);
     else
         findings_add_problem(&n->findings, COORDINATOR_MISSING);
-    if (walk.lookups > OFFSET_LOOKUPS_PER_LOG_MAX)
+    if (walk.is_truncated || walk.lookups > OFFSET_LOOKUPS_PER_LOG_MAX)
         findings_add_problem(&n->findings, TOO_MANY_GROUPS);
 }
 

@@ -1,10 +1,15 @@
-/* Tests the consumer lag metrics that group coordinators export for local and remote partitions. */
+/* Tests the consumer lag metrics that group coordinators export for local and remote partitions, and
+ * that the alerts, the history and the traces cover every kind of group. */
 #include "node/app/node_internal.h"
 #include "node/coordinator/offsets/offsets.h"
+#include "node/env/env_ops.h"
+#include "node/service/groups/inspect.h"
 #include "node/service/monitor/consumer_lag.h"
 #include "node/service/monitor/monitor.h"
 #include "proto/util/units.h"
+#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/message_text.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -137,28 +142,6 @@ static void test_new_coordinator_exports_lag_after_failover(void **state)
     assert_lag("billing", 0, 7);
 }
 
-static void test_owned_partition_without_commit_lags_from_its_start(void **state)
-{
-    Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
-    struct client c;
-    json_t *group;
-    (void)state;
-    create_orders(1, NODES);
-    produce_records(0, 10);
-    join.group = join.member_id = (char[]){"billing"};
-    join.topics = (char *[]){(char[]){"orders"}};
-    join.n_topics = 1;
-    join.session_timeout_ms = 60000;
-    connect_to_leader(&c, OFFSETS_TOPIC, offsets_partition_for("billing", cluster.configs[0].offsets_partitions));
-    assert_int_equal(client_call_status(&c, FRAME_JOIN_GROUP, &join.base), 0);
-    sim_run_for(cluster.sim, 5 * NS_PER_S);
-    assert_lag("billing", 0, 10);
-    assert_int_equal(client_run(&c, &group, "getGroup", "{'group': 'billing'}"), 0);
-    assert_int_equal(json_integer_value(json_object_get(group, "lag")), 10);
-    json_decref(group);
-    client_close(&c);
-}
-
 static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state)
 {
     (void)state;
@@ -220,6 +203,199 @@ static void test_growing_lag_stays_one_alert_across_a_failover(void **state)
     assert_int_equal(backlog_alerts(other), 0);
 }
 
+/* ---- every kind of group ---- */
+
+enum { SESSION_MS = 300000, COMMITTED = 3 };
+
+static struct client admin, native_member;
+
+/* Runs an operation that must succeed. Returns true if its result, as compact JSON, contains `text`. Both
+ * texts have single quotes in place of double ones. */
+static bool result_has(const char *operation, const char *arguments, const char *text)
+{
+    json_t *result;
+    assert_int_equal(client_run(&admin, &result, operation, "%s", arguments), 0);
+    char *json = json_dumps(result, JSON_COMPACT);
+    for (char *quote = json; (quote = strchr(quote, '"')) != NULL;)
+        *quote = '\'';
+    bool is_found = strstr(json, text) != NULL;
+    free(json);
+    json_decref(result);
+    return is_found;
+}
+
+static uint32_t coordinator_index(const char *group)
+{
+    return find_leader(&admin, OFFSETS_TOPIC,
+                       offsets_partition_for(group, cluster.configs[0].offsets_partitions), 0) -
+           1;
+}
+
+static void join_native(const char *group)
+{
+    Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    join.group = join.member_id = (char *)(uintptr_t)group;
+    join.topics = (char *[]){(char[]){"orders"}};
+    join.n_topics = 1;
+    join.session_timeout_ms = SESSION_MS;
+    local_nodes_connect(&cluster, coordinator_index(group), &native_member);
+    assert_int_equal(client_call_status(&native_member, FRAME_JOIN_GROUP, &join.base), 0);
+}
+
+static void join_classic(const char *group)
+{
+    /* The version, one topic with partition 0, and no user data. */
+    static const char assignment[] = "\0\0\0\0\0\1\0\6orders\0\0\0\1\0\0\0\0\0\0\0\0";
+    struct kafka_client c;
+    struct kafka_sync_group_response synced;
+    uint32_t index = coordinator_index(group);
+    kafka_client_open(&c, local_nodes_env(&cluster, index), node_kafka_port(cluster.nodes[index]));
+    const struct kafka_join_group_response *joined =
+        kafka_client_call_text(&c, KAFKA_API_JOIN_GROUP, 3,
+                               "group_id=%s session_timeout_ms=%d rebalance_timeout_ms=9000 "
+                               "protocol_type=consumer protocols.name=range",
+                               group, SESSION_MS);
+    const struct text_variable variables[] = {
+        {"$GROUP", group, strlen(group)},
+        {"$MEMBER", joined->member_id.data, (size_t)joined->member_id.size},
+        {"$ASSIGNMENT", assignment, sizeof(assignment) - 1},
+        {0}};
+    const void *sync =
+        kafka_request_from_text(&c.arena, KAFKA_API_SYNC_GROUP, 1,
+                                "group_id=$GROUP generation_id=1 member_id=$MEMBER "
+                                "assignments.member_id=$MEMBER assignments.assignment=$ASSIGNMENT",
+                                variables);
+    kafka_client_call(&c, KAFKA_API_SYNC_GROUP, 1, sync, &synced);
+    assert_int_equal(synced.error_code, 0);
+    kafka_client_close(&c);
+}
+
+static void create_share_queue(const char *group)
+{
+    assert_int_equal(client_run(&admin, NULL, "putQueue",
+                                "{'queue': '%s@orders', 'settings': {'topic': 'orders'}}", group),
+                     0);
+}
+
+/* A new kind does not compile without a case. Give it a row in `groups` too. */
+static void start_group(const char *name, enum group_kind kind)
+{
+    switch (kind) {
+    case GROUP_KIND_OFFSETS_ONLY:
+        break;
+    case GROUP_KIND_NATIVE:
+        join_native(name);
+        break;
+    case GROUP_KIND_CLASSIC:
+        join_classic(name);
+        break;
+    case GROUP_KIND_SHARE:
+        create_share_queue(name);
+        break;
+    }
+}
+
+static const struct test_group {
+    const char *name;
+    enum group_kind kind;
+    unsigned committed; /* 0 if it has no offset. */
+} groups[] = {
+    {"manual", GROUP_KIND_OFFSETS_ONLY, COMMITTED},
+    {"native", GROUP_KIND_NATIVE, 0},
+    {"classic", GROUP_KIND_CLASSIC, COMMITTED},
+    {"new-classic", GROUP_KIND_CLASSIC, 0},
+    {"share", GROUP_KIND_SHARE, 0},
+};
+enum { GROUPS = sizeof(groups) / sizeof(groups[0]) };
+
+static bool is_traced(const struct test_group *g)
+{
+    char text[100];
+    snprintf(text, sizeof(text), "'name':'%s%s", g->name,
+             g->kind == GROUP_KIND_SHARE ? "@orders'" : "','passed':false");
+    return result_has("getTrace", "{'id': 'last'}", text);
+}
+
+static void assert_reported(const struct test_group *g, unsigned lag)
+{
+    char arguments[100], text[100];
+    assert_lag(g->name, 0, lag);
+    snprintf(arguments, sizeof(arguments), "{'group': '%s'}", g->name);
+    snprintf(text, sizeof(text), "'lag':%u", lag);
+    assert_true(result_has("getGroup", arguments, text));
+    assert_true(result_has("getGroupHistory", arguments, text));
+    snprintf(text, sizeof(text), "'group %s'", g->name);
+    assert_true(result_has("listAlerts", "{}", text));
+    assert_true(is_traced(g));
+}
+
+static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace(void **state)
+{
+    enum { STEPS = 10, RECORDS_PER_STEP = 200, RECORDS = STEPS * RECORDS_PER_STEP + 1 };
+    (void)state;
+    create_orders(1, NODES);
+    local_nodes_connect(&cluster, 0, &admin);
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++) {
+        if (g->committed != 0)
+            commit(g->name, 1, g->committed);
+        start_group(g->name, g->kind);
+    }
+    create_share_queue("classic"); /* The consumer group keeps its name and its lag. */
+    for (int i = 0; i < STEPS; i++) {
+        produce_records(0, RECORDS_PER_STEP);
+        sim_run_for(cluster.sim, 10 * NS_PER_S);
+    }
+    assert_int_equal(client_run(&admin, NULL, "produceRecord",
+                                "{'topic': 'orders', 'value': 'v', 'headers': {'correlation-id': 'last'}}"),
+                     0);
+    sim_run_for(cluster.sim, 15 * NS_PER_S);
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++)
+        assert_reported(g, RECORDS - g->committed);
+    assert_true(result_has("getTopic", "{'topic': 'orders', 'figures': true}",
+                           "'groups':['classic','manual','native','new-classic']"));
+
+    /* All of them depend on the one enumeration. */
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_env(&cluster, i)->sabotage = SABOTAGE_CLASSIC_GROUPS_UNLISTED;
+    assert_int_equal(exported("classic\",topic="), 0);
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++)
+        assert_int_equal(is_traced(g), g->kind != GROUP_KIND_CLASSIC);
+    client_close(&native_member);
+    client_close(&admin);
+}
+
+static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **state)
+{
+    json_t *taken;
+    (void)state;
+    create_orders(NODES, 1);
+    local_nodes_connect(&cluster, 0, &admin);
+    create_share_queue("share");
+    uint32_t partition = 0, leader;
+    while ((leader = find_leader(&admin, "orders", partition, 0)) == coordinator_index("share") + 1)
+        partition++;
+    produce_records(partition, 10);
+    assert_lag("share", partition, 10);
+
+    /* The first record stays in flight, so the acknowledgement of the second moves no offset. */
+    assert_int_equal(client_run(&admin, NULL, "receiveMessages", "{'queue': 'share@orders'}"), 0);
+    assert_int_equal(client_run(&admin, &taken, "receiveMessages", "{'queue': 'share@orders'}"), 0);
+    const json_t *receipt = json_object_get(json_array_get(json_object_get(taken, "messages"), 0), "receipt");
+    assert_int_equal(client_run(&admin, NULL, "settleMessage", "{'queue': 'share@orders', 'receipt': '%s'}",
+                                json_string_value(receipt)),
+                     0);
+    json_decref(taken);
+    assert_lag("share", partition, 9);
+    assert_true(result_has("getGroup", "{'group': 'share'}", "'lag':9"));
+
+    client_close(&admin);
+    local_nodes_stop_node(&cluster, leader - 1, true);
+    char unknown[100];
+    snprintf(unknown, sizeof(unknown), "\"share\",topic=\"orders\",partition=\"%u\"} NaN\n", partition);
+    assert_int_equal(exported(unknown), 1);
+    assert_lag("share", (partition + 1) % NODES, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
@@ -227,7 +403,8 @@ int main(void)
         TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes),
         TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_growing_lag_stays_one_alert_across_a_failover),
-        TEST(test_owned_partition_without_commit_lags_from_its_start),
+        TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
+        TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
         TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),
     };

@@ -1,4 +1,4 @@
-/* Tests the histories of a topic, a queue and a consumer group under random faults. Their contents do not
+/* Tests the histories of a topic, a queue and two groups under random faults. Their contents do not
  * change, so every node must report each figure either exactly or not at all. */
 #include "tests/sim/api/caller.h"
 #include "tests/unit/sim/cluster_fixture.h"
@@ -19,16 +19,17 @@ enum {
 };
 
 static const struct {
-    const char *operation, *kind, *member;
+    const char *operation, *kind, *name, *member;
     int64_t value;
 } figures[] = {
-    {"getTopicHistory", "topic", "records", MESSAGES},
-    {"getTopicHistory", "topic", "appended_per_s", 0},
-    {"getQueueHistory", "queue", "ready", MESSAGES - HELD},
-    {"getQueueHistory", "queue", "in_flight", HELD},
-    {"getQueueHistory", "queue", "published_per_s", 0},
-    {"getGroupHistory", "group", "lag", MESSAGES - PARTITIONS *COMMITTED},
-    {"getGroupHistory", "group", "committed_per_s", 0},
+    {"getTopicHistory", "topic", "x", "records", MESSAGES},
+    {"getTopicHistory", "topic", "x", "appended_per_s", 0},
+    {"getQueueHistory", "queue", "x", "ready", MESSAGES - HELD},
+    {"getQueueHistory", "queue", "x", "in_flight", HELD},
+    {"getQueueHistory", "queue", "x", "published_per_s", 0},
+    {"getGroupHistory", "group", "x", "lag", MESSAGES - PARTITIONS *COMMITTED},
+    {"getGroupHistory", "group", "x", "committed_per_s", 0},
+    {"getGroupHistory", "group", "share", "lag", MESSAGES},
 };
 
 static struct cluster_fixture fixture;
@@ -64,6 +65,7 @@ static void fill(int replicas)
 {
     call("createTopic", json_pack("{ss si si}", "name", "x", "partitions", PARTITIONS, "replicas", replicas));
     call("putQueue", json_pack("{ss s{ss ss}}", "queue", "x", "settings", "partitions", "3", "lease", "1h"));
+    call("putQueue", json_pack("{ss s{ss}}", "queue", "share@x", "settings", "topic", "x"));
     fixture_run(&fixture, 1000);
     for (int i = 0; i < MESSAGES; i++) {
         call("produceRecord",
@@ -80,7 +82,8 @@ static unsigned count_wrong(int64_t since_ms, bool needs_newest)
 {
     unsigned wrong = 0;
     for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]); i++) {
-        json_t *arguments = json_pack("{ss sI}", figures[i].kind, "x", "since_ms", (json_int_t)since_ms);
+        json_t *arguments =
+            json_pack("{ss sI}", figures[i].kind, figures[i].name, "since_ms", (json_int_t)since_ms);
         const json_t *samples = json_object_get(call(figures[i].operation, arguments), "samples"),
                      *value = NULL;
         for (size_t k = 0; k < json_array_size(samples); k++) {

@@ -3,7 +3,7 @@
 #include "node/api/operations/browse/history.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/groups/inspect.h"
+#include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/policies.h"
 #include <string.h>

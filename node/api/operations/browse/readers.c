@@ -3,7 +3,7 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/groups/inspect.h"
+#include "node/service/groups/positions.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,7 +14,8 @@ static const struct field queue_fields[] = {
     {0},
 };
 const struct field reader_fields[] = {
-    STRING("groups", REQUIRED | LIST, "The consumer groups that have an offset in the topic, by name."),
+    STRING("groups", REQUIRED | LIST,
+           "The consumer groups that have an offset or an owner in the topic, by name."),
     OBJECT("queues", REQUIRED | LIST, queue_fields,
            "The attached queues, with those of share groups and JetStream."),
     BOOLEAN("incomplete", REQUIRED,
