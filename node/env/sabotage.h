@@ -70,6 +70,8 @@
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
     X(TAKEN_STILL_COUNTED, "count-backlog includes messages that have left the backlog")                     \
+    X(OFFSETS_COUNT_AS_MESSAGES, "a queue's totals include markers, aborted and filtered records")           \
+    X(COPIES_COUNT_AS_MESSAGES, "a carried message counts as published again")                               \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(POLICY_ONLY_FOR_NEW, "a new policy does not reach the queues that exist")                              \

@@ -100,6 +100,7 @@ struct partition {
     uint64_t rejection_position;
     int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
+    bool has_had_markers;
     struct producer_table *producers;
     struct producer_table
         *keys; /* Idempotency keys. They are apart, so that they cannot displace producers. */

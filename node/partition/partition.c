@@ -90,6 +90,7 @@ static void apply_to_producers(struct partition *p, const struct batch_header *h
         env_sabotaged(p->broker->env, SABOTAGE_KEY_NOT_REPLICATED) &&
         producer_table_position(p->keys, header->producer_id).epoch < 0)
         return;
+    p->has_had_markers |= batch_is_marker(header);
     if (!batch_is_marker(header))
         producer_table_apply(producers_table_of(p, header->producer_id), header, now_ns);
     else if (marker_decode(bytes->data, bytes->size, &marker) == 0)

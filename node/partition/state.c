@@ -106,6 +106,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
+    state.has_had_markers = p->has_had_markers;
     state.evicted_offset = p->tiering.evicted_offset;
     state.producers = e.producer_pointers;
     state.n_producers = env_sabotaged(p->broker->env, SABOTAGE_PRODUCERS_FORGOTTEN) ? 0 : e.producer_count;
@@ -189,6 +190,7 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
         status = compaction_decode(&p->cleaner.state, state->compaction);
     if (status == 0)
         status = removal_state_decode(&p->removals.state, state->removals.data, state->removals.len);
+    p->has_had_markers = state->has_had_markers;
     p->tiering.evicted_offset = state->evicted_offset;
     if (status == 0)
         status = remote_log_decode(&p->tiering.log, state->remote.data, state->remote.len);

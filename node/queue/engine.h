@@ -71,8 +71,10 @@ struct queue_engine_host {
     void (*delete_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
     /* Returns true if the queue is transient, and its owner is ending it. */
     bool (*is_ending)(void *data, uint64_t queue_id);
-    /* Reports messages that the leader drops. `reason` is 0 for those without a route. */
-    void (*dropped)(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count);
+    /* Reports that a rule has removed `count` more messages from a queue in this log, and `total` since its
+     * creation. Returns false if the report must be repeated later. */
+    bool (*removed)(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+                    uint64_t count, uint64_t total);
 };
 
 /* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */

@@ -421,7 +421,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                    .trip_breaker = trip_breaker,
                                    .delete_unused = delete_unused,
                                    .is_ending = is_ending,
-                                   .dropped = host_report_drop};
+                                   .removed = host_report_removed};
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     host->receiver = (struct queue_link_receiver){.data = host, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(host->link, QUEUE_LINK_ENGINES, &host->receiver);

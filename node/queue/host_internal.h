@@ -3,7 +3,7 @@
  *   host.c           the engines, and the events that reach them
  *   host_requests.c  the changes of definitions that engines request
  *   host_metrics.c   the metrics of each queue
- *   host_reports.c   dropped messages, and the use of the disk */
+ *   host_reports.c   removed messages, and the use of the disk */
 #ifndef QUEUE_HOST_INTERNAL_H
 #define QUEUE_HOST_INTERNAL_H
 
@@ -42,7 +42,7 @@ struct known_queue {
 enum { RECENT_DROPS = 32 };
 struct recent_drop {
     uint64_t time_ms;
-    enum death_reason reason;
+    enum queue_rule rule;
     char vhost[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1]; /* The report outlasts the queue. */
 };
 
@@ -76,7 +76,10 @@ struct queue_host {
     struct host_request *requests; /* Hash table, keyed by queue id and kind. */
     struct host_metrics metrics;
     struct recent_drop drops[RECENT_DROPS];
-    struct log_limit drop_logs[2]; /* For information and for warnings. */
+    struct report_budget {
+        uint64_t until_ms;
+        unsigned lines;
+    } report_budgets[2]; /* For information and for warnings. */
     bool is_draining;
 
     /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
@@ -104,8 +107,9 @@ void host_requests_stop(struct queue_host *host);
 
 /* ---- host_reports.c ---- */
 
-/* Implements `dropped` of struct queue_engine_host. */
-void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count);
+/* Implements `removed` of struct queue_engine_host. */
+bool host_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+                         uint64_t count, uint64_t total);
 
 /* ---- host_metrics.c ---- */
 

@@ -35,6 +35,10 @@ enum {
     X(AGE, "flotilla_queue_oldest_message_age_seconds",                                                      \
       "Age of the oldest message that is ready or in flight; 0 in a dead-letter queue.",                     \
       k->holds_dead_letters ? 0 : (double)s->oldest_age_ms / 1000)                                           \
+    X(PUBLISHED, "flotilla_queue_published_messages",                                                        \
+      "Messages that have come in since the queue's creation. An estimate can fall.", s->published)          \
+    X(ESTIMATED, "flotilla_queue_estimated", "1 if the ready, published or removed messages are estimates.", \
+      s->is_estimate || s->has_estimated_totals)                                                             \
     X(CONSUMERS, "flotilla_queue_consumers", "Consumers of the queue.", s->consumers)                        \
     X(PAUSED, "flotilla_queue_paused",                                                                       \
       "0 if the queue is running, 1 if a user paused it, 2 if its breaker did.", q->settings.paused)         \
@@ -71,6 +75,8 @@ struct queue_series {
     uint64_t counters[COUNTERS];
     struct queue_figures figures;
     struct metric metrics[GAUGES + COUNTERS];
+    uint64_t removed[QUEUE_RULES];
+    struct metric removed_metrics[QUEUE_RULES]; /* Only those of the rules that have removed a message. */
     UT_hash_handle hh;
 };
 
@@ -87,21 +93,30 @@ static size_t *series_count(struct host_metrics *metrics, uint64_t log_id)
     return log_id & QUEUE_LOG_TRANSIENT ? &metrics->transient_series : &metrics->replicated_series;
 }
 
+enum { LABELS_SIZE = 2 * LABEL_SIZE + 96 };
+
+/* Returns the length of the text. */
+static size_t format_labels(char labels[LABELS_SIZE], const struct queue_meta *q, const struct queue_log *log)
+{
+    char vhost[LABEL_SIZE], queue[LABEL_SIZE], partition[12] = "inbox";
+    metrics_encode_label(q->vhost, vhost, sizeof vhost);
+    metrics_encode_label(q->name, queue, sizeof queue);
+    if (!log->is_private || q->storage != QUEUE_ATTACHED)
+        snprintf(partition, sizeof partition, "%" PRIu32, log->partition);
+    return (size_t)snprintf(labels, LABELS_SIZE, "vhost=\"%s\",queue=\"%s\",partition=\"%s\"", vhost, queue,
+                            partition);
+}
+
 static struct queue_series *series_create(struct queue_host *host, const struct queue_meta *q,
                                           const struct queue_log *log)
 {
-    char vhost[LABEL_SIZE], queue[LABEL_SIZE], labels[2 * LABEL_SIZE + 64];
+    char labels[LABELS_SIZE];
     struct metrics *m = host->options.metrics;
     struct queue_series *series = memory_zalloc(sizeof *series);
     series->key = (struct series_key){q->id, log->id};
     HASH_ADD(hh, host->metrics.series, key, sizeof series->key, series);
     ++*series_count(&host->metrics, log->id);
-    metrics_encode_label(q->vhost, vhost, sizeof vhost);
-    metrics_encode_label(q->name, queue, sizeof queue);
-    char partition[12] = "inbox";
-    if (!log->is_private || q->storage != QUEUE_ATTACHED)
-        snprintf(partition, sizeof partition, "%" PRIu32, log->partition);
-    snprintf(labels, sizeof labels, "vhost=\"%s\",queue=\"%s\",partition=\"%s\"", vhost, queue, partition);
+    format_labels(labels, q, log);
 #define X(id, name, help, value)                                                                             \
     metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, labels, read_gauge,                       \
                       &series->gauges[GAUGE_##id]);
@@ -118,7 +133,7 @@ static struct queue_series *series_create(struct queue_host *host, const struct 
 static void figures_set(struct queue_figures *f, const struct queue_stats *s)
 {
     f->unsettled = s->ready + s->in_flight + s->delayed + s->moving;
-    f->published = f->unsettled + s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
+    f->published = s->published;
     f->acknowledged = s->acknowledged;
     f->retried = s->retried;
     f->ready = s->ready;
@@ -149,6 +164,9 @@ static void sweep(struct host_metrics *metrics)
             continue;
         for (int i = 0; i < GAUGES + COUNTERS; i++)
             metrics_remove(&series->metrics[i]);
+        for (int rule = 0; rule < QUEUE_RULES; rule++)
+            if (series->removed[rule] > 0)
+                metrics_remove(&series->removed_metrics[rule]);
         --*series_count(metrics, series->key.log_id);
         HASH_DEL(metrics->series, series);
         free(series);
@@ -186,6 +204,24 @@ struct walk {
     size_t visited;
 };
 
+static void set_removed(const struct walk *walk, struct queue_series *series, const struct queue_meta *q,
+                        const struct queue_stats *stats)
+{
+    for (int rule = 0; rule < QUEUE_RULES; rule++) {
+        if (stats->removed[rule] <= series->removed[rule])
+            continue;
+        if (series->removed[rule] == 0) {
+            char labels[LABELS_SIZE];
+            size_t used = format_labels(labels, q, walk->log);
+            snprintf(labels + used, sizeof labels - used, ",rule=\"%s\"", queue_rules[rule].name);
+            metrics_add_counter(
+                walk->host->options.metrics, &series->removed_metrics[rule], "flotilla_queue_removed_total",
+                "Messages that a rule has removed from the queue.", labels, &series->removed[rule]);
+        }
+        series->removed[rule] = stats->removed[rule];
+    }
+}
+
 static void update_series(void *data, uint64_t queue_id, const struct queue_stats *stats)
 {
     struct walk *walk = data;
@@ -211,6 +247,7 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
         series->figures.dead_letter_ms = env_now_ms(walk->host->options.env);
     series->generation = metrics->generation;
     series_set(series, stats, q, k);
+    set_removed(walk, series, q, stats);
 }
 
 /* Many queues on a topic with many partitions take several loop iterations. */

@@ -1,4 +1,4 @@
-/* Reports to the operator which messages the queues have dropped, and what uses the disk. */
+/* Reports to the operator which messages the queues have removed, and what uses the disk. */
 #include "node/queue/host_internal.h"
 
 #include "node/base/id_map.h"
@@ -11,7 +11,7 @@
 
 enum { SPACE_USERS_NAMED = 3, MIB = 1024 * 1024 };
 
-/* ---- dropped messages ---- */
+/* ---- removed messages ---- */
 
 /* Returns the queue's slot, or else the oldest one. */
 static struct recent_drop *slot_for(struct queue_host *host, const struct queue_meta *q)
@@ -25,28 +25,39 @@ static struct recent_drop *slot_for(struct queue_host *host, const struct queue_
     return oldest;
 }
 
-void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count)
+/* Clients create queues, so the lines of all queues together have a limit. */
+static bool may_log(struct report_budget *budget, uint64_t now_ms)
+{
+    enum { INTERVAL_MS = 10000, LINES_MAX = 256 };
+    if (now_ms >= budget->until_ms)
+        *budget = (struct report_budget){now_ms + INTERVAL_MS, 0};
+    return budget->lines++ < LINES_MAX;
+}
+
+bool host_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+                         uint64_t count, uint64_t total)
 {
     struct queue_host *host = data;
     const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), queue_id);
     uint64_t now_ms = env_now_ms(host->options.env);
-    if (q == NULL)
-        return;
-    /* The other reasons are the purpose of a setting, or the decision of a consumer. */
-    bool is_alarming = reason == DEATH_DELIVERY_LIMIT || reason == 0;
-    if (is_alarming) {
+    /* Losses have their own alert. The other rules are the purpose of a setting, or a client's decision. */
+    bool is_alarming = rule == QUEUE_RULE_MAX_ATTEMPTS || rule == QUEUE_RULE_NO_ROUTE;
+    bool warns = is_alarming || queue_rules[rule].group == QUEUE_GROUP_LOST;
+    if (is_alarming && q != NULL) {
         struct recent_drop *d = slot_for(host, q);
-        *d = (struct recent_drop){now_ms, reason, "", ""};
+        *d = (struct recent_drop){now_ms, rule, "", ""};
         strcpy(d->vhost, q->vhost);
         strcpy(d->name, q->name);
     }
-    char key[32], vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
-    snprintf(key, sizeof key, "%" PRIu64 "-%d:0", queue_id, (int)reason);
-    LOG_LIMITED(&host->drop_logs[is_alarming], now_ms, key, host->options.logger,
-                is_alarming ? LOG_WARN : LOG_INFO, "a queue has dropped messages",
-                "vhost=%s queue=%s reason=%s messages=%" PRIu64, logger_quote(vhost, sizeof vhost, q->vhost),
-                logger_quote(name, sizeof name, q->name),
-                reason != 0 ? death_reason_name(reason) : "no_route", count);
+    if (!may_log(&host->report_budgets[warns], now_ms))
+        return false;
+    char vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
+    LOG(host->options.logger, warns ? LOG_WARN : LOG_INFO, "a rule has removed messages from a queue",
+        "vhost=%s queue=%s queue_id=%" PRIu64 " partition=%s rule=%s messages=%" PRIu64 " total=%" PRIu64,
+        logger_quote(vhost, sizeof vhost, q != NULL ? q->vhost : ""),
+        logger_quote(name, sizeof name, q != NULL ? q->name : ""), queue_id, log->name,
+        queue_rules[rule].name, count, total);
+    return true;
 }
 
 void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
@@ -55,8 +66,7 @@ void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
 {
     for (const struct recent_drop *d = host->drops; d < host->drops + RECENT_DROPS; d++) {
         if (d->name[0] != '\0' && env_now_ms(host->options.env) - d->time_ms < window_ms)
-            each(data, d->vhost, d->name,
-                 d->reason != 0 ? "have used up their attempts" : "are dead letters without a route");
+            each(data, d->vhost, d->name, queue_rules[d->rule].text);
     }
 }
 

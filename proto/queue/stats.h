@@ -5,6 +5,37 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The rules by which a message leaves a queue without an acknowledgement and without becoming a dead letter.
+ * Each row is X(ID, name, group, text), where the text completes "messages that". The order is stored. */
+#define QUEUE_RULE_TABLE(X)                                                                                  \
+    X(TTL, "ttl", DROPPED, "have expired")                                                                   \
+    X(MAX_LENGTH, "max_length", DROPPED, "have exceeded max-length or max-bytes")                            \
+    X(MAX_ATTEMPTS, "max_attempts", DROPPED, "have used up their attempts")                                  \
+    X(REJECTED, "rejected", DROPPED, "were rejected by a consumer")                                          \
+    X(NO_ROUTE, "no_route", DROPPED, "are dead letters without a route")                                     \
+    X(PURGE, "purge", PURGED, "were purged")                                                                 \
+    X(SEEK, "seek", NONE, "were skipped by a seek")                                                          \
+    X(REDRIVE, "redrive", NONE, "were redriven, or replaced by an edit")                                     \
+    X(DELETED, "deleted", PURGED, "were deleted from the topic by a client or a stream's limit")             \
+    X(COMPACTION, "compaction", DROPPED, "were removed by the topic's compaction")                           \
+    X(RETENTION, "retention", LOST, "were deleted by the topic's retention")                                 \
+    X(UNREADABLE, "unreadable", LOST, "could not be parsed")
+
+#define X(id, ...) QUEUE_RULE_##id,
+enum queue_rule { QUEUE_RULE_TABLE(X) QUEUE_RULES };
+#undef X
+enum queue_rule_group { QUEUE_GROUP_NONE, QUEUE_GROUP_DROPPED, QUEUE_GROUP_PURGED, QUEUE_GROUP_LOST };
+
+struct queue_rule_info {
+    const char *name;
+    enum queue_rule_group group;
+    const char *text;
+};
+extern const struct queue_rule_info queue_rules[QUEUE_RULES];
+
+/* Returns the sum over the rules of one group. */
+uint64_t queue_sum_removed(const uint64_t removed[QUEUE_RULES], enum queue_rule_group group);
+
 /* The progress of a queue in one partition. No offset is above the one that follows it here. */
 struct queue_position {
     int64_t ack_floor;   /* No message below this offset is unsettled. */
@@ -31,12 +62,14 @@ struct queue_stats {
     int64_t settled_end;         /* No delivered message below this offset awaits its acknowledgement. */
     uint64_t settled_deliveries; /* The deliveries before the first one of the message at that offset. */
 
-    /* Totals since the queue was created. They survive a change of leader. Each settled message is in one of
-     * `acknowledged` (or redriven), `dead_lettered`, `dropped` (a dead letter that no queue received),
-     * `purged` and `lost`. `retried` and `expired` count events. */
-    uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
+    /* Totals since the queue was created. They survive a change of leader. Each message of `published` is
+     * unsettled, or in one of the next three. With `is_estimate`, it is too high by as much as `ready`. */
+    uint64_t published;
+    uint64_t acknowledged, dead_lettered, removed[QUEUE_RULES];
+    bool has_estimated_totals; /* Records were removed unread, so `published` and `removed` are estimates. */
+    uint64_t dropped, purged, lost;   /* The sums of `removed` by group. */
+    uint64_t retried, expired;        /* These count events. */
     uint64_t inherited_dead_lettered; /* Known only on the leader: `dead_lettered` at its election. */
-    uint64_t lost;                    /* Deleted from an attached topic before they were settled. */
     /* Deliveries, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
     uint64_t delivered;
     uint64_t redriven; /* Messages that redrives have taken, including those that are still moving. */

@@ -545,6 +545,8 @@ def write_metrics_page(text):
     for request in ("fetch", "produce"):  # there once one has failed
         kinds[f"flotilla_{request}_errors_total"] = "counter"
         meanings[f"flotilla_{request}_errors_total"] = f"Failed {request} requests"
+    kinds.setdefault("flotilla_queue_removed_total", "counter")  # there once a rule has removed a message
+    meanings.setdefault("flotilla_queue_removed_total", "Messages that a rule has removed from the queue")
     page += [f"| `{name}` | {kinds[name]} | {meanings[name].rstrip('.')} |" for name in sorted(meanings)]
     return "\n".join(page) + "\n"
 

@@ -247,6 +247,8 @@ def check_search_tail_and_export(c, tab, api):
     tab.page.keyboard.press("Escape")
     c.tool("queue", "receive", "shop", "--count", "2", "--outcome", "reject")
     eventually(lambda: api("GET", "/queues/shop")["dead_lettered"] == 2)
+    tab.open("queues/shop?tab=totals")
+    expect(tab.main.locator("tr", has_text="Dead-lettered")).to_contain_text("2")
     tab.open("queues/shop?tab=dead")
     tab.fill({"Search for text": "desk"}, tab.main)
     expect(lines).to_have_text([re.compile("desk Lamp")])

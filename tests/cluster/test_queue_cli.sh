@@ -87,6 +87,7 @@ prints '^one two three four $' queue receive jobs --count 4
 waits_in_vain 'no message arrived' queue receive jobs
 exits 1 'jobs' queue delete jobs --if-empty
 prints 'purged 2 messages' queue purge jobs
+prints ' came in = 0 in the queue .* 2 removed .purge: ' queue describe jobs
 
 printf 'a\0\377\nb' >binary
 prints 'sent 1 message' queue send jobs --file binary

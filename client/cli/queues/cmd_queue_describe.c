@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/consumers.h"
 #include "client/cli/queues/display.h"
+#include "proto/queue/stats.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -150,19 +151,25 @@ static void print_state(const json_t *q)
 
 static void print_totals(const json_t *q)
 {
-    static const struct {
-        const char *member, *text;
-    } totals[] = {
-        {"acknowledged", "acknowledged"}, {"retried", "retried"}, {"dead_lettered", "dead-lettered"},
-        {"expired", "expired"},           {"dropped", "dropped"}, {"purged", "purged"},
-        {"lost", "lost to retention"}};
-    char line[512], count[DISPLAY_TEXT_SIZE];
-    size_t used = 0;
-    for (size_t i = 0; i < CLI_COUNT(totals); i++)
-        if (i == 0 || cli_member_integer(q, totals[i].member) > 0)
-            used += (size_t)snprintf(line + used, sizeof(line) - used, "%s%s %s", i > 0 ? ", " : "",
-                                     count_of(count, q, totals[i].member), totals[i].text);
-    display_field("Totals", "%s", line);
+    char text[DISPLAY_TEXT_SIZE];
+    const json_t *removed = cli_member(q, "removed");
+    if (removed == NULL)
+        return;
+    const bool is_estimated = cli_member_is_true(q, "totals_estimated");
+    const int64_t unsettled = cli_member_integer(q, "ready") + cli_member_integer(q, "in_flight") +
+                              cli_member_integer(q, "delayed") + cli_member_integer(q, "moving");
+    const char *limit = is_ready_estimated(q) ? "at most " : "";
+    display_field("Totals", "%s%s came in", is_estimated ? "about " : limit, count_of(text, q, "published"));
+    display_field("", "= %s%s in the queue", limit, cli_count(text, sizeof text, (uint64_t)unsettled));
+    display_field("", "+ %s acknowledged", count_of(text, q, "acknowledged"));
+    if (cli_member_integer(q, "dead_lettered") > 0)
+        display_field("", "+ %s dead-lettered", count_of(text, q, "dead_lettered"));
+    for (const struct queue_rule_info *rule = queue_rules; rule < queue_rules + QUEUE_RULES; rule++)
+        if (cli_member_integer(removed, rule->name) > 0)
+            display_field("", "+ %s removed (%s: messages that %s)", count_of(text, removed, rule->name),
+                          rule->name, rule->text);
+    if (is_estimated)
+        display_field("", "estimated, because records were removed before the queue had read them");
 }
 
 static void print_redrive(const json_t *t)
@@ -192,6 +199,10 @@ static void print_counts(const json_t *q)
     display_field("Oldest", "%s", oldest_of(text, q));
     display_field("Consumers", "%s", count_of(text, q, "consumers"));
     display_field("Deliveries", "%s", count_of(text, q, "delivered"));
+    if (cli_member_integer(q, "retried") > 0)
+        display_field("Retried", "%s", count_of(text, q, "retried"));
+    if (cli_member_integer(q, "expired") > 0)
+        display_field("Expired", "%s", count_of(text, q, "expired"));
     print_totals(q);
 }
 

@@ -8,6 +8,7 @@ import { HistoryCharts } from '../components/history.js';
 import { askToPublish, MessageList, textField } from '../components/messages.js';
 import { PartitionTable } from '../components/partitions.js';
 import { settingsTable } from '../components/settings.js';
+import { totalsTable } from '../components/totals.js';
 import { dataTable, emptyState, keyFigure, pageHeader, pageTabs, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, request } from '../core/api.js';
 import * as fmt from '../core/format.js';
@@ -150,6 +151,7 @@ export const Queue = component(({ name }) => {
     const settings = settingsInEffect(data);
     switch (route.query.tab) {
       case 'dead': return deadLettersTab(name, data);
+      case 'totals': return totalsTable(data);
       case 'consumers': return ConsumerTable({ url });
       case 'bindings': return BindingTable({ queue: name });
       case 'partitions': return PartitionTable({ owner: topic() ? { topic: topic() } : compact({ queue: name, vhost: route.query.vhost }) });
@@ -193,6 +195,6 @@ export const Queue = component(({ name }) => {
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
-      ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}
+      ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters', totals: 'Totals' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}
       ${currentTab(data)}`)}`;
 });

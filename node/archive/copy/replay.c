@@ -122,6 +122,12 @@ static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes
             release(&op.range);
         operation_encode(&op, &table);
     }
+    const struct queue_state *q = queue_table_find(&r->queues, r->queue_id);
+    if (q != NULL) { /* The totals of the copy begin with its unsettled messages. */
+        int64_t settled = q->passed - (int64_t)(q->deferred + q->open.messages - q->skipped.messages);
+        op = (struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_IGNORED, max_i64(settled, 0)}};
+        operation_encode(&op, &table);
+    }
     engine_snapshot_encode(&(struct engine_snapshot){.table = table.data, .table_size = table.size}, out);
     bytes_close(&table);
     bytes_close(&archived);
@@ -146,6 +152,7 @@ static int restore_state(struct replay *r, const Flotilla__PartitionState *state
         return ERR_CORRUPT;
     if (remote_log_decode(&r->remote, state->remote.data, state->remote.len) != 0)
         return ERR_CORRUPT;
+    r->has_had_markers = state->has_had_markers;
     r->evicted_offset = state->evicted_offset;
     return compaction_decode(&r->compaction, state->compaction);
 }
@@ -194,6 +201,7 @@ static int apply_entry(struct replay *r, const struct log_entry *entry)
         return ERR_CORRUPT;
     if (batch_is_control(&h))
         return apply_command(r, &entry->bytes);
+    r->has_had_markers |= batch_is_marker(&h);
     if (batch_is_marker(&h))
         free(sorted_set_remove(&r->transactions, &h.producer_id, compare_producer));
     else if (r->is_coordinator)
@@ -236,6 +244,7 @@ void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint
     state.log_start_offset = start_of_copy(r, local_start_offset);
     remote_log_encode(&r->remote, &remote);
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
+    state.has_had_markers = r->has_had_markers;
     state.evicted_offset = r->evicted_offset;
     state.max_expired_producer_id = -1;
     state.tracks_expired_producers = true;

@@ -29,6 +29,7 @@ struct replay {
 
     /* Private. */
     int64_t evicted_offset;
+    bool has_had_markers;
     uint64_t snapshot_index;
     struct compaction compaction;
     struct removal_state removals;

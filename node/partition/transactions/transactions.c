@@ -6,6 +6,11 @@
 
 /* ---- open transactions ---- */
 
+bool partition_has_had_markers(const struct partition *p)
+{
+    return p->has_had_markers;
+}
+
 int64_t partition_last_stable_offset(const struct partition *p)
 {
     int64_t first = producer_table_first_unstable(p->producers);

@@ -20,6 +20,8 @@
 /* Returns the first offset of the oldest open transaction, or the high watermark if there is none. If that
  * transaction's first records have been deleted, it returns the log start offset. */
 int64_t partition_last_stable_offset(const struct partition *p);
+/* Returns true if a transaction has ever ended in the partition. */
+bool partition_has_had_markers(const struct partition *p);
 /* Calls `each` for every producer that has a committed batch or marker. */
 void partition_each_producer(const struct partition *p,
                              void (*each)(void *data, const struct producer_view *producer), void *data);

@@ -5,6 +5,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/totals.h"
 #include "node/selector/selector.h"
 
 enum {
@@ -17,6 +18,7 @@ enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, EARLY, READY };
 struct passage {
     unsigned level;
     int64_t offset, count;
+    int64_t ignored, unreadable; /* Parts of `count`. */
     struct deferred_records deferred;
     int64_t skipped_first, skipped_end;
 };
@@ -139,9 +141,10 @@ static uint64_t cursor_capacity(const struct served_queue *q)
     return capacity > 0 ? capacity : awaits_cursor(q, range_set_from(&q->state->open, 0));
 }
 
-/* Moves a cursor that has passed `count` offsets of its level. Compaction can remove a record that only some
- * cursors have passed, which is then counted twice or never, so the sum is kept between the cursors. */
-static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count)
+/* Moves a cursor that has passed `count` offsets of its level, of which `ignored` are no messages. Compaction
+ * can remove a record that only some cursors have passed, which is then counted twice or never, so the sum is
+ * kept between the cursors. */
+static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count, int64_t ignored)
 {
     const struct queue_state *s = q->state;
     if (s->levels > 1 && q->leader->log->has_holes) {
@@ -149,8 +152,11 @@ static void advance(struct served_queue *q, unsigned level, int64_t next, int64_
         for (unsigned other = 0; other < s->levels; other++)
             if (other != level)
                 lowest = min_i64(lowest, s->next[other]);
-        count = max_i64(0, min_i64(max_i64(count, lowest - s->passed), highest - s->passed));
+        int64_t limited = max_i64(0, min_i64(max_i64(count, lowest - s->passed), highest - s->passed));
+        ignored += limited - count;
+        count = limited;
     }
+    totals_ignore(q, ignored);
     PLAN(q, OPERATION_ADVANCE, .advance = {level, next, count});
 }
 
@@ -195,7 +201,10 @@ static bool pass(struct served_queue *q, struct passage *p, enum record_kind kin
         }
         p->skipped_end = p->offset + 1;
     }
+    if (kind != OTHER_LEVEL && kind != EXCLUDED)
+        limits_note_passed(q, p->offset);
     p->count += kind != OTHER_LEVEL;
+    p->ignored += kind == EXCLUDED;
     p->offset++;
     return true;
 }
@@ -214,6 +223,20 @@ int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_
     return side_index_skip(index, offset, priorities);
 }
 
+/* The lowest level counts a hole, as the side index expects. */
+static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
+{
+    const struct queue_log *log = q->leader->log;
+    if (p->level == 0) {
+        p->count += end - p->offset;
+        p->ignored += end - p->offset;
+    }
+    if ((q->state->flags & QUEUE_HOLDS_LOG) == 0 && log->is_compacted) /* Compaction may have been faster. */
+        totals_note_estimate(q);
+    retention_note_hole(q, p->offset, end);
+    p->offset = end;
+}
+
 /* Moves the cursor to the next ready record of its level. Returns false if it has not reached one. */
 static bool move_cursor(struct served_queue *q, unsigned level, struct survey *survey,
                         struct cached_record *record)
@@ -226,15 +249,15 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
                 served_queue_end(q))
             break;
         enum read_result result = served_queue_examine(q, p.offset, NULL, record);
-        if (result == READ_UNPARSABLE) { /* No level counts the record, so the table counts it as lost. */
+        if (result == READ_UNPARSABLE) {
+            p.count += level == 0;
+            p.unreadable += level == 0;
             p.offset++;
             continue;
         }
-        if (result == READ_HOLE) { /* The lowest level counts it, as the side index expects. */
-            p.count += level == 0 ? record->hole_end - p.offset : 0;
+        if (result == READ_HOLE) {
             survey_add(survey, p.offset, record->hole_end, 0);
-            retention_note_hole(q, p.offset, record->hole_end);
-            p.offset = record->hole_end;
+            pass_hole(q, &p, record->hole_end);
             continue;
         }
         if (result == READ_DELETED) {
@@ -254,9 +277,39 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
         unskip(q, &p);
         timer_defer(q, &p.deferred);
         searches_note_deferred(q, level, p.deferred.first, p.deferred.end);
-        advance(q, level, p.offset, p.count);
+        totals_count_removed(q, QUEUE_RULE_UNREADABLE, (uint64_t)p.unreadable);
+        advance(q, level, p.offset, p.count, p.ignored);
     }
     return is_found;
+}
+
+uint64_t backlog_unskip_missing(struct served_queue *q, int64_t first, int64_t end)
+{
+    uint64_t count = range_set_count(&q->state->skipped, first, end);
+    if (count > 0)
+        PLAN(q, OPERATION_UNSKIP, .unskip = {first, end});
+    totals_ignore(q, -(int64_t)count);
+    return count;
+}
+
+/* Moves the cursors to the start of the log. The table counts the offsets that none of them claims as deleted
+ * by retention, so the first one claims those that are in another total. */
+static void pass_deleted(struct served_queue *q, int64_t start)
+{
+    const struct queue_state *s = q->state;
+    const struct queue_log *log = q->leader->log;
+    int64_t claimed = (int64_t)range_set_count(&s->skipped, queue_state_highest_cursor(s), start);
+    if (log->has_removals && s->next[0] < start && log->ops->skip_removed(log, s->next[0]) >= start)
+        claimed = max_i64(0, start - s->passed);
+    else if (!totals_has_only_messages(q) || queue_state_lowest_cursor(s) < queue_state_highest_cursor(s))
+        totals_note_estimate(q);
+    totals_ignore(q, claimed);
+    for (unsigned level = 0; level < s->levels; level++)
+        if (s->next[level] < start) {
+            PLAN(q, OPERATION_ADVANCE, .advance = {level, start, claimed});
+            claimed = 0;
+        }
+    limits_recount(q);
 }
 
 void backlog_note_losses(struct served_queue *q)
@@ -264,19 +317,13 @@ void backlog_note_losses(struct served_queue *q)
     const struct queue_state *s = q->state;
     const struct queue_log *log = q->leader->log;
     int64_t start = log->ops->start_offset(log);
-    const struct range *skipped = range_set_from(&s->skipped, 0);
+    /* Only the deleted record could show whether a cursor has passed such a mark. */
+    if (range_set_count(&s->skipped, 0, min_i64(start, queue_state_highest_cursor(s))) > 0)
+        totals_note_estimate(q);
+    if (queue_state_lowest_cursor(s) < start)
+        pass_deleted(q, start);
     /* A mark stays behind the backlog if compaction has removed its record. */
-    int64_t needed = max_i64(start, queue_state_backlog_offset(s));
-    if (skipped != NULL && skipped->first < needed)
-        PLAN(q, OPERATION_UNSKIP, .unskip = {0, needed});
-    for (unsigned level = 0; level < s->levels; level++)
-        if (s->next[level] < start) {
-            bool is_removed =
-                level == 0 && log->has_removals && log->ops->skip_removed(log, s->next[0]) >= start;
-            PLAN(q, OPERATION_ADVANCE,
-                 .advance = {level, start, is_removed ? max_i64(0, start - s->passed) : 0});
-            limits_recount(q);
-        }
+    backlog_unskip_missing(q, 0, max_i64(start, queue_state_backlog_offset(s)));
     /* A holder can still settle a deleted message, and the mover decides about those that are moving. */
     const struct range *r;
     for (int64_t offset = 0;
@@ -286,7 +333,7 @@ void backlog_note_losses(struct served_queue *q)
             continue;
         if (!served_queue_spend(q))
             return;
-        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, start - r->carried_by), TOTAL_LOST});
+        totals_remove(q, r->first, min_i64(r->end, start - r->carried_by), QUEUE_RULE_RETENTION);
     }
 }
 
@@ -321,10 +368,9 @@ static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose 
 static bool find_in_range(struct served_queue *q, const struct range *r, struct run *run)
 {
     enum read_result result = served_queue_read(q, r->first, &run->record);
-    if (result == READ_UNPARSABLE)
-        PLAN(q, OPERATION_SETTLE, .settle = {r->first, r->first + 1, TOTAL_LOST});
-    if (result == READ_HOLE)
-        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, run->record.hole_end), TOTAL_DROPPED});
+    if (result == READ_UNPARSABLE || result == READ_HOLE)
+        totals_remove(q, r->first, result == READ_HOLE ? min_i64(r->end, run->record.hole_end) : r->first + 1,
+                      totals_rule_of_read(q, r->first, result));
     if (result != READ_DONE && result != READ_LATER) {
         q->is_waiting = true;
         leader_wake_in(q->leader, 0);
@@ -379,10 +425,12 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
 
 void run_add(struct served_queue *q, struct run *run)
 {
-    if (run->is_ahead)
+    if (run->is_ahead) {
         backlog_skip(q, run->range.end, &run->record.facts);
-    else if (!run->is_open)
+    } else if (!run->is_open) {
         limits_note_taken(q, run->range.end, &run->record.facts);
+        limits_note_passed(q, run->range.end);
+    }
     run->range.end++;
 }
 
@@ -403,7 +451,7 @@ bool run_find_more(struct served_queue *q, struct run *run)
 void run_take(struct served_queue *q, const struct run *run)
 {
     if (!run->is_open && !run->is_ahead)
-        advance(q, run->range.level, run->range.end, (int64_t)range_count(&run->range));
+        advance(q, run->range.level, run->range.end, (int64_t)range_count(&run->range), 0);
 }
 
 /* ---- expiry ---- */

@@ -66,6 +66,8 @@ struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
                                 const struct message_facts *facts);
 /* Takes up such a record out of order. The caller must then open or settle it. */
 void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts);
+/* Removes the marks of skipped records that no longer exist, and returns their number. */
+uint64_t backlog_unskip_missing(struct served_queue *q, int64_t first, int64_t end);
 
 /* Implements queue_engine_fate. */
 struct message_fate backlog_fate(const struct served_queue *q, const struct record *record);

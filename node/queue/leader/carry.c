@@ -1,5 +1,6 @@
 #include "node/queue/leader/carry.h"
 #include "node/base/assert.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
@@ -247,6 +248,10 @@ static int propose_step(struct served_queue *q, struct step *step)
         return 0;
     }
     operation_encode(&op, &step->operations);
+    if (!env_sabotaged(l->log->env, SABOTAGE_COPIES_COUNT_AS_MESSAGES))
+        operation_encode(
+            &(struct operation){OPERATION_COUNT, q->id, .count = {TOTAL_IGNORED, step->copies.count}},
+            &step->operations);
     int64_t end = l->end + step->copies.count;
     struct slice batch = move_batch_finish(&step->copies);
     int status = leader_propose_tied(

@@ -3,6 +3,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/totals.h"
 #include "node/queue/records/recent_ids.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -29,6 +30,7 @@ struct limits {
     struct length reserved; /* Their sum. */
     int64_t counted_end;    /* The backlog below this offset is counted. */
     struct length backlog;  /* Its records without a due time. */
+    int64_t unpassed;       /* The queue's records below `counted_end` that their cursor has not passed. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
     /* In a log with removals: the offsets of the counted records, and some that were removed before. */
     struct offset_set counted;
@@ -129,10 +131,17 @@ static void add(struct length *length, const struct message_facts *facts, int si
 
 void limits_recount(struct served_queue *q)
 {
-    q->limits->counted_end = 0;
+    q->limits->counted_end = q->limits->unpassed = 0;
     q->limits->backlog = (struct length){0};
     offset_set_clear(&q->limits->counted);
     q->limits->untracked = (struct offset_run){0};
+}
+
+static void leave_untracked(struct served_queue *q, int64_t offset)
+{
+    if (q->limits->untracked.end <= q->state->next[0])
+        q->limits->untracked.first = offset;
+    q->limits->untracked.end = offset + 1;
 }
 
 /* Remembers that a record is counted, because it may not be readable after its removal. */
@@ -141,9 +150,7 @@ static void track(struct served_queue *q, int64_t offset)
     struct limits *limits = q->limits;
     const struct queue_log *log = q->leader->log;
     if (!log->has_removals || limits->counted.runs >= COUNTED_RUNS_MAX) {
-        if (limits->untracked.end <= q->state->next[0])
-            limits->untracked.first = offset;
-        limits->untracked.end = offset + 1;
+        leave_untracked(q, offset);
         return;
     }
     /* A run can span the offsets whose removal will not be reported any more. */
@@ -163,8 +170,11 @@ uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *re
     OFFSET_SET_FOR_EACH (run, removed, queue_state_highest_cursor(s), limits->counted_end)
         count += offset_set_count(&limits->counted, run.first, run.end);
     limits->backlog.messages -= (int64_t)count;
+    limits->unpassed -= (int64_t)count;
     struct offset_run untracked =
         offset_set_within(removed, max_i64(cursor, limits->untracked.first), limits->untracked.end);
+    if (q->filter != NULL && (untracked.first < untracked.end || s->skipped.count > 0))
+        totals_note_estimate(q);
     /* The set has no sizes, and does not show which records were taken up out of order. */
     if (untracked.first < untracked.end || q->settings.max_bytes != QUEUE_NO_LIMIT || s->levels > 1 ||
         s->skipped.count > 0)
@@ -180,6 +190,11 @@ void limits_note_taken(struct served_queue *q, int64_t offset, const struct mess
         add(&q->limits->backlog, facts, -1);
 }
 
+void limits_note_passed(struct served_queue *q, int64_t offset)
+{
+    q->limits->unpassed -= offset < q->limits->counted_end;
+}
+
 /* Counts the indexed backlog without reading it, if all its records count and their sizes do not matter. */
 static void count_from_index(struct served_queue *q)
 {
@@ -193,11 +208,24 @@ static void count_from_index(struct served_queue *q)
         delayed > 0)
         return;
     q->limits->counted_end = side_index_end(index);
-    q->limits->backlog.messages = q->limits->counted_end - s->passed;
+    q->limits->unpassed = q->limits->backlog.messages = q->limits->counted_end - s->passed;
 }
 
-/* Returns true if the whole backlog is counted. */
-static bool count_backlog(struct served_queue *q)
+static void count_record(struct served_queue *q, int64_t offset, const struct cached_record *record)
+{
+    const struct queue_state *s = q->state;
+    if (offset < s->next[served_queue_level(q, record->facts.priority)] || !served_queue_matches(q, record))
+        return;
+    q->limits->unpassed++;
+    if (record->facts.due_ms == 0 && range_set_at(&s->skipped, offset) == NULL) {
+        add(&q->limits->backlog, &record->facts, 1);
+        track(q, offset);
+    } else {
+        leave_untracked(q, offset);
+    }
+}
+
+bool limits_count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
     /* Compaction may remove counted records. One more count per turnover of the backlog corrects that. */
@@ -216,10 +244,8 @@ static bool count_backlog(struct served_queue *q)
         enum read_result result = served_queue_examine(q, limits->counted_end, NULL, &record);
         if (result == READ_LATER || result == READ_DELETED)
             return false;
-        if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record)) {
-            add(&limits->backlog, &record.facts, 1);
-            track(q, limits->counted_end);
-        }
+        if (result == READ_DONE)
+            count_record(q, limits->counted_end, &record);
         limits->counted_end = result == READ_HOLE ? record.hole_end : limits->counted_end + 1;
     }
     return true;
@@ -235,7 +261,7 @@ static struct length ready_length(const struct served_queue *q)
 void limits_count(struct served_queue *q)
 {
     if (q->settings.counts_backlog)
-        q->is_waiting |= !count_backlog(q);
+        q->is_waiting |= !limits_count_backlog(q);
 }
 
 int64_t limits_counted_end(const struct served_queue *q)
@@ -247,6 +273,12 @@ uint64_t limits_counted_ready(const struct served_queue *q)
 {
     return (uint64_t)(max_i64(q->limits->backlog.messages, 0) +
                       (int64_t)q->state->open.messages_in[MESSAGE_READY]);
+}
+
+uint64_t limits_counted_backlog(const struct served_queue *q)
+{
+    int64_t count = q->limits->unpassed + (int64_t)q->state->deferred - (int64_t)q->state->skipped.messages;
+    return (uint64_t)max_i64(count, max_i64(q->limits->backlog.messages, 0));
 }
 
 static bool exceeds(const struct served_queue *q, struct length length)
@@ -297,7 +329,7 @@ void limits_enforce(struct served_queue *q)
     if (!limits_are_set(q))
         return;
     unsigned reads = q->reads_left;
-    bool is_counted = count_backlog(q);
+    bool is_counted = limits_count_backlog(q);
     /* A partial count is too low, so it never drops too much. */
     if (q->settings.overflow == OVERFLOW_DROP_HEAD) {
         served_queue_begin_step(q, reads);
@@ -452,6 +484,7 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
         } else if (facts[i].due_ms == 0) {
             add(&limits->backlog, &facts[i], 1);
         }
+        limits->unpassed++;
         limits->counted_end++;
     }
     free(facts);

@@ -22,6 +22,12 @@ void limits_count(struct served_queue *q);
 /* These return the offset that the count has reached, and the ready messages that it has found. */
 int64_t limits_counted_end(const struct served_queue *q);
 uint64_t limits_counted_ready(const struct served_queue *q);
+/* Returns the messages that it has found in the backlog, including delayed ones. */
+uint64_t limits_counted_backlog(const struct served_queue *q);
+/* Continues the count, whatever the settings. Returns true if the whole backlog is counted. */
+bool limits_count_backlog(struct served_queue *q);
+/* Reports that its own level's cursor has passed a record of the queue. */
+void limits_note_passed(struct served_queue *q, int64_t offset);
 /* Reports that a record has left the backlog. */
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts);
 /* Reports offsets that the log has just removed. Returns how many of them are known to have been counted. */

@@ -150,6 +150,10 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->dropped = stats->dropped;
     out->purged = stats->purged;
     out->lost = stats->lost;
+    out->published = stats->published;
+    out->n_removed = QUEUE_RULES;
+    out->removed = stats->removed;
+    out->has_estimated_totals = stats->has_estimated_totals;
     out->is_state_full = stats->is_state_full;
     out->awaits_bucket = stats->awaits_bucket;
     out->hot_key = stats->hot_key;

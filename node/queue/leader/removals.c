@@ -1,7 +1,9 @@
 #include "node/queue/leader/removals.h"
+#include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
+#include "node/queue/leader/totals.h"
 
 /* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one, unless
  * it is purged. */
@@ -11,7 +13,7 @@ static void settle(struct served_queue *q, const struct range *r, int64_t first,
     if (q->advises_removals && !is_purge && r->deliveries > 0)
         leases_dead_letter(q, &part, DEATH_REJECTED, "Unacknowledged message was deleted");
     else
-        PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_PURGED});
+        totals_remove(q, first, end, QUEUE_RULE_DELETED);
     plan_checkpoint(&q->leader->plan);
 }
 
@@ -29,17 +31,36 @@ static void settle_open(struct served_queue *q, const struct offset_set *removed
     }
 }
 
-/* Only a queue that has counted its backlog knows which of the records its filter matched. */
+/* Returns true if the queue cannot tell which of the offsets were messages of its backlog: among holes,
+ * between its cursors, or where its filter has not seen them. The other policies remove what no queue needs.
+ */
+static bool hits_unknown_records(const struct served_queue *q, const struct offset_set *removed)
+{
+    const struct queue_state *s = q->state;
+    if (q->filter == NULL && (q->leader->log->has_markers || q->leader->log->is_compacted))
+        return true;
+    return q->leader->log->retention == TOPIC_RETAIN_LIMITS &&
+           (offset_set_count(removed, queue_state_lowest_cursor(s), queue_state_highest_cursor(s)) > 0 ||
+            (q->filter != NULL && offset_set_end(removed) > limits_counted_end(q)));
+}
+
 static void count_backlog(struct served_queue *q, const struct offset_set *removed)
 {
     const struct queue_state *s = q->state;
     if (offset_set_from(removed, queue_state_lowest_cursor(s)).first == INT64_MAX)
         return;
+    if (hits_unknown_records(q, removed))
+        totals_note_estimate(q);
+    const int64_t cursor = queue_state_highest_cursor(s);
     uint64_t count = limits_note_removed(q, removed);
     if (q->filter == NULL)
-        count = offset_set_count(removed, queue_state_highest_cursor(s), INT64_MAX);
-    if (count > 0)
-        PLAN(q, OPERATION_COUNT, .count = {TOTAL_PURGED, (int64_t)count});
+        count = offset_set_count(removed, cursor, INT64_MAX);
+    OFFSET_SET_FOR_EACH (run, removed, cursor, s->skipped.count > 0 ? INT64_MAX : cursor) {
+        count -= min_u64(count, backlog_unskip_missing(q, run.first, run.end));
+        plan_checkpoint(&q->leader->plan);
+    }
+    totals_count_removed(q, QUEUE_RULE_DELETED, count);
+    totals_ignore(q, -(int64_t)count); /* A cursor will pass them as holes. */
     for (unsigned level = 0; level < s->levels; level++)
         if (offset_set_has(removed, q->heads[level].cursor.offset))
             q->heads[level].cursor.offset = -1;

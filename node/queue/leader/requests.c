@@ -7,15 +7,15 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
-#include "node/queue/leader/timer.h"
+#include "node/queue/leader/totals.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
     REQUESTS_MAX = 4096, /* Per queue. */
-    /* A busy queue may always have a read pending, so a describe waits only this long for exact counts. */
-    DESCRIBE_WAIT_MS = 1000,
+    /* A busy queue may always have a read pending, so a request waits only this long for exact counts. */
+    COUNT_WAIT_MS = 1000,
 };
 
 struct request {
@@ -93,6 +93,24 @@ static void list_holders(const struct range_set *open, enum range_order order, s
         r = range_set_next(open, order, r);
 }
 
+/* Returns true if the request may wait longer, and then schedules the end of its wait. */
+static bool waits_for_counts(struct served_queue *q, const struct request *r)
+{
+    uint64_t waited_ns = env_now_ns(q->leader->log->env) - r->received_ns;
+    if (waited_ns >= COUNT_WAIT_MS * NS_PER_MS)
+        return false;
+    leader_wake_in(q->leader, COUNT_WAIT_MS * NS_PER_MS - waited_ns);
+    return true;
+}
+
+static void restart_backlog(struct served_queue *q, enum operation_type type, int64_t offset,
+                            struct message_count removed)
+{
+    if (removed.is_estimate)
+        totals_note_estimate(q);
+    PLAN(q, type, .restart = {offset, (int64_t)removed.messages});
+}
+
 /* The functions that execute a request return its result, or NULL if it must wait. */
 
 static struct output *describe(struct served_queue *q, const struct request *r, bool is_unsettled)
@@ -100,11 +118,8 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
     struct queue_stats stats;
     stats_collect(q, &stats);
     if (is_unsettled || q->is_waiting) {
-        uint64_t waited_ns = env_now_ns(q->leader->log->env) - r->received_ns;
-        if (waited_ns < DESCRIBE_WAIT_MS * NS_PER_MS) {
-            leader_wake_in(q->leader, DESCRIBE_WAIT_MS * NS_PER_MS - waited_ns);
+        if (waits_for_counts(q, r))
             return NULL;
-        }
         stats.is_estimate = true;
     }
     stats_count_attempts(q, &stats);
@@ -124,28 +139,23 @@ static void purge_detached_leases(struct served_queue *q)
     for (int64_t offset = 0; (range = range_set_from(&q->state->open, offset)) != NULL;) {
         offset = range->end;
         if (range->state == MESSAGE_LEASED && range->holder.node_id == 0 && range->prepared_by == 0)
-            PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_PURGED});
+            totals_remove(q, range->first, range->end, QUEUE_RULE_PURGE);
         plan_checkpoint(&q->leader->plan);
     }
 }
 
 static struct output *purge(struct served_queue *q, const struct request *r)
 {
-    uint64_t before = q->state->totals[TOTAL_PURGED];
-    uint64_t holes = 0;
-    if ((q->state->flags & QUEUE_HAS_MARKERS) != 0) {
-        uint64_t messages = stats_ready(q) + timer_count_delayed(q);
-        uint64_t offsets =
-            queue_state_backlog(q->state, served_queue_end(q)) + q->state->open.messages_in[MESSAGE_READY];
-        holes = offsets > messages ? offsets - messages : 0;
-    }
-    PLAN(q, OPERATION_PURGE, .offset = served_queue_end(q));
+    const bool counts = !totals_has_only_messages(q);
+    if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
+        return NULL;
+    const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE], before = *total;
+    restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
     if (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES))
         purge_detached_leases(q);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    o->result.count = q->state->totals[TOTAL_PURGED] - before;
-    o->result.count -= min_u64(holes, o->result.count);
+    o->result.count = *total - before;
     return o;
 }
 
@@ -184,7 +194,7 @@ static struct output *seek(struct served_queue *q, const struct request *r)
     int64_t offset = o->result.next_offset = leader_limit_offset(q->leader, &q->settings, r->seek_offset);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_SEEK_ONLY_FORWARD))
         offset = queue_state_next_unsettled(q->state, offset);
-    PLAN(q, OPERATION_SEEK, .offset = offset);
+    restart_backlog(q, OPERATION_SEEK, offset, totals_backlog_below(q, offset));
     served_queue_reset_position(q);
     leader_wake_in(q->leader, 0);
     return o;

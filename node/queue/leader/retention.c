@@ -71,7 +71,8 @@ void retention_note_operation(void *data, const struct operation *op)
     if (op->type != OPERATION_SETTLE)
         return;
     const struct range *r = range_set_at(&s->open, op->settle.first);
-    if (op->settle.total == TOTAL_ACKNOWLEDGED || (r != NULL && r->is_acknowledged))
+    if (op->settle.total == TOTAL_ACKNOWLEDGED || op->settle.total == TOTAL_REMOVED + QUEUE_RULE_REDRIVE ||
+        (r != NULL && r->is_acknowledged))
         note_done(l, s, op->settle.first, op->settle.end);
     else if (r != NULL && r->state == MESSAGE_MOVING)
         note_dead(l, s, op->settle.first, op->settle.end, r->reason);

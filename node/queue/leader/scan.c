@@ -2,6 +2,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -163,7 +164,7 @@ static int remove_message(struct served_queue *q, const struct scan *scan, const
             moving.duration_ms = max_i64(message->time_ms - moving.time_ms, 0);
         PLAN(q, OPERATION_PUT, .range = moving);
     } else {
-        PLAN(q, OPERATION_SETTLE, .settle = {message->first, message->end, TOTAL_PURGED});
+        totals_remove(q, message->first, message->end, QUEUE_RULE_PURGE);
     }
     return 0;
 }

@@ -19,6 +19,7 @@
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/totals.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/queue/subscription_label.h"
@@ -52,6 +53,7 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     offset = leader_limit_offset(l, &meta->settings, offset);
     plan_add(&l->plan,
              &(struct operation){OPERATION_CREATE, meta->id, .create = {meta->settings.priorities, offset}});
+    plan_add(&l->plan, &(struct operation){OPERATION_COUNT, meta->id, .count = {TOTAL_IGNORED, offset}});
     return queue_table_find(&l->plan.ahead, meta->id);
 }
 
@@ -164,6 +166,7 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
 
 void served_queue_destroy(struct served_queue *q, int error)
 {
+    totals_report_rest(q);
     requests_fail(q, error);
     takes_fail(q, error);
     holders_destroy(q, error);
@@ -248,6 +251,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
+    totals_report(q);
     run_step(q, records, carry_plan);
     replay_check_end(q);
     unused_check(q);

@@ -100,6 +100,10 @@ struct served_queue {
         uint64_t since_ns;       /* See is_stalled. 0 if the queue has made progress. */
         uint64_t quiet_until_ns; /* No watch gets a response before this time. */
     } stall;
+    struct {
+        unsigned rules; /* A bit for each rule that is not reported again before this time. */
+        uint64_t until_ns;
+    } reports; /* Private to totals.c. */
     struct carry carry;
     struct holders *holders;
     struct searches *searches;

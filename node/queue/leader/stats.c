@@ -4,37 +4,21 @@
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/totals.h"
 
-static uint64_t count_removed_from(const struct served_queue *q, int64_t offset)
+/* Returns the part of the backlog that is not due. The side index also has the records that a filter
+ * excludes. */
+static uint64_t count_delayed(struct served_queue *q, uint64_t backlog)
 {
-    const struct queue_log *log = q->leader->log;
-    return log->has_removals && offset < served_queue_end(q)
-               ? log->ops->count_removed(log, offset, served_queue_end(q))
-               : 0;
-}
-
-static uint64_t count_ready(const struct served_queue *q, uint64_t delayed_backlog)
-{
-    const struct queue_state *s = q->state;
     if (q->settings.counts_backlog)
-        return limits_counted_ready(q) + (uint64_t)max_i64(0, served_queue_end(q) - limits_counted_end(q)) -
-               count_removed_from(q, limits_counted_end(q));
-    uint64_t backlog = queue_state_backlog(s, served_queue_end(q)) - delayed_backlog;
-    return backlog - min_u64(backlog, count_removed_from(q, queue_state_highest_cursor(s))) +
-           s->open.messages_in[MESSAGE_READY];
+        backlog -= min_u64(backlog, limits_counted_ready(q) - q->state->open.messages_in[MESSAGE_READY]);
+    return min_u64(timer_count_delayed(q), backlog);
 }
 
 uint64_t stats_ready(struct served_queue *q)
 {
-    return count_ready(q, timer_count_delayed(q));
-}
-
-static bool is_estimate(const struct served_queue *q)
-{
-    if (q->settings.counts_backlog)
-        return limits_counted_end(q) < served_queue_end(q);
-    return (q->filter != NULL || q->leader->log->has_holes || q->state->passed < q->settings.latest_before) &&
-           q->state->passed < served_queue_end(q);
+    uint64_t backlog = totals_backlog(q, q->settings.counts_backlog).messages;
+    return backlog - count_delayed(q, backlog) + q->state->open.messages_in[MESSAGE_READY];
 }
 
 uint64_t stats_delivered(const struct served_queue *q)
@@ -127,33 +111,38 @@ static void name_hot_key(struct served_queue *q, char *name, size_t size)
 void stats_collect(struct served_queue *q, struct queue_stats *stats)
 {
     const struct queue_state *s = q->state;
-    uint64_t delayed_backlog = timer_count_delayed(q);
+    const struct message_count backlog = totals_backlog(q, q->settings.counts_backlog);
+    const uint64_t *removed = &s->totals[TOTAL_REMOVED];
+    uint64_t delayed_backlog = count_delayed(q, backlog.messages);
     int64_t since_ms = oldest_since_ms(q);
     uint64_t age_ms =
         since_ms > 0 && since_ms < q->leader->now_ms ? (uint64_t)(q->leader->now_ms - since_ms) : 0;
     int64_t next = queue_state_lowest_cursor(s);
     uint64_t redriven = s->totals[TOTAL_REDRIVEN], undeliverable = s->totals[TOTAL_UNDELIVERABLE];
     *stats = (struct queue_stats){
-        .ready = count_ready(q, delayed_backlog),
+        .ready = backlog.messages - delayed_backlog + s->open.messages_in[MESSAGE_READY],
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = is_estimate(q),
+        .is_estimate = backlog.is_estimate,
         .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
+        .published = queue_state_arrivals(s) + backlog.messages,
+        .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
         .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
         .inherited_dead_lettered = q->inherited_dead_lettered,
         .expired = s->totals[TOTAL_EXPIRED],
-        .dropped = s->totals[TOTAL_DROPPED],
-        .purged = s->totals[TOTAL_PURGED],
-        .lost = s->totals[TOTAL_LOST],
+        .dropped = queue_sum_removed(removed, QUEUE_GROUP_DROPPED),
+        .purged = queue_sum_removed(removed, QUEUE_GROUP_PURGED),
+        .lost = queue_sum_removed(removed, QUEUE_GROUP_LOST),
         .delivered = stats_delivered(q),
         .redriven = redriven > undeliverable ? redriven - undeliverable : 0,
         .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, served_queue_end(q))},
         .is_state_full = served_queue_capacity(q) == 0 || !backlog_may_skip(q) || searches_are_at_limit(q),
     };
+    memcpy(stats->removed, removed, sizeof stats->removed);
     const struct queue_log *log = q->leader->log;
     stats->awaits_bucket = since_ms == INT64_MAX && stats->ready > 0 && log->ops->is_remote != NULL &&
                            log->ops->is_remote(log, queue_state_next_unsettled(s, 0));

@@ -2,6 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/totals.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
 enum { READY_WINDOW = 1024 };
@@ -146,6 +147,30 @@ static bool needs_more(const struct served_queue *q)
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }
 
+/* Moves the timer, which has found `count` deferred records on its way. */
+static void move_to(struct served_queue *q, struct due_position at, uint64_t count)
+{
+    const struct queue_state *s = q->state;
+    const struct queue_log *log = q->leader->log;
+    bool is_last = !due_position_before(at, s->spans[s->span_count - 1].last);
+    if (count > s->deferred) {
+        /* A predecessor with a full disk may have deleted records, and passed them without deferring them. */
+        totals_ignore(q, -(int64_t)(count - s->deferred));
+        totals_note_estimate(q);
+        count = s->deferred;
+    } else if (is_last && count < s->deferred && log->has_holes) {
+        /* The table would blame retention for the missing records. Skipped ones are in another total too. */
+        enum queue_rule rule = log->has_removals   ? QUEUE_RULE_DELETED
+                               : log->is_compacted ? QUEUE_RULE_COMPACTION
+                                                   : QUEUE_RULE_RETENTION;
+        totals_count_removed(q, rule, s->deferred - count);
+        if (s->skipped.count > 0)
+            totals_note_estimate(q);
+        count = s->deferred;
+    }
+    PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, (int64_t)count});
+}
+
 void timer_advance(struct served_queue *q)
 {
     const struct queue_state *s = q->state;
@@ -182,13 +207,8 @@ void timer_advance(struct served_queue *q)
             break;
         at = next;
     }
-    /* A predecessor with a full disk may have deleted records, and passed them without deferring them. */
-    count = min_i64(count, (int64_t)s->deferred);
-    /* The table would count the deferred records that compaction has removed as lost. */
-    if (q->leader->log->has_holes && !due_position_before(at, last))
-        count = (int64_t)s->deferred;
     if (due_position_before(s->timer, at))
-        PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, count});
+        move_to(q, at, (uint64_t)count);
 }
 
 uint64_t timer_count_delayed(struct served_queue *q)

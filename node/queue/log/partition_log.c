@@ -427,6 +427,8 @@ static void on_role_changed(void *state)
     if (term == l->leader_term)
         return;
     l->leader_term = term;
+    l->log.has_markers = partition_has_had_markers(l->partition);
+    l->log.has_holes |= l->log.has_markers;
     note_removals(l);
     l->log.listener->leading(l->log.listener_data, true, term);
 }
@@ -438,6 +440,7 @@ static void on_apply_batch(void *state, uint64_t index, const struct batch_heade
 {
     struct partition_log *l = state;
     report_stop_if_deposed(l);
+    l->log.has_markers |= batch_is_marker(header);
     l->log.has_holes |= batch_is_transactional(header) || batch_is_thinned(header);
     if (!l->is_corrupt)
         l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
@@ -476,6 +479,8 @@ static int64_t on_held_offset(void *state)
 static void on_compacted(void *state)
 {
     struct partition_log *l = state;
+    if (!partition_has_removals(l->partition)) /* Otherwise the cleaner may only have reclaimed them. */
+        l->log.is_compacted = l->log.has_holes = true;
     l->log.listener->compacted(l->log.listener_data);
 }
 
@@ -552,6 +557,7 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .directory = l->directory,
         .is_private = topic->queue_id != 0,
         .has_holes = topic_config_compacts(&topic->config),
+        .is_compacted = topic_config_compacts(&topic->config),
         .silent = partition_silent_removals(p),
         .retention = topic->config.retention_policy,
     };

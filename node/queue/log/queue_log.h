@@ -169,6 +169,8 @@ struct queue_log {
     bool is_private;   /* True if the log belongs to one queue, and uses log append time. */
     bool has_gaps;     /* True if the log also deletes batches behind its start, once they are not held. */
     bool has_holes;    /* Becomes true once the log is known to be compacted or to have transactions. */
+    bool has_markers;  /* On the leader: a transaction has ended in the log. */
+    bool is_compacted; /* Becomes true, like `has_holes`, once the log is known to be compacted. */
     bool has_removals; /* Becomes true, like `has_holes`, with the first removed record. */
     uint64_t stalled_until_ns;       /* Lies in the future if the bucket has just failed to deliver a read. */
     const struct offset_set *silent; /* partition_silent_removals, if the log can have removals. */

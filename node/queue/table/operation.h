@@ -73,6 +73,9 @@ struct operation {
             int64_t end, count;
         } carry;
         struct {
+            int64_t offset, count; /* `count` is the number of messages that it removes from the backlog. */
+        } restart;                 /* PURGE and SEEK, whose `offset` below is the same. */
+        struct {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
         struct queue_marks marks;

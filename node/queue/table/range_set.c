@@ -3,6 +3,7 @@
 #include "node/queue/table/range_set.h"
 #include "node/base/hash.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum { LEFT, RIGHT };
@@ -126,6 +127,15 @@ static const struct range *range_of(const struct range_node *node)
 const struct range *range_set_from(const struct range_set *set, int64_t offset)
 {
     return range_of(node_from(set, offset));
+}
+
+uint64_t range_set_count(const struct range_set *set, int64_t first, int64_t end)
+{
+    uint64_t count = 0;
+    for (const struct range *r; first < end && (r = range_set_from(set, first)) != NULL && r->first < end;
+         first = r->end)
+        count += (uint64_t)(min_i64(r->end, end) - max_i64(r->first, first));
+    return count;
 }
 
 const struct range *range_set_at(const struct range_set *set, int64_t offset)

@@ -95,6 +95,8 @@ void range_set_clear(struct range_set *set);
 /* Copies the range into the set, where it replaces the parts of other ranges that it overlaps. */
 void range_set_put(struct range_set *set, const struct range *range);
 void range_set_remove(struct range_set *set, int64_t first, int64_t end);
+/* Returns the number of messages between two offsets. */
+uint64_t range_set_count(const struct range_set *set, int64_t first, int64_t end);
 
 /* These functions return NULL if there is no such range. */
 

@@ -117,6 +117,22 @@ uint64_t queue_state_backlog(const struct queue_state *q, int64_t end)
     return count > q->skipped.messages ? count - q->skipped.messages : 0;
 }
 
+uint64_t queue_state_arrivals(const struct queue_state *q)
+{
+    uint64_t taken_up = (uint64_t)q->passed - q->deferred + q->skipped.messages;
+    return taken_up - q->totals[TOTAL_IGNORED] + q->totals[TOTAL_REPEATED];
+}
+
+/* Accounts for a jump of the cursors, whose distance is no number of messages. */
+static void set_arrivals(struct queue_state *q, uint64_t arrivals)
+{
+    uint64_t excess = queue_state_arrivals(q) - arrivals;
+    if (excess <= INT64_MAX)
+        q->totals[TOTAL_IGNORED] += excess;
+    else
+        q->totals[TOTAL_REPEATED] -= excess;
+}
+
 /* ---- deferred records ---- */
 
 static void remove_spans(struct queue_state *q, unsigned from, unsigned count)
@@ -186,7 +202,7 @@ static int move_timer(struct queue_state *q, const struct operation *op)
         ended++;
     remove_spans(q, 0, ended);
     if (q->span_count == 0) { /* The timer did not find the rest, because retention has deleted them. */
-        q->totals[TOTAL_LOST] += q->deferred;
+        q->totals[TOTAL_REMOVED + QUEUE_RULE_RETENTION] += q->deferred;
         q->deferred = 0;
     }
     return 0;
@@ -220,7 +236,7 @@ static int advance(struct queue_state *q, const struct operation *op)
     /* A record that is below all cursors, and that none of them has counted, was deleted by retention. */
     int64_t lowest = queue_state_lowest_cursor(q);
     if (q->passed < lowest) {
-        q->totals[TOTAL_LOST] += (uint64_t)(lowest - q->passed);
+        q->totals[TOTAL_REMOVED + QUEUE_RULE_RETENTION] += (uint64_t)(lowest - q->passed);
         q->passed = lowest;
     }
     return 0;
@@ -234,7 +250,7 @@ static int put(const struct queue_state *q, struct range_set *set, const struct 
     return 0;
 }
 
-static void restart_backlog(struct queue_state *q, int64_t offset)
+static void restart_backlog(struct queue_state *q, int64_t offset, uint64_t arrivals)
 {
     range_set_clear(&q->skipped);
     remove_spans(q, 0, q->span_count);
@@ -242,16 +258,21 @@ static void restart_backlog(struct queue_state *q, int64_t offset)
     q->floor = q->passed = offset;
     for (unsigned level = 0; level < q->levels; level++)
         q->next[level] = offset;
+    set_arrivals(q, arrivals);
 }
 
-static int seek(struct queue_state *q, int64_t offset)
+static int seek(struct queue_state *q, int64_t offset, uint64_t backlog)
 {
     if (q->open.messages_in[MESSAGE_MOVING] > 0) /* The mover's state refers to them. */
         return ERR_CORRUPT;
+    /* The open messages from the offset on return to the backlog. */
+    uint64_t removed = backlog + range_set_count(&q->open, 0, offset);
+    uint64_t arrivals = queue_state_arrivals(q) - q->open.messages + removed;
+    q->totals[TOTAL_REMOVED + QUEUE_RULE_SEEK] += removed;
     range_set_clear(&q->open);
     q->timer = (struct due_position){0};
     q->marks.delivered_end = q->marks.polled_end = 0;
-    restart_backlog(q, offset);
+    restart_backlog(q, offset, arrivals);
     return 0;
 }
 
@@ -261,20 +282,20 @@ bool queue_state_may_rewind(const struct queue_state *q, int64_t offset)
            offset < q->next[0] && range_set_from(&q->open, offset) == NULL;
 }
 
-static int purge(struct queue_state *q, int64_t end)
+static int purge(struct queue_state *q, int64_t end, uint64_t backlog)
 {
     if (end < queue_state_highest_cursor(q))
         return ERR_CORRUPT;
-    q->totals[TOTAL_PURGED] += queue_state_backlog(q, end);
+    q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += backlog;
     const struct range *r;
     for (int64_t offset = 0; (r = range_set_from(&q->open, offset)) != NULL;) {
         offset = r->end;
         if (r->state == MESSAGE_READY || r->state == MESSAGE_DELAYED) {
-            q->totals[TOTAL_PURGED] += range_count(r);
+            q->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE] += range_count(r);
             range_set_remove(&q->open, r->first, r->end);
         }
     }
-    restart_backlog(q, end);
+    restart_backlog(q, end, queue_state_arrivals(q) + backlog);
     return 0;
 }
 
@@ -354,15 +375,16 @@ static int change(struct queue_state *q, const struct operation *op)
     case OPERATION_COUNT:
         return add_to_total(q, op->count.total, op->count.count);
     case OPERATION_PURGE:
-        return purge(q, op->offset);
+        return purge(q, op->restart.offset, (uint64_t)op->restart.count);
     case OPERATION_SEEK:
-        return seek(q, op->offset);
+        return seek(q, op->restart.offset, (uint64_t)op->restart.count);
     case OPERATION_MARK:
         q->marks = op->marks;
         return 0;
     case OPERATION_REWIND:
         if (!queue_state_may_rewind(q, op->offset))
             return ERR_CORRUPT;
+        q->totals[TOTAL_REPEATED] += (uint64_t)(q->passed - op->offset);
         q->next[0] = q->passed = op->offset;
         return 0;
     case OPERATION_KEEP:
@@ -436,7 +458,7 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
                .defer = {s->first, s->last.due_ms, s->last.offset, i == 0 ? (int64_t)q->deferred : 0});
     }
     for (unsigned total = 0; total < QUEUE_TOTALS; total++)
-        if (total < TOTAL_LEASED || q->totals[total] > 0)
+        if (q->totals[total] > 0)
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
     OFFSET_SET_FOR_EACH (run, &q->retained, 0, INT64_MAX)
         ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});

@@ -13,6 +13,7 @@
 #include "node/partition/removal/offset_set.h"
 #include "node/queue/records/side_index.h"
 #include "node/queue/table/operation.h"
+#include "proto/queue/stats.h"
 
 /* The values of both enums are stored and must not change. */
 enum queue_flag {
@@ -31,14 +32,16 @@ enum queue_total {
     TOTAL_RETRIED,
     TOTAL_DEAD_LETTERED,
     TOTAL_EXPIRED,
-    TOTAL_DROPPED,
-    TOTAL_PURGED,
-    TOTAL_LOST,
-    TOTAL_LEASED, /* A snapshot omits this total and the later ones while they are 0. */
+    TOTAL_LEASED,
     TOTAL_UNSENT,
     TOTAL_REDRIVEN,
     TOTAL_UNDELIVERABLE, /* Redriven messages that have not reached their target. */
-    QUEUE_TOTALS,
+    TOTAL_IGNORED,       /* Offsets that are no messages of the queue, including those before its start. */
+    TOTAL_REPEATED,      /* Offsets that count once more, as after a seek. */
+    TOTAL_ESTIMATED,     /* 1 once a total contains an estimate. */
+    TOTAL_REMOVED,       /* Plus an enum queue_rule. */
+    TOTAL_REPORTED = TOTAL_REMOVED + QUEUE_RULES, /* Likewise: the part that a leader has logged. */
+    QUEUE_TOTALS = TOTAL_REPORTED + QUEUE_RULES,
 };
 
 enum { DEFERRED_SPANS_MAX = 32, MESSAGES_PER_RANGE = 4 };
@@ -125,5 +128,8 @@ int64_t queue_state_next_needed(const struct queue_state *q, int64_t offset);
 bool queue_state_may_rewind(const struct queue_state *q, int64_t offset);
 /* Returns the number of records that are not taken up, in a log that ends at `end`. */
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end);
+/* Returns the number of messages that have come in and have left the backlog. It follows from the offsets
+ * alone, and equals the open messages plus the settled ones unless the queue has lost track of one. */
+uint64_t queue_state_arrivals(const struct queue_state *q);
 
 #endif

@@ -99,10 +99,12 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"queue_consumers", RULE_MAX},
     {"queue_dead_messages", RULE_MAX},
     {"queue_delayed_messages", RULE_MAX},
+    {"queue_estimated", RULE_MAX},
     {"queue_in_flight_messages", RULE_MAX},
     {"queue_moving_messages", RULE_MAX},
     {"queue_oldest_message_age_seconds", RULE_MAX},
     {"queue_paused", RULE_MAX},
+    {"queue_published_messages", RULE_MAX},
     {"queue_ready_messages", RULE_MAX},
     {"queue_state_full", RULE_MAX},
     /* These counters are replicated, so a new leader continues with the value of the old one. */
@@ -111,6 +113,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"queue_dropped_total", RULE_MAX},
     {"queue_expired_total", RULE_MAX},
     {"queue_lost_total", RULE_MAX},
+    {"queue_removed_total", RULE_MAX},
     {"queue_retried_total", RULE_MAX},
     /* Each core scrubs only its own replicas. */
     {"scrub_passes_total", RULE_MEAN},

@@ -285,13 +285,20 @@ static void depart(struct queue_model *q, int64_t offset, const struct range *ra
     count(q, counters[range->reason], true);
 }
 
-static bool may_drop(struct queue_model *q, int64_t offset)
+/* Returns the reason of the dead letters that this total counts if they are dropped, or 0. */
+static enum death_reason reason_of(enum queue_total cause)
 {
-    uint32_t failures = replay_copy(q, offset)->failures + 1;
-    for (enum death_reason reason = DEATH_REJECTED; reason <= DEATH_DELIVERY_LIMIT; reason++)
-        if (may_die(q, offset, reason, failures))
-            return is_dropped_for(q, reason);
-    return false;
+    static const enum death_reason reasons[QUEUE_TOTALS] = {
+        [TOTAL_REMOVED + QUEUE_RULE_TTL] = DEATH_EXPIRED,
+        [TOTAL_REMOVED + QUEUE_RULE_MAX_LENGTH] = DEATH_MAXLEN,
+        [TOTAL_REMOVED + QUEUE_RULE_MAX_ATTEMPTS] = DEATH_DELIVERY_LIMIT,
+        [TOTAL_REMOVED + QUEUE_RULE_REJECTED] = DEATH_REJECTED};
+    return reasons[cause];
+}
+
+static bool may_drop(struct queue_model *q, int64_t offset, enum death_reason reason)
+{
+    return may_die(q, offset, reason, replay_copy(q, offset)->failures + 1) && is_dropped_for(q, reason);
 }
 
 /* ---- changes ---- */
@@ -379,6 +386,7 @@ void fates_seek(struct queue_model *q, int64_t offset)
         replay_fail(q, offset, "is the target of a seek, but is above all requested offsets");
     for (int64_t at = 0; at < replay_end(q->log); at++) {
         struct copy *c = replay_copy(q, at);
+        q->settled[TOTAL_REMOVED + QUEUE_RULE_SEEK] += at < offset && replay_is_unsettled(q, at);
         if (c->deliveries > c->deliveries_before_seek)
             c->deliveries_before_seek = c->deliveries;
         c->fate = FATE_BACKLOG;
@@ -407,25 +415,35 @@ static bool may_purge(const struct queue_model *q)
 static bool has_cause(struct queue_model *q, int64_t offset, enum queue_total cause)
 {
     const struct copy *c = replay_copy(q, offset);
-    switch (cause) {
+    switch ((unsigned)cause) {
     case TOTAL_ACKNOWLEDGED:
         count(q, "queue_acks_late", c->fate != MESSAGE_LEASED);
         if (c->transaction != NULL && !c->is_acknowledged)
             transactors_note_effect(q->log->verifier, c->transaction);
         return c->is_acknowledged || c->transaction != NULL;
-    case TOTAL_DROPPED:
+    case TOTAL_REMOVED + QUEUE_RULE_PURGE:
+        count(q, "queue_messages_purged", true);
+        return c->fate != MESSAGE_LEASED && may_purge(q);
+    case TOTAL_REMOVED + QUEUE_RULE_RETENTION:
+        return was_deleted_by_size(q, offset);
+    default:
         if (c->fate == MESSAGE_LEASED)
             end_lease(q, offset);
         count(q, "queue_messages_dropped", true);
-        return may_drop(q, offset);
-    case TOTAL_PURGED:
-        count(q, "queue_messages_purged", true);
-        return c->fate != MESSAGE_LEASED && may_purge(q);
-    case TOTAL_LOST:
-        return was_deleted_by_size(q, offset);
-    default:
-        return false;
+        return may_drop(q, offset, reason_of(cause));
     }
+}
+
+static bool may_end_move(struct queue_model *q, int64_t offset, enum queue_total cause)
+{
+    const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
+    const enum death_reason reason = range_set_at(&s->open, offset)->reason;
+    if (cause == TOTAL_REMOVED + QUEUE_RULE_RETENTION)
+        return was_deleted_by_size(q, offset);
+    if (cause == TOTAL_REMOVED + QUEUE_RULE_NO_ROUTE) /* messages_move_ended checks the routes. */
+        return true;
+    return reason == 0 ? cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE
+                       : cause == TOTAL_DEAD_LETTERED || reason_of(cause) == reason;
 }
 
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause)
@@ -433,10 +451,11 @@ void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause)
     struct copy *c = replay_copy(q, offset);
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is settled twice, or is not a message of the queue");
-    else if (c->fate != MESSAGE_MOVING && !has_cause(q, offset, cause))
+    else if (!(c->fate == MESSAGE_MOVING ? may_end_move : has_cause)(q, offset, cause))
         replay_fail(q, offset, "is settled without a cause, for total %d in state %d", cause, c->fate);
     else if (c->fate == MESSAGE_MOVING && !was_deleted_by_size(q, offset))
         messages_move_ended(q->log->verifier, replay_record(q->log, offset)->message, &c->move,
-                            cause == TOTAL_DEAD_LETTERED || cause == TOTAL_ACKNOWLEDGED);
+                            cause == TOTAL_DEAD_LETTERED || cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE);
+    q->settled[cause]++;
     c->fate = FATE_SETTLED;
 }

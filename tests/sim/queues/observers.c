@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { SEARCHER, FOLLOWER, LISTER, OBSERVERS };
+enum { SEARCHER, FOLLOWER, LISTER, AUDITOR, OBSERVERS };
 enum { PARTS_MAX = HISTORY_PARTITIONS + 1, PAGE_MAX = 30, CALLS_PER_TAIL = 12 };
 
 /* A partition or the inbox, as it was when the observation began. */
@@ -201,6 +201,26 @@ static void on_listed(struct caller *c, unsigned status, json_t *body)
     end(o);
 }
 
+/* ---- totals ---- */
+
+/* Checks the sum over the partitions and the inbox. totals.c checks each of them. */
+static void on_described(struct caller *c, unsigned status, json_t *body)
+{
+    static const char *const terms[] = {"ready",  "in_flight",    "delayed",
+                                        "moving", "acknowledged", "dead_lettered"};
+    struct observer *o = c->owner;
+    int64_t sum = 0;
+    for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++)
+        sum += integer_of(body, terms[i]);
+    for (int rule = 0; rule < QUEUE_RULES; rule++)
+        sum += integer_of(json_object_get(body, "removed"), queue_rules[rule].name);
+    if (status == 200 && sum != integer_of(body, "published"))
+        VERIFIER_FAIL(o->verifier,
+                      "queue %s: %" PRId64 " messages came in, but %" PRId64 " are accounted for",
+                      o->queue->name, integer_of(body, "published"), sum);
+    end(o);
+}
+
 /* ---- searches ---- */
 
 static void check_search_is_complete(struct observer *o)
@@ -311,7 +331,8 @@ void observers_step(struct observers *all, bool has_ended)
         caller_cb check;
     } roles[OBSERVERS] = {[SEARCHER] = {"browseQueue", plan_search, on_page},
                           [FOLLOWER] = {"followQueue", plan_tail, on_events},
-                          [LISTER] = {"listConsumers", NULL, on_listed}};
+                          [LISTER] = {"listConsumers", NULL, on_listed},
+                          [AUDITOR] = {"getQueue", NULL, on_described}};
     for (size_t i = 0; i < OBSERVERS; i++) {
         struct observer *o = &all->each[i];
         caller_cancel_if_due(&o->caller);

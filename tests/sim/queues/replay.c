@@ -81,12 +81,16 @@ struct copy *replay_copy(struct queue_model *q, int64_t offset)
     return (struct copy *)q->copies.data + offset;
 }
 
-bool replay_is_unsettled(struct queue_model *q, int64_t offset)
+bool replay_belongs(const struct queue_model *q, int64_t offset)
 {
     const struct record_model *r = replay_record(q->log, offset);
     const struct definition *d = q->definition;
-    bool belongs = q->log->is_private || d->color < 0 || d->color == r->color;
-    return offset >= q->unsettled_from && belongs && !r->is_hole &&
+    return !r->is_hole && (q->log->is_private || d->color < 0 || d->color == r->color);
+}
+
+bool replay_is_unsettled(struct queue_model *q, int64_t offset)
+{
+    return offset >= q->unsettled_from && replay_belongs(q, offset) &&
            replay_copy(q, offset)->fate != FATE_SETTLED;
 }
 
@@ -190,6 +194,7 @@ static void add_queue(struct log_model *log, const struct operation *op)
         return;
     struct queue_model *q = memory_zalloc(sizeof(*q));
     *q = (struct queue_model){.log = log, .definition = d, .unsettled_from = op->create.offset};
+    q->start_offset = op->create.offset;
     sorted_set_insert(&log->queues, &d->id, compare_queue, q);
     if (log->is_private && op->create.offset != 0)
         replay_fail(q, op->create.offset, "is the start of a new private queue");
@@ -221,7 +226,7 @@ static void change_fates(struct queue_model *q, const struct operation *op)
         for (int64_t offset = q->unsettled_from; offset < op->offset; offset++) {
             int fate = replay_copy(q, offset)->fate;
             if (replay_is_unsettled(q, offset) && fate != MESSAGE_LEASED && fate != MESSAGE_MOVING)
-                fates_settle(q, offset, TOTAL_PURGED);
+                fates_settle(q, offset, TOTAL_REMOVED + QUEUE_RULE_PURGE);
         }
     }
 }
@@ -252,6 +257,7 @@ static void check_queue(struct queue_model *q)
     const struct log_model *log = q->log;
     const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
     pass_settled(q);
+    totals_check_state(q);
     /* Order by key and affinity may exceed the limit by the one message that unblocks the others. */
     if (s->open.messages > log->open_limit + (q->definition->settings.ordered_by_key || q->had_affinity))
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);

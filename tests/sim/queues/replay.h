@@ -60,11 +60,13 @@ struct copy {
 struct queue_model {
     struct log_model *log;
     const struct definition *definition;
-    int64_t unsettled_from;  /* All records below it are settled or are not the queue's. */
-    struct bytes copies;     /* An array of struct copy, indexed by offset. */
-    struct bytes key_owners; /* Private to fates.c. */
-    bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */
-    uint64_t bucket_term;    /* The term that the token bucket belongs to. */
+    int64_t start_offset;
+    uint64_t settled[QUEUE_TOTALS]; /* The settled messages, by cause. */
+    int64_t unsettled_from;         /* All records below it are settled or are not the queue's. */
+    struct bytes copies;            /* An array of struct copy, indexed by offset. */
+    struct bytes key_owners;        /* Private to fates.c. */
+    bool had_affinity;              /* A key may keep a message, and those behind it, from any holder. */
+    uint64_t bucket_term;           /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;
 };
@@ -116,6 +118,8 @@ struct queue_model *replay_queue_at(const struct queue_verifier *v, const struct
                                     uint32_t partition, int64_t offset);
 /* The offset must be below replay_end. The result is valid until the next batch is replayed. */
 struct copy *replay_copy(struct queue_model *q, int64_t offset);
+/* Returns true if the offset has a record that the queue's filter admits. */
+bool replay_belongs(const struct queue_model *q, int64_t offset);
 /* Returns true if the record belongs to the queue and is not settled. */
 bool replay_is_unsettled(struct queue_model *q, int64_t offset);
 /* Returns the unsettled message whose record is the first in the log, or replay_end. */
@@ -163,6 +167,13 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
 /* Records that the application acknowledges the message in a transaction. */
 void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
                         struct tracked_transaction *transaction);
+
+/* ---- totals.c ---- */
+
+/* Checks the committed totals. */
+void totals_check_state(struct queue_model *q);
+/* Checks what the newest leader reports to have come in. */
+void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *stats);
 
 /* ---- progress.c ---- */
 

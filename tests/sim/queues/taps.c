@@ -313,6 +313,15 @@ static void on_reset(void *data, uint32_t node_id)
     h->receiver.reset(data, node_id);
 }
 
+static void check_stats(const struct log_tap *t, const Flotilla__QueueFrame *frame)
+{
+    if (t == NULL || !is_newest_leader(t) || frame->term != t->term)
+        return;
+    struct queue_model *q = replay_queue(t->model, frame->queue_id);
+    if (q != NULL)
+        totals_check_published(q, frame->result->stats);
+}
+
 static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                        const struct slice *payload, unsigned payload_count)
 {
@@ -322,6 +331,9 @@ static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFr
         holders_model_response(&t->model->holders, h->verifier, to, frame);
     if (t != NULL && is_checking(t) && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DELIVER)
         deliveries_sent(t->model, frame);
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_RESULT && frame->result->error == 0 &&
+        frame->result->stats != NULL)
+        check_stats(tap_of(host_find_engine(h->host, frame->log_id)), frame);
     h->services.send(data, to, frame, payload, payload_count);
 }
 

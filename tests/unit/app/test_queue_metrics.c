@@ -126,6 +126,8 @@ static void test_expired_messages_without_a_target_count_as_dropped(void **state
     refresh();
     assert_int_equal(value("expired_total", "q"), 3);
     assert_int_equal(value("dropped_total", "q"), 3);
+    assert_int_equal(value("published_messages", "q"), 3);
+    assert_int_equal(find("partition=\"0\",rule=\"ttl\"} ").value, 3);
     assert_int_equal(value("ready_messages", "q"), 0);
 }
 

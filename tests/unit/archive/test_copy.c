@@ -367,6 +367,7 @@ static void test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica(v
     AWAIT(visitor_find_leader(&visitor, queue_id("copy")) == other);
     sim_run_for(cluster->sim, 3000 * MS);
 
+    assert_int_equal(visitor_describe(&visitor, queue_id("copy")).published, 6);
     expect_messages("copy", (unsigned[]){5, 2, 3, 4, 7}, 5);
     assert_int_equal(receiver.messages[1].ref.delivery, 2);
     assert_int_equal(receiver.messages[3].ref.delivery, 1);

@@ -86,6 +86,7 @@ struct rig {
     Flotilla__QueueFrame *result; /* The last result, or NULL. */
     Flotilla__QueueMoved moved;   /* The last of these frames. */
     unsigned available, leases_lost, breaker_trips, deletions;
+    uint64_t reported[QUEUE_RULES]; /* The removed messages that the leaders have reported. */
     int detached_error;
     char text[4096];
 };

@@ -215,7 +215,7 @@ void rig_compact(struct rig *r, int64_t offset)
     entry->thinned = slice_copy(kept.data, kept.size);
     bytes_close(&kept);
     FOR_EACH_REPLICA(r, replica)
-    replica->log.has_holes = true;
+    replica->log.has_holes = replica->log.is_compacted = true;
 }
 
 static bool is_aborted(void *r, const struct batch_header *header)
@@ -437,9 +437,12 @@ static bool host_is_ending(void *data, uint64_t queue_id)
     return false;
 }
 
-static void host_dropped(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count)
+static bool host_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+                         uint64_t count, uint64_t total)
 {
-    (void)data, (void)queue_id, (void)reason, (void)count;
+    (void)log, (void)queue_id, (void)total;
+    ((struct rig *)data)->reported[rule] += count;
+    return true;
 }
 
 static void report_definitions(struct rig *r)
@@ -532,7 +535,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .trip_breaker = host_trip_breaker,
                                          .delete_unused = host_delete_unused,
                                          .is_ending = host_is_ending,
-                                         .dropped = host_dropped};
+                                         .removed = host_removed};
     r->partitions = 1;
     r->queue_id = 1;
     list_init(&r->rejected);

@@ -241,7 +241,12 @@ const Flotilla__QueueStats *rig_describe(struct rig *r)
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
     rig_send(r, 0, &FRAME(DESCRIBE, describe, &describe), NULL);
     assert_int_equal(rig_await(r)->error, 0);
-    return r->result->result->stats;
+    const Flotilla__QueueStats *s = r->result->result->stats;
+    uint64_t sum = s->ready + s->in_flight + s->delayed + s->moving + s->acknowledged + s->dead_lettered;
+    for (size_t rule = 0; rule < s->n_removed; rule++)
+        sum += s->removed[rule];
+    assert_int_equal(s->published, sum);
+    return s;
 }
 
 uint64_t rig_purge(struct rig *r)

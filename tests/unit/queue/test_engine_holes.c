@@ -217,7 +217,7 @@ static void test_backlog_with_holes_is_an_estimate_until_it_is_drained(void **st
     rig_stop(r);
 }
 
-static void test_removed_open_messages_count_as_dropped(void **state)
+static void test_removed_open_messages_count_for_compaction(void **state)
 {
     (void)state;
     struct rig *r = rig_start("topic=t;hold=false");
@@ -228,7 +228,7 @@ static void test_removed_open_messages_count_as_dropped(void **state)
     compact(r, 0, 2);
     rig_consume(r, 2, 3);
     assert_received(r, 2, "2#2");
-    assert_int_equal(rig_describe(r)->dropped, 2);
+    assert_int_equal(rig_describe(r)->removed[QUEUE_RULE_COMPACTION], 2);
     assert_empty(r);
     rig_stop(r);
 }
@@ -287,7 +287,7 @@ int main(void)
         cmocka_unit_test(test_purge_after_retention_passed_an_open_transaction_succeeds),
         cmocka_unit_test(test_aborted_records_neither_expire_nor_count_against_the_length),
         cmocka_unit_test(test_backlog_with_holes_is_an_estimate_until_it_is_drained),
-        cmocka_unit_test(test_removed_open_messages_count_as_dropped),
+        cmocka_unit_test(test_removed_open_messages_count_for_compaction),
         cmocka_unit_test(test_length_limit_stops_counting_removed_records),
         cmocka_unit_test(test_fill_of_a_long_gap_returns_consecutive_batches),
     };

@@ -497,7 +497,7 @@ static void test_unparsable_batch_is_skipped_and_counted_as_lost(void **state)
     rig_publish(r, 1, PLAIN);
     rig_consume(r, 1, 10);
     assert_received(r, 1, "2");
-    assert_int_equal(rig_describe(r)->lost, 2);
+    assert_int_equal(rig_describe(r)->removed[QUEUE_RULE_UNREADABLE], 2);
     assert_int_equal(rig_describe(r)->ready, 0);
     rig_stop(r);
 }

@@ -407,6 +407,7 @@ static void check_counts(struct model *m)
     uint64_t unsettled = s.ready + s.in_flight + s.delayed + s.moving;
     check(m, unsettled + s.acknowledged + s.dropped + s.purged == count_messages(m),
           "a message is not counted exactly once");
+    check(m, s.published == count_messages(m), "the published messages are miscounted");
     check(m, s.lost == 0, "a held message is lost");
     uint64_t scanned = count_by_scan(r);
     Flotilla__QueueStats after = *rig_describe(r); /* A scan does not count the messages that are moving. */

@@ -137,7 +137,8 @@ static void test_size_and_moving_queues_follow_the_operations(void **state)
     fill(&t);
     assert_true(queue_table_size_bytes(&t) > 3 * one_range);
     assert_int_equal(queue_table_moving_from(&t, 0)->id, 7);
-    execute(&t, (struct operation){OPERATION_SETTLE, 7, .settle = {110, 111, TOTAL_PURGED}});
+    execute(&t,
+            (struct operation){OPERATION_SETTLE, 7, .settle = {110, 111, TOTAL_REMOVED + QUEUE_RULE_PURGE}});
     assert_int_equal(queue_table_size_bytes(&t), (2 + 8 / MESSAGES_PER_RANGE) * one_range);
     assert_null(queue_table_moving_from(&t, 0));
     execute(&t, (struct operation){.type = OPERATION_DROP, .queue_id = 7});

@@ -246,10 +246,21 @@ static uint64_t count_unsettled(const struct queue_stats *s)
     return s->ready + s->in_flight + s->delayed + s->moving;
 }
 
+#define X(id, name, group, text) INTEGER(name, REQUIRED, "Messages that " text "."),
+const struct field queue_removed_fields[] = {QUEUE_RULE_TABLE(X){0}};
+#undef X
+
+static json_t *describe_removed(const struct queue_stats *s)
+{
+    json_t *removed = json_object();
+    for (int rule = 0; rule < QUEUE_RULES; rule++)
+        row_set_integer(removed, queue_rules[rule].name, (int64_t)s->removed[rule]);
+    return removed;
+}
+
 static void set_queue_figures(json_t *item, const struct inspect_req *described)
 {
     const struct queue_stats *s = &described->stats;
-    uint64_t settled = s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
     row_set_integer(item, "leader", host_of_node(described->leader_id));
     json_object_set_new(item, "estimated", json_boolean(s->is_estimate));
     if (json_object_get(item, "stream") != NULL) {
@@ -263,10 +274,12 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     row_set_integer(item, "delayed", (int64_t)s->delayed);
     row_set_integer(item, "moving", (int64_t)s->moving);
     row_set_integer(item, "oldest_age_ms", (int64_t)s->oldest_age_ms);
-    row_set_integer(item, "published", (int64_t)(count_unsettled(s) + settled));
+    row_set_integer(item, "published", (int64_t)s->published);
     row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);
     row_set_integer(item, "retried", (int64_t)s->retried);
     row_set_integer(item, "dead_lettered", (int64_t)s->dead_lettered);
+    json_object_set_new(item, "removed", describe_removed(s));
+    json_object_set_new(item, "totals_estimated", json_boolean(s->has_estimated_totals));
     row_set_integer(item, "delivered", (int64_t)s->delivered);
     row_set_integer(item, "expired", (int64_t)s->expired);
     row_set_integer(item, "dropped", (int64_t)s->dropped);

@@ -36,6 +36,7 @@ void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done
  * gather_rows. */
 void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
 
+extern const struct field queue_removed_fields[];
 #define QUEUE_FIGURE_FIELDS                                                                                  \
     INTEGER("leader", OPTIONAL, "The node that leads the first partition."),                                 \
         INTEGER("consumers", OPTIONAL, "The number of consumers."),                                          \
@@ -45,15 +46,19 @@ void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
         INTEGER("delayed", OPTIONAL, "Messages that are not due yet, or wait for a retry."),                 \
         INTEGER("moving", OPTIONAL, "Messages on the way to another queue."),                                \
         INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."),     \
-        INTEGER("published", OPTIONAL, "Messages since the queue's creation."),                              \
+        INTEGER("published", OPTIONAL,                                                                       \
+                "Messages that have come in since the queue's creation. Each is in one of ready, "           \
+                "in_flight, delayed, moving, acknowledged, dead_lettered and removed."),                     \
         INTEGER("delivered", OPTIONAL, "Deliveries since then, with repeated ones."),                        \
         INTEGER("acknowledged", OPTIONAL, "Acknowledged messages since then."),                              \
         INTEGER("retried", OPTIONAL, "Retries since then."),                                                 \
         INTEGER("dead_lettered", OPTIONAL, "Dead letters since then."),                                      \
-        INTEGER("expired", OPTIONAL, "Expired messages since then."),                                        \
-        INTEGER("dropped", OPTIONAL, "Dead letters that no queue has received since then."),                 \
-        INTEGER("purged", OPTIONAL, "Purged messages since then."),                                          \
-        INTEGER("lost", OPTIONAL, "Messages that the topic has deleted before they were settled."),          \
+        OBJECT("removed", OPTIONAL, queue_removed_fields, "Removed messages since then, by rule."),          \
+        BOOLEAN("totals_estimated", OPTIONAL, "True if published and removed contain estimates."),           \
+        INTEGER("expired", OPTIONAL, "Expired messages since then, including the dead letters."),            \
+        INTEGER("dropped", OPTIONAL, "The part of removed for ttl to no_route, and compaction."),            \
+        INTEGER("purged", OPTIONAL, "The part of removed for purge and deleted."),                           \
+        INTEGER("lost", OPTIONAL, "The part of removed for retention and unreadable."),                      \
         BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."),      \
         BOOLEAN("awaits_bucket", OPTIONAL, "True while it waits for records in the bucket."),                \
         STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."),      \

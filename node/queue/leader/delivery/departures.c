@@ -1,5 +1,6 @@
 /* Shows the moving messages to the mover, and settles them when their moves end (see leader.h). */
 #include "node/queue/leader/served_queue.h"
+#include "node/queue/leader/totals.h"
 #include "proto/util/memory.h"
 
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
@@ -65,18 +66,24 @@ static struct output *create_announcement(struct leader *l, uint64_t queue_id, i
     return o;
 }
 
+/* Returns the total that counts a message whose move has ended. */
+static unsigned total_of(const struct leader *l, const struct range *r, int64_t offset,
+                         enum move_result result)
+{
+    if (result == MOVE_COMPLETED)
+        return r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_REMOVED + QUEUE_RULE_REDRIVE;
+    enum queue_rule rule = result == MOVE_DISCARDED ? totals_rule_of_death(r->reason) : QUEUE_RULE_NO_ROUTE;
+    return TOTAL_REMOVED + totals_rule_of_record(l->log, offset + r->carried_by, rule);
+}
+
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
 {
     const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
     const struct range *r = q != NULL ? range_set_at(&q->open, offset) : NULL;
     if (r == NULL || r->state != MESSAGE_MOVING)
         return;
-    struct operation op = {OPERATION_SETTLE, queue_id, .settle = {offset, offset + 1, TOTAL_DROPPED}};
-    if (result == MOVE_DROPPED || result == MOVE_DISCARDED)
-        l->replica->host->dropped(l->replica->host->data, queue_id, result == MOVE_DISCARDED ? r->reason : 0,
-                                  1);
-    if (result == MOVE_COMPLETED)
-        op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
+    struct operation op = {OPERATION_SETTLE, queue_id,
+                           .settle = {offset, offset + 1, total_of(l, r, offset, result)}};
     if (result == MOVE_RETURNED) {
         op.type = OPERATION_PUT;
         op.range = returned_range(l, r, offset);

@@ -10,6 +10,7 @@
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/totals.h"
 #include "proto/util/units.h"
 
 enum {
@@ -64,8 +65,7 @@ static void resend(struct served_queue *q, struct holder *h)
         const struct range *r = range_set_at(&q->state->open, offset);
         if (r != NULL && r->state == MESSAGE_LEASED && holder_id_compare(&r->holder, &h->id) == 0) {
             if (result != READ_DONE) {
-                PLAN(q, OPERATION_SETTLE,
-                     .settle = {offset, offset + 1, result == READ_HOLE ? TOTAL_DROPPED : TOTAL_LOST});
+                totals_remove(q, offset, offset + 1, totals_rule_of_read(q, offset, result));
             } else {
                 output_add_record(delivery_for(q, h), &record, r);
                 h->delivery->is_repeated = true;

@@ -3,6 +3,7 @@
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/retention.h"
+#include "node/queue/leader/totals.h"
 #include "proto/queue/attempts.h"
 
 enum { DELAY_FROM_SETTINGS = -1 };
@@ -35,10 +36,8 @@ void leases_dead_letter(struct served_queue *q, const struct range *range, enum 
                         const char *error)
 {
     if (leases_drops_dead(q, reason)) {
-        const struct queue_engine_host *host = q->leader->replica->host;
-        host->dropped(host->data, q->id, reason, range_count(range));
         retention_note_dead(q, range, reason);
-        PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
+        totals_remove(q, range->first, range->end, totals_rule_of_death(reason));
         return;
     }
     struct range moving = range_in_state(range, range->first, range->end, MESSAGE_MOVING);

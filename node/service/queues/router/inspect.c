@@ -202,6 +202,10 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->dropped += part->dropped;
     sum->purged += part->purged;
     sum->lost += part->lost;
+    sum->published += part->published;
+    for (size_t rule = 0; rule < part->n_removed && rule < QUEUE_RULES; rule++)
+        sum->removed[rule] += part->removed[rule];
+    sum->has_estimated_totals |= part->has_estimated_totals != 0;
     sum->returned += part->returned;
     sum->attempted += part->attempted;
     sum->redelivered += part->redelivered;

@@ -31,6 +31,7 @@ static void test_queues_count_and_deliver_only_what_remains(void **state)
         assert_int_equal(figure("even", "in_flight"), count_kept(0, next, 2));
         assert_int_equal(figure("even", "purged") - purged, waiting - count_kept(0, 300, 2));
         assert_int_equal(figure("all", "ready"), count_kept(0, 300, 1));
+        assert_int_equal(figure("all", "published"), 300);
         if (round == 5) {
             remove_with(partition_erase, next - 2, next - 1);
             fail_over();
@@ -46,6 +47,8 @@ static void test_queues_count_and_deliver_only_what_remains(void **state)
     assert_int_equal(partition_start_offset(replica(leader())), 300);
     assert_int_equal(figure("all", "in_flight") + figure("all", "lost") + figure("even", "lost"), 0);
     assert_int_equal(figure("all", "purged"), 300);
+    assert_int_equal(figure("all", "published"), 300);
+    assert_int_equal(figure("even", "published"), figure("even", "purged"));
     assert_int_equal(receive("even"), -1);
     close_cluster();
 }

@@ -100,7 +100,7 @@ static void test_exchange_routes_by_dead_letter_key_or_drops(void **state)
     world_settle(w);
     assert_string_equal(world_ids(w, "tmp"), "0-1");
     assert_string_equal(world_ids(w, "other"), "");
-    assert_int_equal(stats_of(w, "q")->dropped, 2);
+    assert_int_equal(stats_of(w, "q")->removed[QUEUE_RULE_NO_ROUTE], 2);
 }
 
 static void test_cycle_without_rejection_is_dropped(void **state)
@@ -463,7 +463,7 @@ static void test_record_deleted_by_retention_leaves_no_gap(void **state)
     world_log(w, "q.dead", 0)->has_no_leader = false;
     world_settle(w);
     assert_string_equal(world_ids(w, "q.dead"), "2-3");
-    assert_int_equal(stats_of(w, "q")->dropped, 2);
+    assert_int_equal(stats_of(w, "q")->removed[QUEUE_RULE_RETENTION], 2);
 }
 
 /* ---- limits ---- */

@@ -1,0 +1,144 @@
+#include "node/queue/leader/totals.h"
+#include "node/env/sabotage.h"
+#include "node/queue/leader/limits.h"
+#include "proto/util/units.h"
+
+enum { REPORT_INTERVAL_MS = 10000 /* Between two reports of one rule. */ };
+
+static void add(struct served_queue *q, unsigned total, uint64_t count)
+{
+    if (count > 0)
+        PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
+}
+
+void totals_remove(struct served_queue *q, int64_t first, int64_t end, enum queue_rule rule)
+{
+    PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_REMOVED + rule});
+}
+
+void totals_count_removed(struct served_queue *q, enum queue_rule rule, uint64_t count)
+{
+    add(q, TOTAL_REMOVED + rule, count);
+}
+
+void totals_ignore(struct served_queue *q, int64_t count)
+{
+    add(q, count > 0 ? TOTAL_IGNORED : TOTAL_REPEATED, (uint64_t)(count > 0 ? count : -count));
+}
+
+void totals_note_estimate(struct served_queue *q)
+{
+    add(q, TOTAL_ESTIMATED, q->state->totals[TOTAL_ESTIMATED] == 0);
+}
+
+/* ---- rules ---- */
+
+enum queue_rule totals_rule_of_death(enum death_reason reason)
+{
+    static const enum queue_rule rules[] = {[DEATH_REJECTED] = QUEUE_RULE_REJECTED,
+                                            [DEATH_EXPIRED] = QUEUE_RULE_TTL,
+                                            [DEATH_MAXLEN] = QUEUE_RULE_MAX_LENGTH,
+                                            [DEATH_DELIVERY_LIMIT] = QUEUE_RULE_MAX_ATTEMPTS};
+    return rules[reason];
+}
+
+enum queue_rule totals_rule_of_record(const struct queue_log *log, int64_t offset, enum queue_rule otherwise)
+{
+    if (log->has_removals && log->ops->skip_removed(log, offset) > offset)
+        return QUEUE_RULE_DELETED;
+    return offset < log->ops->start_offset(log) ? QUEUE_RULE_RETENTION : otherwise;
+}
+
+enum queue_rule totals_rule_of_read(const struct served_queue *q, int64_t offset, enum read_result result)
+{
+    return result == READ_UNPARSABLE ? QUEUE_RULE_UNREADABLE
+                                     : totals_rule_of_record(q->leader->log, offset, QUEUE_RULE_COMPACTION);
+}
+
+/* ---- the backlog ---- */
+
+bool totals_has_only_messages(const struct served_queue *q)
+{
+    return q->filter == NULL && !q->leader->log->has_holes && q->state->passed >= q->settings.latest_before;
+}
+
+static uint64_t count_removed(const struct served_queue *q, int64_t first, int64_t end)
+{
+    const struct queue_log *log = q->leader->log;
+    return log->has_removals && first < end ? log->ops->count_removed(log, first, end) : 0;
+}
+
+struct message_count totals_backlog(const struct served_queue *q, bool is_counted)
+{
+    const struct queue_state *s = q->state;
+    const int64_t end = served_queue_end(q);
+    if (env_sabotaged(q->leader->log->env, SABOTAGE_OFFSETS_COUNT_AS_MESSAGES))
+        return (struct message_count){queue_state_backlog(s, end), false};
+    if (is_counted) {
+        int64_t first = min_i64(limits_counted_end(q), end);
+        uint64_t unread = (uint64_t)(end - first) - count_removed(q, first, end);
+        return (struct message_count){limits_counted_backlog(q) + unread, first < end};
+    }
+    uint64_t offsets = queue_state_backlog(s, end);
+    uint64_t removed = min_u64(offsets, count_removed(q, queue_state_highest_cursor(s), end));
+    return (struct message_count){offsets - removed,
+                                  !totals_has_only_messages(q) && queue_state_lowest_cursor(s) < end};
+}
+
+struct message_count totals_backlog_below(const struct served_queue *q, int64_t offset)
+{
+    const struct queue_state *s = q->state;
+    const struct message_count all = totals_backlog(q, q->settings.counts_backlog);
+    const int64_t first = queue_state_backlog_offset(s), cursor = queue_state_highest_cursor(s);
+    if (offset <= first)
+        return (struct message_count){0};
+    if (offset >= served_queue_end(q))
+        return all;
+    if (offset < cursor)
+        return (struct message_count){min_u64(all.messages, (uint64_t)(offset - first)), true};
+    uint64_t offsets = (uint64_t)(offset - s->passed) + s->deferred;
+    uint64_t gone = range_set_count(&s->skipped, 0, offset) + count_removed(q, cursor, offset);
+    return (struct message_count){min_u64(all.messages, offsets - min_u64(offsets, gone)),
+                                  !totals_has_only_messages(q)};
+}
+
+/* ---- reports ---- */
+
+/* The reported totals are replicated, so a successor reports the removals that this leader does not get to.
+ */
+void totals_report(struct served_queue *q)
+{
+    struct leader *l = q->leader;
+    const struct queue_engine_host *host = l->replica->host;
+    const uint64_t now_ns = env_now_ns(l->log->env);
+    if (now_ns >= q->reports.until_ns)
+        q->reports.rules = 0;
+    for (enum queue_rule rule = 0; rule < QUEUE_RULES; rule++) {
+        const uint64_t reported = q->state->totals[TOTAL_REPORTED + rule];
+        if (q->state->totals[TOTAL_REMOVED + rule] == reported)
+            continue;
+        const struct queue_state *committed = queue_table_find(&l->replica->committed, q->id);
+        const uint64_t total = committed != NULL ? committed->totals[TOTAL_REMOVED + rule] : 0;
+        if (total <= reported)
+            continue;
+        if (q->reports.rules == 0)
+            q->reports.until_ns = now_ns + REPORT_INTERVAL_MS * NS_PER_MS;
+        bool is_due = (q->reports.rules & 1u << rule) == 0;
+        q->reports.rules |= 1u << rule;
+        if (is_due && host->removed(host->data, l->log, q->id, rule, total - reported, total))
+            add(q, TOTAL_REPORTED + rule, total - reported);
+        else
+            leader_wake_in(l, q->reports.until_ns - now_ns);
+    }
+}
+
+void totals_report_rest(struct served_queue *q)
+{
+    const struct queue_engine_host *host = q->leader->replica->host;
+    for (enum queue_rule rule = 0; rule < QUEUE_RULES; rule++) {
+        const uint64_t total = q->state->totals[TOTAL_REMOVED + rule];
+        const uint64_t rest = total - q->state->totals[TOTAL_REPORTED + rule];
+        if (rest > 0 && host->queue_was_deleted(host->data, q->id))
+            host->removed(host->data, q->leader->log, q->id, rule, rest, total);
+    }
+}

@@ -1,0 +1,43 @@
+/* Keeps a queue's totals (docs/internals/queues.md#totals), and reports the messages that its rules remove.
+ *
+ * The two sides are counted apart. What came in is the log's offsets, less those that are no messages of the
+ * queue. What went out is the sum of the settlements, each of which names its total. */
+#ifndef QUEUE_LEADER_TOTALS_H
+#define QUEUE_LEADER_TOTALS_H
+
+#include "node/queue/leader/served_queue.h"
+
+struct message_count {
+    uint64_t messages;
+    bool is_estimate;
+};
+
+/* Settles messages that are taken up. */
+void totals_remove(struct served_queue *q, int64_t first, int64_t end, enum queue_rule rule);
+/* Counts messages that have disappeared from the backlog. */
+void totals_count_removed(struct served_queue *q, enum queue_rule rule, uint64_t count);
+/* Counts offsets that are no messages of the queue. A negative count takes that back. */
+void totals_ignore(struct served_queue *q, int64_t count);
+/* Records for good that records have left the backlog without a way to tell which were messages. */
+void totals_note_estimate(struct served_queue *q);
+
+enum queue_rule totals_rule_of_death(enum death_reason reason);
+/* Returns the rule by which the log has deleted this record, or `otherwise` if it knows of none. */
+enum queue_rule totals_rule_of_record(const struct queue_log *log, int64_t offset, enum queue_rule otherwise);
+/* Returns the rule for a message whose read has failed with this result. */
+enum queue_rule totals_rule_of_read(const struct served_queue *q, int64_t offset, enum read_result result);
+
+/* Returns true if each offset of the backlog is a message of the queue. */
+bool totals_has_only_messages(const struct served_queue *q);
+/* Returns the messages that are not taken up, including delayed ones. It uses the leader's count of the
+ * records (limits.h) if `is_counted`, and otherwise only the offsets. */
+struct message_count totals_backlog(const struct served_queue *q, bool is_counted);
+/* Returns the part of them that is below an offset. */
+struct message_count totals_backlog_below(const struct served_queue *q, int64_t offset);
+
+/* Reports the committed removals to the host, at a limited rate. */
+void totals_report(struct served_queue *q);
+/* Reports the remaining removals if the queue is deleted. Otherwise the next leader does. */
+void totals_report_rest(struct served_queue *q);
+
+#endif
