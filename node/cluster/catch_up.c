@@ -22,7 +22,6 @@ struct waiter {
     struct cluster *cluster;
     struct cluster_op *op; /* Either a local operation or a peer's call. */
     struct rpc_call *call;
-    bool keeps_routing; /* From the peer's request. */
     uint64_t version;
     uint64_t deadline_ns;
 };
@@ -43,11 +42,10 @@ static struct waiter *first_waiter(const struct list *list)
 }
 
 /* The peer need not wait any longer, because this node stops routing until it has applied the version. */
-static void respond(struct cluster *c, struct rpc_call *call, uint64_t version, bool keeps_routing)
+static void respond(struct cluster *c, struct rpc_call *call, uint64_t version)
 {
     struct id_set holders = {0};
-    if (!keeps_routing)
-        routing_lease_announce(c, version);
+    routing_lease_announce(c, version);
     routing_lease_add_holders(c, &holders);
     Flotilla__AwaitVersionResponse response = FLOTILLA__AWAIT_VERSION_RESPONSE__INIT;
     response.lease_holders = holders.ids;
@@ -61,7 +59,7 @@ static void complete(struct waiter *w, int status)
 {
     struct cluster_op *op = w->op;
     if (op == NULL)
-        respond(w->cluster, w->call, w->version, w->keeps_routing);
+        respond(w->cluster, w->call, w->version);
     list_remove(&w->node);
     free(w);
     if (op == NULL)
@@ -97,11 +95,9 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
     if (body == NULL || c->phase != CLUSTER_RUNNING) {
         rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
     } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
-        respond(c, call, body->version, body->keeps_routing);
+        respond(c, call, body->version);
     } else {
-        struct waiter *w =
-            add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS * (body->keeps_routing ? 2 : 1));
-        w->keeps_routing = body->keeps_routing;
+        struct waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
         w->call = call;
         w->version = body->version;
     }
@@ -185,7 +181,7 @@ void catch_up_step(struct cluster *c)
     for (struct list *node = list_first(&u->applying), *next; node != &u->applying; node = next) {
         struct waiter *w = LIST_ITEM(node, struct waiter, node);
         next = node->next;
-        u->is_slow |= w->call != NULL && !w->keeps_routing && w->version > version && w->deadline_ns <= now;
+        u->is_slow |= w->call != NULL && w->version > version && w->deadline_ns <= now;
         if (w->version <= version || w->deadline_ns <= now)
             complete(w, w->version <= version ? 0 : ERR_TIMED_OUT);
         else if (w->deadline_ns < deadline_ns)

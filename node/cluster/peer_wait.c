@@ -18,7 +18,6 @@ struct announcement {
 struct peer_wait {
     struct cluster *cluster; /* NULL once the wait is released. The last response then frees it. */
     uint64_t version;
-    bool keeps_routing; /* True for peer_wait_start_applied. */
     struct env_timer timer;
     struct id_set informed; /* The nodes that require the version. */
     struct id_set holders;  /* The nodes to which those had granted a lease. */
@@ -46,6 +45,18 @@ static void note_informed(struct peer_wait *w, uint32_t node_id)
         informed += id_set_has(&w->informed, voters->ids[i]);
     if (w->leases_end_ms == 0 && informed > voters->count / 2)
         w->leases_end_ms = env_uptime_ms(w->cluster->env) + ROUTING_LEASE_GRANTED_MS;
+}
+
+/* Like its peers, this node first gets some time to apply the version, because all its clients wait from the
+ * announcement until it has. */
+static void inform_self(struct peer_wait *w)
+{
+    struct cluster *c = w->cluster;
+    if (id_set_has(&w->informed, c->self.id))
+        return;
+    routing_lease_announce(c, w->version);
+    routing_lease_add_holders(c, &w->holders);
+    note_informed(w, c->self.id);
 }
 
 static void read_response(struct peer_wait *w, struct announcement *a, const struct rpc_received *received)
@@ -83,8 +94,7 @@ static void announce(struct peer_wait *w, bool is_retry)
     struct cluster *c = w->cluster;
     Flotilla__AwaitVersionRequest request = FLOTILLA__AWAIT_VERSION_REQUEST__INIT;
     request.version = w->version;
-    request.keeps_routing = w->keeps_routing;
-    uint64_t timeout_ms = is_retry ? OPERATION_TIMEOUT_MS : PEER_WAIT_MS * (w->keeps_routing ? 2 : 1);
+    uint64_t timeout_ms = is_retry ? OPERATION_TIMEOUT_MS : PEER_WAIT_MS;
     for (struct announcement *a = w->announcements; a < w->announcements + w->count; a++) {
         if (a->is_pending || id_set_has(&w->informed, a->node_id))
             continue;
@@ -95,18 +105,18 @@ static void announce(struct peer_wait *w, bool is_retry)
                              &(struct rpc_body){.header = &request.base}, timeout_ms, on_response) == 0;
         w->pending += a->is_pending;
     }
-    if (!w->keeps_routing)
-        env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
+    env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
 }
 
 static void on_timer(struct env_timer *timer)
 {
     struct peer_wait *w = container_of(timer, struct peer_wait, timer);
+    inform_self(w);
     announce(w, true);
     cluster_wake(w->cluster);
 }
 
-static struct peer_wait *create(struct cluster *c, uint64_t version)
+struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
 {
     struct peer_wait *w = memory_zalloc(sizeof *w + c->peer_count * sizeof *w->announcements);
     w->cluster = c;
@@ -114,23 +124,6 @@ static struct peer_wait *create(struct cluster *c, uint64_t version)
     for (unsigned i = 0; i < c->peer_count; i++)
         if (c->peers[i].id != c->self.id)
             w->announcements[w->count++].node_id = c->peers[i].id;
-    return w;
-}
-
-struct peer_wait *peer_wait_start_applied(struct cluster *c, uint64_t version)
-{
-    struct peer_wait *w = create(c, version);
-    w->keeps_routing = true;
-    announce(w, false);
-    return w;
-}
-
-struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
-{
-    struct peer_wait *w = create(c, version);
-    routing_lease_announce(c, version);
-    routing_lease_add_holders(c, &w->holders);
-    note_informed(w, c->self.id);
     announce(w, false);
     return w;
 }
@@ -155,9 +148,9 @@ static bool awaits_first_attempt(const struct peer_wait *w)
 bool peer_wait_is_done(struct peer_wait *w)
 {
     struct cluster *c = w->cluster;
-    if (w->keeps_routing)
-        return w->pending == 0;
-    if (awaits_first_attempt(w) || w->leases_end_ms == 0 ||
+    if (metadata_version(c->metadata_log.metadata) >= w->version)
+        inform_self(w);
+    if (!id_set_has(&w->informed, c->self.id) || awaits_first_attempt(w) || w->leases_end_ms == 0 ||
         (!all_holders_are_informed(w) && env_uptime_ms(c->env) < w->leases_end_ms))
         return false;
     if (w->version > c->queues.completed_version)

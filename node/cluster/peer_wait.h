@@ -9,9 +9,6 @@
 
 /* The wait wakes the cluster regularly and at each response. Its steps should check peer_wait_is_done. */
 struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version);
-/* Starts a wait for a change that does not affect routing. It leaves the leases alone and needs no majority,
- * and each connected peer gets up to twice PEER_WAIT_MS. */
-struct peer_wait *peer_wait_start_applied(struct cluster *c, uint64_t version);
 bool peer_wait_is_done(struct peer_wait *w);
 /* Writes the connected peers that have not confirmed the version, as in "node 2, node 3", or else "". */
 void peer_wait_name_late(const struct peer_wait *w, char *text, size_t size);

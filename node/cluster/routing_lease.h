@@ -1,5 +1,5 @@
-/* A node routes messages only under a lease on the definitions, so a message that is sent after a change of
- * the bindings or of a stream's subjects is routed by the new ones on every node (decision 112).
+/* A node routes messages and resolves names only under a lease on the definitions, so a request that is sent
+ * after a change has completed sees that change on every node (decision 112).
  *
  * The voters of the metadata log grant the leases, without the controller. Each grant names the newest
  * version of the metadata that the voter has been told to await. The holder needs recent grants from a
@@ -7,7 +7,7 @@
  * version, and every node to which they have granted a lease knows it too or has lost that lease
  * (peer_wait.h). These are the quorum leases of Moraru, Andersen and Kaminsky (SoCC 2014).
  *
- * A node renews its lease in the background for as long as it routes messages. */
+ * A node renews its lease in the background for as long as it has clients or routes messages. */
 #ifndef CLUSTER_ROUTING_LEASE_H
 #define CLUSTER_ROUTING_LEASE_H
 

@@ -133,6 +133,8 @@
     X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
     X(GROUP_MESSAGE_DROPPED, "a node drops a message for a queue group whose members there have left")       \
+    X(NAMES_UNGATED, "a node resolves the names of a request without a lease on the definitions")            \
+    X(TOPIC_CHANGE_UNAWAITED, "a change of a topic completes while other nodes may still miss it")           \
     X(ROUTING_UNLEASED, "a node routes messages without a lease on the definitions")                         \
     X(REDRIVEN_TO_TOPIC, "a message for one attached queue is appended to the queue's topic")                \
     X(STREAM_SKIPS, "a stream's reader skips a message after a failed read")                                 \

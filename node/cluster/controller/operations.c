@@ -1,10 +1,9 @@
 /* Implements the administrative operations of cluster.h. Each one sends a request to the controller and then
  * waits until this node has applied the change, so the caller can rely on the change as soon as the operation
- * succeeds. Creating or altering a topic also waits for its partition leaders, and draining waits until the
- * node leads nothing. */
+ * succeeds. A change of definitions also waits until no other node can miss it (peer_wait.h). Creating or
+ * altering a topic then waits for its partition leaders, and draining waits until the node leads nothing. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/cluster/metadata/topic_subjects.h"
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/schema_changes.h"
 #include "node/env/sabotage.h"
@@ -37,11 +36,10 @@ struct operation {
     bool has_response;
     bool is_due; /* True until the current run of operations_step has visited this operation. */
     bool drain;
-    bool has_conflict; /* The change was rejected. Its caller needs `version` to start again. */
+    bool has_conflict; /* The change was rejected. See is_conflict. */
     uint32_t node_id;
     uint64_t version;    /* The metadata version that contains the change. */
     uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
-    bool needed_lease;   /* The result of needs_lease before the change. */
     struct peer_wait *peers;
     uint64_t deadline_ns;
     struct env_timer timer;
@@ -168,34 +166,46 @@ static void check_leaders(struct operation *o, bool is_late)
     }
 }
 
-/* The subjects that a topic captures route messages, like bindings. A leader that still followed a former
- * retention.policy would remove new records. */
-static bool needs_lease(const struct operation *o)
+static bool changes_definitions(const struct operation *o)
 {
-    const struct topic_meta *topic = metadata_topic(o->cluster->metadata_log.metadata, o->name);
-    return topic_captures(topic) || (topic != NULL && topic->config.retention_policy != TOPIC_RETAIN_LIMITS);
+    switch (o->kind) {
+    case OPERATION_DRAIN:
+    case OPERATION_RAISE_LEVEL:
+    case OPERATION_MEMBERSHIP:
+        return false;
+    case OPERATION_CREATE:
+    case OPERATION_DELETE:
+        return !env_sabotaged(o->cluster->env, SABOTAGE_TOPIC_CHANGE_UNAWAITED);
+    case OPERATION_CHANGE_SCHEMAS:
+        return !env_sabotaged(o->cluster->env, SABOTAGE_STALE_CONTRACT);
+    default:
+        return true;
+    }
 }
 
 static bool awaits_peers(struct operation *o)
 {
-    if (o->peers == NULL && (o->needed_lease || needs_lease(o))) {
+    if (o->peers == NULL && changes_definitions(o)) {
         o->peers = peer_wait_start(o->cluster, o->version);
     }
     return o->peers != NULL && !peer_wait_is_done(o->peers);
 }
 
 /* A late node cannot fail the change, which is committed. The caller gets a remark instead. */
-static void check_access_applied(struct operation *o, bool is_late)
+static void finish_access_change(struct operation *o)
 {
     char late[160];
-    if (o->peers == NULL) {
-        o->peers = peer_wait_start_applied(o->cluster, o->version);
-    }
-    if (is_late || peer_wait_is_done(o->peers)) {
-        peer_wait_name_late(o->peers, late, sizeof late);
-        finish(o, 0, "%s%s", late[0] != '\0' ? "the change is stored, but may not be in effect yet on " : "",
-               late);
-    }
+    peer_wait_name_late(o->peers, late, sizeof late);
+    finish(o, 0, "%s%s", late[0] != '\0' ? "the change is stored, but may not be in effect yet on " : "",
+           late);
+}
+
+/* Finishes with the status and the message that the cluster_op has already. */
+static void finish_rejected(struct operation *o)
+{
+    char reason[sizeof o->op->message];
+    memcpy(reason, o->op->message, sizeof reason);
+    finish(o, o->op->status, "%s", reason);
 }
 
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
@@ -209,15 +219,21 @@ static void check(struct operation *o, bool is_late)
         }
         return;
     }
-    if (o->has_conflict) {
+    if (o->has_conflict && o->kind == OPERATION_CHANGE_SCHEMAS) {
         finish(o, ERR_CONFLICT, "%s", error_text(ERR_CONFLICT));
         return;
     }
-    if (o->kind != OPERATION_CHANGE_ACCESS && awaits_peers(o)) {
-        if (is_late) {
-            finish(o, ERR_TIMED_OUT,
-                   "the change is committed, but a majority of the nodes has not confirmed it");
+    if (awaits_peers(o)) {
+        if (is_late && o->kind == OPERATION_CHANGE_ACCESS) {
+            finish_access_change(o);
+        } else if (is_late) {
+            finish(o, ERR_TIMED_OUT, "%s change is committed, but not all nodes have confirmed it yet",
+                   o->has_conflict ? "a conflicting" : "the");
         }
+        return;
+    }
+    if (o->has_conflict) {
+        finish_rejected(o);
         return;
     }
     switch (o->kind) {
@@ -234,7 +250,7 @@ static void check(struct operation *o, bool is_late)
         finish(o, 0, "%s", "");
         break;
     case OPERATION_CHANGE_ACCESS:
-        check_access_applied(o, is_late);
+        finish_access_change(o);
         break;
     case OPERATION_DRAIN:
         check_drained(o, is_late);
@@ -276,6 +292,14 @@ static bool is_done_already(const struct operation *o, int error, bool uncertain
     return uncertain && o->kind == OPERATION_DELETE && error == ERR_UNKNOWN_TOPIC;
 }
 
+/* Returns true if the caller will rely on the change that caused the rejection: it uses the topic that
+ * exists, or checks its schema again. The operation then waits for that change. */
+static bool is_conflict(const struct operation *o, int error)
+{
+    return (o->kind == OPERATION_CREATE && error == ERR_TOPIC_EXISTS && !o->op->only_check) ||
+           (o->kind == OPERATION_CHANGE_SCHEMAS && error == ERR_CONFLICT);
+}
+
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     struct operation *o = data;
@@ -283,8 +307,11 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         finish(o, controller_failure(status), "%s", controller_failure_text(controller_failure(status)));
         return;
     }
-    o->has_conflict = o->kind == OPERATION_CHANGE_SCHEMAS && response->error == ERR_CONFLICT;
-    if (response->error != 0 && !o->has_conflict && !is_done_already(o, response->error, uncertain)) {
+    o->has_conflict = is_conflict(o, response->error);
+    if (o->has_conflict) {
+        o->op->status = response->error;
+        (void)snprintf(o->op->message, sizeof o->op->message, "%s", response->message);
+    } else if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {
         finish(o, response->error, "%s", response->message);
         return;
     }
@@ -302,7 +329,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         finish(o, 0, "%s", "");
         return;
     }
-    if (o->kind == OPERATION_CREATE && response->replicas == 2) {
+    if (o->kind == OPERATION_CREATE && !o->has_conflict && response->replicas == 2) {
         LOG(o->cluster->logger, LOG_WARN, "a topic with two replicas tolerates no failure; use three",
             "topic=%s", o->name);
     }
@@ -318,7 +345,7 @@ void operations_close(struct cluster *c)
     while (!list_empty(&c->operations)) {
         struct operation *o = LIST_ITEM(list_first(&c->operations), struct operation, node);
         if (o->kind == OPERATION_CHANGE_ACCESS && o->peers != NULL) {
-            check_access_applied(o, true);
+            finish_access_change(o);
         } else {
             finish(o, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
         }
@@ -330,10 +357,7 @@ void operations_close(struct cluster *c)
 
 static void on_rejected(struct env_timer *timer)
 {
-    struct operation *o = container_of(timer, struct operation, timer);
-    char reason[sizeof o->op->message];
-    memcpy(reason, o->op->message, sizeof reason);
-    finish(o, o->op->status, "%s", reason);
+    finish_rejected(container_of(timer, struct operation, timer));
 }
 
 static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind kind, const char *name,
@@ -348,7 +372,6 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->op = op;
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
-    o->needed_lease = needs_lease(o);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
     op->status = request_check_size(request, op->message, sizeof op->message);

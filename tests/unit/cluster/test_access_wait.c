@@ -29,7 +29,7 @@ static void test_access_change_with_slow_node_waits_for_it(void **state)
     struct fixture *f = *state;
     struct operation o = {0};
     start_change(f, &o);
-    fake_world_run(&f->world, PEER_WAIT_MS);
+    fake_world_run(&f->world, PEER_WAIT_MS / 2);
     assert_true(has_change(f, 1) && !has_change(f, 3));
     assert_false(o.is_done);
 
@@ -47,7 +47,7 @@ static void test_access_change_with_late_node_succeeds_and_names_it(void **state
     start_change(f, &o);
     assert_int_equal(await_operation(f, &o), 0);
     assert_string_equal(o.op.message, "the change is stored, but may not be in effect yet on node 3");
-    assert_false(routing_lease_is_behind(cluster_of(f, 3)));
+    assert_true(routing_lease_is_behind(cluster_of(f, 3)));
 }
 
 int main(void)

@@ -184,7 +184,9 @@ static void test_new_ids_are_found_and_known_ids_need_no_controller(void **state
         struct session reader = sessions[(id + 1) % 3];
         snprintf(text, sizeof(text), "{\"type\":\"enum\",\"name\":\"e%d\",\"symbols\":[\"A\"]}", id);
         admin = sessions[id % 3];
+        sim_host_freeze(node.cluster.hosts[(id + 1) % 3]);
         add_schema((char[]){(char)('a' + id), 0}, text);
+        sim_host_thaw(node.cluster.hosts[(id + 1) % 3]);
         lagging += metadata_schema(view_metadata(reader.service), id) == NULL;
         DECODE(reader, {data, sizeof(data), .preferred_subject = ""});
         expect_result(0, "/1 \"A\"");

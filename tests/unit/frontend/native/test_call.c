@@ -212,9 +212,9 @@ static void test_node_that_is_behind_finds_a_new_topic(void **state)
     local_nodes_connect(&cluster, controller - 1, &c);
     local_nodes_connect(&cluster, behind, &late);
     sim_disk_latency(cluster.hosts[behind], 100 * NS_PER_MS, 100 * NS_PER_MS);
-    assert_int_equal(
-        client_run(&c, NULL, "createTopic", "{'name': 't', 'assignment': [{'replicas': [%u]}]}", controller),
-        0);
+    client_send_operation(&c, "createTopic", "{'name': 't', 'assignment': [{'replicas': [%u]}]}", controller);
+    while (metadata_topic(cluster_metadata(cluster.nodes[controller - 1]->service.cluster), "t") == NULL)
+        sim_run_for(cluster.sim, NS_PER_MS);
     assert_null(metadata_topic(cluster_metadata(cluster.nodes[behind]->service.cluster), "t"));
     assert_int_equal(client_run(&late, NULL, "getTopic", "{'topic': 't'}"), 0);
     assert_int_equal(client_run(&late, NULL, "getTopic", "{'topic': 'u'}"), ERR_UNKNOWN_TOPIC);
