@@ -29,6 +29,30 @@ struct part {
     void *data;
 };
 
+static enum name_need need_of(const struct api_operation *operation)
+{
+    if (operation->gate == API_GATE_PARTITION || operation->path == NULL)
+        return NAMES_PREFERRED_BRIEFLY;
+    return operation_is_read(operation) ? NAMES_PREFERRED : NAMES_REQUIRED;
+}
+
+static void run(struct name_wait *wait, int status)
+{
+    struct api_call *call = container_of(wait, struct api_call, names);
+    call->names_status = status;
+    if (status != 0 && need_of(call->operation) == NAMES_REQUIRED) {
+        api_fail(call, status, names_error_text(status));
+        return;
+    }
+    /* The end of the call may free its session. */
+    char user[sizeof(call->session->user)];
+    struct env *env = call->service->env;
+    struct activity activity = {"operation", call->operation->id, .user = strcpy(user, call->session->user)};
+    activity_begin(env, &activity);
+    call->operation->run(call);
+    activity_end(env);
+}
+
 /* Returns NULL if the call has ended already. */
 static struct api_call *start(const struct api_call *prototype)
 {
@@ -39,13 +63,12 @@ static struct api_call *start(const struct api_call *prototype)
         call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
     list_init(&call->parts);
     call->handle = &call;
-    /* The end of the call may free its session. */
-    char user[sizeof(call->session->user)];
-    struct env *env = call->service->env;
-    struct activity activity = {"operation", call->operation->id, .user = strcpy(user, call->session->user)};
-    activity_begin(env, &activity);
-    call->operation->run(call);
-    activity_end(env);
+    call->names.timeout_ms = call->timeout_ms;
+    int status = call->operation->gate == API_GATE_NONE
+                     ? 0
+                     : names_await(call->service, &call->names, need_of(call->operation), run);
+    if (status != NAMES_PENDING)
+        run(&call->names, status);
     if (call != NULL)
         call->handle = NULL;
     return call;
@@ -111,21 +134,23 @@ static void complete(void *data, unsigned status, json_t *body)
     free(call);
 }
 
-/* Implements api_done_cb for the call in `data`. */
-static void end(void *data, unsigned status, json_t *body)
-{
-    struct api_call *call = data;
-    if (call->operation->messages != NULL && !call->is_relayed && status < 400)
-        api_decode_messages(call, body, complete);
-    else
-        complete(call, status, body);
-}
-
 static void report_error(api_done_cb done, void *data, int error, const char *detail)
 {
     json_t *problem = problem_create(problem_status(error), error, detail);
     done(data, problem_status(error), problem);
     json_decref(problem);
+}
+
+/* Implements api_done_cb for the call in `data`. */
+static void end(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    if (status == 404 && call->names_status != 0)
+        report_error(complete, call, call->names_status, names_error_text(call->names_status));
+    else if (call->operation->messages != NULL && !call->is_relayed && status < 400)
+        api_decode_messages(call, body, complete);
+    else
+        complete(call, status, body);
 }
 
 void api_respond(struct api_call *call, json_t *result)

@@ -5,6 +5,7 @@
 #define API_CALL_H
 
 #include "node/api/schema.h"
+#include "node/service/names/gate.h"
 #include "node/service/relay.h"
 #include "proto/error.h"
 
@@ -19,6 +20,15 @@ enum {
 #define ARGUMENT_LAST_EVENT_ID   "Last-Event-ID" /* A parameter with this name is a header. */
 
 struct api_call;
+
+/* What an operation does while its node cannot confirm that its metadata is current (names/gate.h). If it
+ * runs after a failed wait, a 404 becomes a 503. */
+enum api_gate {
+    /* A read runs after a wait, as does a part of another operation. Any other operation fails. */
+    API_GATE_DEFAULT,
+    API_GATE_PARTITION, /* It needs only the majority of a partition, and runs after a brief wait. */
+    API_GATE_NONE,      /* It serves status or recovery, names no definition, and never waits. */
+};
 
 /* An array of operations ends with {0}. */
 struct api_operation {
@@ -35,6 +45,7 @@ struct api_operation {
     /* True if a POST may be repeated after a lost response. All other methods may. */
     bool is_idempotent;
     bool is_read; /* True if a POST changes nothing. It may then be repeated too. */
+    enum api_gate gate;
     /* The error by which a repeated call shows that its first attempt has succeeded, or 0. */
     int error_if_done;
     /* Limit on the wait for another node that runs the operation. 0 selects more than the call's timeout. */
@@ -71,6 +82,8 @@ struct api_call {
     json_t *kept;
     struct api_call **handle; /* Cleared if the call ends while it starts. */
     struct list parts;        /* The pending calls of api_run_on. */
+    struct name_wait names;
+    int names_status;
     bool is_canceled;
     void (*cancel)(struct api_call *call);
     struct env_task cancel_task;

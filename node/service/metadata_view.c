@@ -14,6 +14,7 @@
 #include "node/service/admin/restore.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/monitor/monitor.h"
+#include "node/service/names/gate.h"
 #include "node/service/topic_figures.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
@@ -45,7 +46,7 @@ bool view_is_loaded(const struct service *s)
 
 bool view_is_current(const struct service *s)
 {
-    return cluster_metadata_current(s->cluster);
+    return cluster_metadata_current(s->cluster) && names_are_current(s);
 }
 
 bool view_has_failed(const struct service *s)

@@ -9,8 +9,8 @@
  * A frontend obtains a topic only from a function that takes the session and checks its rights. Nodes and
  * their addresses are visible to every client.
  *
- * The local metadata may be behind the cluster's. A frontend must therefore never report that a topic does
- * not exist merely because it is missing here: see view_missing_error. */
+ * On a node that is cut off, the metadata may be behind the cluster's. A frontend must therefore never report
+ * that a topic does not exist merely because it is missing here: see view_missing_error. */
 #ifndef SERVICE_METADATA_VIEW_H
 #define SERVICE_METADATA_VIEW_H
 
@@ -32,8 +32,8 @@ int view_whole_cluster(const struct session *session, enum acl_operation operati
 /* Returns true once this node has caught up with the metadata after its start. Until then the metadata may be
  * empty or stale, and must not be shown to clients. */
 bool view_is_loaded(const struct service *s);
-/* Returns true if this node is in contact with a controller and has applied all committed metadata entries
- * that it knows of. */
+/* Returns true if this node is in contact with a controller, and has applied every change of definitions that
+ * has completed (names/gate.h) and all other committed entries that it knows of. */
 bool view_is_current(const struct service *s);
 /* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
 bool view_has_failed(const struct service *s);

@@ -8,6 +8,7 @@
 #include "node/service/access/login.h"
 #include "node/service/access/policy_access.h"
 #include "node/service/creators.h"
+#include "node/service/names/gate.h"
 #include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/relay.h"
@@ -36,6 +37,7 @@ void service_init(struct service *s)
     list_init(&s->clients);
     list_init(&s->relayed);
     pools_open(s);
+    s->name_gate = name_gate_create(s);
     s->authorizer = authorizer_create(s);
     s->policy_cache = policy_cache_create();
     logins_open(s);
@@ -76,6 +78,7 @@ size_t service_read_bytes(const struct service *s)
 void service_drain(struct service *s)
 {
     s->draining = true;
+    name_gate_drain(s->name_gate);
     if (s->queue_host != NULL)
         queue_host_drain(s->queue_host);
 }
@@ -99,6 +102,7 @@ void service_close(struct service *s)
     decoder_destroy(s->decoder);
     schema_compiler_destroy(s->schema_compiler);
     wait_queues_close(&s->waits);
+    name_gate_destroy(s->name_gate);
     pools_close(s);
     creators_close(s);
     metrics_remove(&s->waits_metric);

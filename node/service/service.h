@@ -100,6 +100,7 @@ struct service {
     struct tracer *tracer;                       /* See trace/trace.h. */
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
     struct creator *creators;                    /* See creators.h. */
+    struct name_gate *name_gate;                 /* See names/gate.h. */
     struct pools *pools;                         /* See pools.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */

@@ -157,21 +157,14 @@ static void end_as_conflict(struct apply_task *task, int error)
              "another client has just created it with other values; repeat the call to change it");
 }
 
-static void on_caught_up_with_topic(struct admin_req *req, int status)
-{
-    struct apply_task *task = req->data;
-    if (status != 0 || apply_has_topic(task->job, step_of(task)->definition))
-        end_step(task, status, req->message);
-    else
-        end_as_conflict(task, ERR_TOPIC_EXISTS);
-}
-
 static void on_created(struct apply_task *task, int error, json_t *body)
 {
-    if (error == ERR_TOPIC_EXISTS && step_of(task)->definition->kind == KIND_TOPIC)
-        admin_catch_up(task->job->session, &task->admin, on_caught_up_with_topic);
-    else
+    if (error != ERR_TOPIC_EXISTS || step_of(task)->definition->kind != KIND_TOPIC)
         on_step_done(task, error, body);
+    else if (apply_has_topic(task->job, step_of(task)->definition))
+        end_step(task, 0, "");
+    else
+        end_as_conflict(task, error);
 }
 
 static json_t *queue_arguments(const struct definition *d)

@@ -64,9 +64,10 @@ static void get_operation(struct api_call *call)
 const struct api_operation catalog_operations[] = {
     {"listOperations", "GET", "/v1/operations", "List the operations of this API", "none",
      .parameters = (const struct field[]){SEARCH_PARAMETER, PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_operations},
+     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .gate = API_GATE_NONE,
+     .run = list_operations},
     {"getOperation", "GET", "/v1/operations/{id}", "Describe an operation and its arguments", "none",
      .parameters = (const struct field[]){STRING("id", REQUIRED, "The operation's id."), {0}},
-     .result = operation_fields, .run = get_operation},
+     .result = operation_fields, .gate = API_GATE_NONE, .run = get_operation},
     {0},
 };

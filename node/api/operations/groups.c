@@ -575,6 +575,6 @@ const struct api_operation group_operations[] = {
      .parameters = (const struct field[]){GROUP_PARAMETER,
                                           STRING("instance", REQUIRED, "The member's instance id."),
                                           {0}},
-     .error_if_done = ERR_UNKNOWN_MEMBER, .run = remove_member},
+     .error_if_done = ERR_UNKNOWN_MEMBER, .gate = API_GATE_PARTITION, .run = remove_member},
     {0},
 };

@@ -152,6 +152,6 @@ const struct api_operation lease_operations[] = {
      .messages = "messages", .run = receive},
     {"settleMessage", "POST", "/v1/queues/{queue}/settle",
      "Acknowledge, retry or dead-letter a received message", "read on the queue",
-     .parameters = queue_parameters, .body = settle_body, .run = settle},
+     .parameters = queue_parameters, .body = settle_body, .gate = API_GATE_PARTITION, .run = settle},
     {0},
 };

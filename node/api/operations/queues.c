@@ -47,8 +47,8 @@ struct inspect_req *api_cancelable_inspect_req(struct api_call *call)
 
 void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb)
 {
-    queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
-               operation, cb);
+    queue_find_ungated(call->session, api_definition_req(call), api_vhost(call),
+                       api_string(call, "queue", NULL), operation, cb);
 }
 
 bool api_definition_failed(struct definition_req *req, int status)

@@ -420,9 +420,10 @@ static void read_records(struct api_call *call)
 const struct api_operation record_operations[] = {
     {"produceRecord", "POST", "/v1/topics/{topic}/records", "Append a record, and wait until a quorum has it",
      "write on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}}, .body = produce_fields,
-     .result = produced_fields, .status = 201, .takes_idempotency_key = true, .run = produce_record},
+     .result = produced_fields, .status = 201, .takes_idempotency_key = true, .gate = API_GATE_PARTITION,
+     .run = produce_record},
     {"readRecords", "GET", "/v1/topics/{topic}/partitions/{partition}/records",
      "Read records by offset or time", "read on the topic", .parameters = read_parameters,
-     .result = read_fields, .messages = "records", .run = read_records},
+     .result = read_fields, .messages = "records", .gate = API_GATE_PARTITION, .run = read_records},
     {0},
 };

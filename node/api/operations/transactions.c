@@ -250,7 +250,7 @@ const struct api_operation transaction_operations[] = {
      .run = get_transaction},
     {"abortTransaction", "POST", "/v1/transactions/{id}/abort",
      "Abort an ongoing transaction, and fence its producer", "write on the transactional id",
-     .parameters = id_parameter, .is_idempotent = true, .run = abort_transaction},
+     .parameters = id_parameter, .is_idempotent = true, .gate = API_GATE_PARTITION, .run = abort_transaction},
     {"listOpenTransactions", "GET", "/v1/topics/{topic}/partitions/{partition}/transactions",
      "List the transactions that are open in a partition, oldest first", "read on the topic",
      .parameters = (const struct field[]){PARTITION_PARAMETERS, PAGE_PARAMETERS, {0}},
@@ -259,6 +259,7 @@ const struct api_operation transaction_operations[] = {
      "Abort a transaction in one partition without its coordinator, as a last resort",
      "alter on the cluster, and describe on the topic",
      .parameters = (const struct field[]){PARTITION_PARAMETERS, {0}},
-     .body = (const struct field[]){PRODUCER_FIELDS, {0}}, .is_idempotent = true, .run = force_abort},
+     .body = (const struct field[]){PRODUCER_FIELDS, {0}}, .is_idempotent = true, .gate = API_GATE_PARTITION,
+     .run = force_abort},
     {0},
 };

@@ -158,6 +158,7 @@ void connection_close(struct connection *c)
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
     pace_cancel(s->env, &c->pace);
+    name_wait_cancel(&c->names);
     list_remove(&c->input_node);
     large_frames_note_closed(c);
     login_close(&c->login);
@@ -383,7 +384,8 @@ size_t connection_read_limit(const struct connection *c, size_t wanted)
 static bool must_wait(const struct connection *c)
 {
     return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING || pace_is_waiting(&c->pace) ||
-           env_timer_running(&c->quota_timer) || used_bytes(c) > limit_bytes(c);
+           env_timer_running(&c->quota_timer) || name_wait_is_pending(&c->names) ||
+           used_bytes(c) > limit_bytes(c);
 }
 
 /* Returns true if this loop iteration has run too long to process more input. env_now_ns is the time at which
@@ -401,7 +403,7 @@ static void pause_reading(struct connection *c)
     if (c->paused)
         return;
     c->paused = true;
-    c->server->counters.pauses += c->login.state != LOGIN_CHECKING;
+    c->server->counters.pauses += c->login.state != LOGIN_CHECKING && !name_wait_is_pending(&c->names);
     env_stream_read_stop(c->stream);
 }
 
@@ -595,6 +597,21 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
         *size = server_fair_share(c->server);
 }
 
+static void on_gate_passed(struct name_wait *wait, int status)
+{
+    struct connection *c = container_of(wait, struct connection, names);
+    c->has_stale_names = status != 0;
+    connection_resume_later(c);
+}
+
+/* One check covers all requests that have arrived, however long they wait for their turn. */
+static void pass_gate(struct connection *c)
+{
+    enum name_need need = c->protocol->needs_routing ? NAMES_PREFERRED : NAMES_PREFERRED_BRIEFLY;
+    name_wait_cancel(&c->names);
+    c->has_stale_names = names_await(c->server->service, &c->names, need, on_gate_passed) != 0;
+}
+
 static void on_read(void *data, ssize_t n)
 {
     struct connection *c = data;
@@ -610,7 +627,10 @@ static void on_read(void *data, ssize_t n)
     c->has_received = true;
     if (!connection_is_open(c)) {
         discard_input(c);
-    } else if (iteration_is_overdue(c, (size_t)n)) {
+        return;
+    }
+    pass_gate(c);
+    if (iteration_is_overdue(c, (size_t)n)) {
         if (settle_input(c))
             defer_input(c);
     } else {

@@ -25,6 +25,7 @@
 #include "node/service/access/login.h"
 #include "node/service/host/host_limits.h"
 #include "node/service/monitor/clients.h"
+#include "node/service/names/gate.h"
 
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
@@ -131,6 +132,8 @@ struct connection {
     unsigned small_reads;   /* Number of consecutive small reads that ended in the middle of a frame. */
     int input_error;        /* Error that stopped parsing. It is reported after the last response. */
     bool input_ended;       /* True once the stream has no more bytes. */
+    struct name_wait names; /* The bytes of each read pass the gate before they are parsed. */
+    bool has_stale_names;   /* True if that wait has failed for the last read. */
     bool paused;
     bool held;
     bool parsing;

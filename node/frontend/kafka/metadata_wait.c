@@ -1,37 +1,15 @@
-/* Delays Kafka requests until the cluster metadata is loaded; see metadata_wait.h. */
+/* Delays Kafka requests until the cluster metadata is loaded or current; see metadata_wait.h. */
 #include "node/frontend/kafka/metadata_wait.h"
 #include "node/service/discovery.h"
 #include "node/service/metadata_view.h"
+#include "proto/error.h"
 
 struct metadata_wait {
     struct discovery discovery;
+    struct name_wait names;
+    struct request *request;
     void (*handler)(struct request *r);
 };
-
-/* Returns true if the API must wait for the metadata. All other APIs name their partitions or groups, and
- * have a retriable error for each. */
-static bool describes_cluster(int16_t key)
-{
-    switch (key) {
-    case KAFKA_API_METADATA:
-    case KAFKA_API_FIND_COORDINATOR:
-    case KAFKA_API_LIST_GROUPS:
-    case KAFKA_API_LIST_TRANSACTIONS:
-    case KAFKA_API_DESCRIBE_CONFIGS:
-    case KAFKA_API_LIST_CONFIG_RESOURCES:
-    case KAFKA_API_DESCRIBE_ACLS:
-    case KAFKA_API_DELETE_ACLS:
-    case KAFKA_API_DESCRIBE_CLIENT_QUOTAS:
-    case KAFKA_API_DESCRIBE_USERS:
-    case KAFKA_API_DESCRIBE_LOG_DIRS:
-    case KAFKA_API_ELECT_LEADERS:
-    case KAFKA_API_DESCRIBE_CLUSTER:
-    case KAFKA_API_DESCRIBE_TOPIC_PARTITIONS:
-        return true;
-    default:
-        return false;
-    }
-}
 
 static void reject(struct request *r)
 {
@@ -55,7 +33,7 @@ static void cancel(struct request *r)
 
 static void on_waited(struct discovery *discovery)
 {
-    struct request *r = discovery->data;
+    struct request *r = container_of(discovery, struct metadata_wait, discovery)->request;
     struct metadata_wait *w = take_wait(r);
     if (view_is_loaded(r->server->service))
         w->handler(r);
@@ -63,9 +41,27 @@ static void on_waited(struct discovery *discovery)
         reject(r);
 }
 
-void kafka_await_metadata(struct request *r, void (*handler)(struct request *r))
+static void on_gate_passed(struct name_wait *wait, int status)
 {
-    if (!describes_cluster(kafka_request_key(r)) || view_is_loaded(r->server->service)) {
+    struct request *r = container_of(wait, struct metadata_wait, names)->request;
+    struct metadata_wait *w = take_wait(r);
+    if (status == 0)
+        w->handler(r);
+    else
+        kafka_reject(r, names_error_text(status));
+}
+
+static void cancel_at_gate(struct request *r)
+{
+    name_wait_cancel(&take_wait(r)->names);
+    kafka_reject(r, error_text(ERR_CANCELED));
+}
+
+void kafka_await_metadata(struct request *r, enum kafka_metadata_need need,
+                          void (*handler)(struct request *r))
+{
+    struct service *s = r->server->service;
+    if (need == METADATA_ANY || (need == METADATA_LOADED ? view_is_loaded(s) : names_are_current(s))) {
         handler(r);
         return;
     }
@@ -74,9 +70,15 @@ void kafka_await_metadata(struct request *r, void (*handler)(struct request *r))
         kafka_reject_too_large(r);
         return;
     }
-    w->discovery.data = r;
-    w->handler = handler;
+    *w = (struct metadata_wait){.request = r, .handler = handler};
     r->state = w;
-    r->cancel = cancel;
-    discovery_await_metadata(request_session(r), &w->discovery, on_waited);
+    if (need == METADATA_LOADED) {
+        r->cancel = cancel;
+        discovery_await_metadata(request_session(r), &w->discovery, on_waited);
+        return;
+    }
+    r->cancel = cancel_at_gate;
+    int status = names_await(s, &w->names, NAMES_REQUIRED, on_gate_passed);
+    if (status != NAMES_PENDING)
+        on_gate_passed(&w->names, status);
 }

@@ -1,13 +1,24 @@
-/* Delays requests that describe the cluster until this node has loaded its metadata
- * (view_is_loaded). Their responses cannot express "not known yet": a client takes an empty list of
- * brokers or topics as a fact, and librdkafka then drops every broker that it knows. */
+/* Delays a request until the metadata of this node is good enough for it. */
 #ifndef FRONTEND_KAFKA_METADATA_WAIT_H
 #define FRONTEND_KAFKA_METADATA_WAIT_H
 
 #include "node/frontend/kafka/kafka_request.h"
 
-/* Calls `handler` once the metadata is loaded, or immediately if the request does not need it. If loading
- * takes more than a few seconds, closes the connection instead, so that the client tries another node. */
-void kafka_await_metadata(struct request *r, void (*handler)(struct request *r));
+enum kafka_metadata_need {
+    /* The request changes definitions, and must see all that have completed (names/gate.h). */
+    METADATA_CURRENT,
+    /* The request describes the cluster, and needs view_is_loaded. Its response cannot express "not known
+     * yet": a client takes an empty list of brokers or topics as a fact, and librdkafka then drops every
+     * broker. */
+    METADATA_LOADED,
+    /* The request works without a majority of the metadata log. It has a retriable error for each partition
+     * or group that it names. */
+    METADATA_ANY,
+};
+
+/* Calls `handler` once the need is met, possibly before it returns. If that takes more than a few seconds,
+ * closes the connection instead, so that the client tries another node. */
+void kafka_await_metadata(struct request *r, enum kafka_metadata_need need,
+                          void (*handler)(struct request *r));
 
 #endif

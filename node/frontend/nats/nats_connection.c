@@ -73,8 +73,6 @@ static void detach(struct connection *base)
         discovery_stop(&c->metadata_wait);
     subject_wait_cancel(&c->interest_wait);
     subject_wait_cancel(&c->space_wait);
-    routing_wait_cancel(&c->routing_wait);
-    env_timer_stop(env, &c->routing_timeout);
     env_timer_stop(env, &c->delay);
     env_timer_stop(env, &c->ping);
     env_task_cancel(env, &c->close_slow);
@@ -169,10 +167,6 @@ static int next_frame(struct connection *base)
     unsigned char *data;
     size_t size;
     c->pings_pending = 0; /* Any input shows that the client is alive. */
-    if (!frame_reader_has_frame(&base->input))
-        c->input_may_be_routed = false;
-    else if (base->state == CONNECTION_OPEN && !nats_may_route(c))
-        return 1;
     if (publishes_next(base) && connection_awaits_quota(base))
         return 0;
     int rv = frame_reader_next(&base->input, &data, &size);

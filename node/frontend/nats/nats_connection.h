@@ -27,7 +27,6 @@ enum nats_wait {
     NATS_WAIT_SPACE = 4,      /* A link to another node is full. */
     NATS_WAIT_DELAY = 8,      /* The client is over its quota, or too fast for a subscriber. */
     NATS_WAIT_JETSTREAM = 16, /* See jetstream_client_is_full. */
-    NATS_WAIT_ROUTING = 32    /* The node may not know which streams capture a subject. */
 };
 
 /* The options of CONNECT. */
@@ -49,9 +48,6 @@ struct nats_connection {
     struct discovery metadata_wait;
     struct subject_wait interest_wait, space_wait;
     struct env_timer delay;
-    struct routing_wait routing_wait;
-    struct env_timer routing_timeout;
-    bool input_may_be_routed; /* True after that wait, for the operations that had arrived. */
 
     bool pulls_paused;
     bool is_slow; /* True once a message was dropped. `close_slow` is then pending. */
@@ -96,8 +92,6 @@ void nats_info_announce_stop(struct connection *base);
 
 /* ---- publish.c and subscriptions.c ---- */
 
-/* Returns true if the next operation may run. Otherwise the connection waits for a routing lease. */
-bool nats_may_route(struct nats_connection *c);
 void nats_publish(struct nats_connection *c, const struct nats_operation *op);
 void nats_subscribe(struct nats_connection *c, const struct nats_operation *op);
 void nats_unsubscribe(struct nats_connection *c, const struct nats_operation *op);

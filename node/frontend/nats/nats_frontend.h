@@ -28,7 +28,6 @@ struct nats_frontend {
     uint64_t
         last_payload_ns; /* Identifies the loop iteration, because a later message may have that address. */
     size_t payload_repeats;
-    bool is_cut_off; /* The node has waited in vain for a routing lease, and still has none. */
 
     uint64_t operations[NATS_VERBS], failures[NATS_FAILURES];
     uint64_t deliveries, rejections, no_responders;

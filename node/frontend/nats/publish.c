@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LAGGING_SUBSCRIBER_DELAY_MS = 2, ROUTING_TIMEOUT_MS = 2000 };
+enum { LAGGING_SUBSCRIBER_DELAY_MS = 2 };
 
 /* ---- backpressure ---- */
 
@@ -47,43 +47,6 @@ static void apply_backpressure(struct nats_connection *c)
     delay_reading(c, subject_take_lag(c->base.server->service) ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
 }
 
-/* ---- the routing lease ---- */
-
-static void on_leased(struct routing_wait *wait)
-{
-    struct nats_connection *c = container_of(wait, struct nats_connection, routing_wait);
-    env_timer_stop(c->base.server->env, &c->routing_timeout);
-    c->input_may_be_routed = true;
-    c->frontend->is_cut_off = false;
-    nats_connection_end_wait(c, NATS_WAIT_ROUTING);
-}
-
-/* Subscribers need no majority, so the node continues. nats_publish then reports each message as failed. */
-static void on_routing_timeout(struct env_timer *timer)
-{
-    struct nats_connection *c = container_of(timer, struct nats_connection, routing_timeout);
-    routing_wait_cancel(&c->routing_wait);
-    c->frontend->is_cut_off = true;
-    nats_connection_end_wait(c, NATS_WAIT_ROUTING);
-}
-
-bool nats_may_route(struct nats_connection *c)
-{
-    const struct server *s = c->base.server;
-    if (c->input_may_be_routed)
-        return true;
-    if (captures_are_current(s->service)) {
-        c->frontend->is_cut_off = false;
-        return true;
-    }
-    if (c->frontend->is_cut_off)
-        return true;
-    captures_await(s->service, &c->routing_wait, on_leased);
-    env_timer_start(s->env, &c->routing_timeout, ROUTING_TIMEOUT_MS * NS_PER_MS, on_routing_timeout);
-    nats_connection_begin_wait(c, NATS_WAIT_ROUTING);
-    return false;
-}
-
 /* ---- publishing ---- */
 
 static void report_no_responders(struct nats_connection *c, const struct subject_message *request)
@@ -101,19 +64,19 @@ static void report_no_responders(struct nats_connection *c, const struct subject
 }
 
 /* Returns the same results as subject_publish. See jetstream_capture for `warning`. */
-static int route(struct nats_connection *c, const struct subject_message *message, const char **warning)
+static int route(struct nats_connection *c, const struct subject_message *message, bool is_cut_off,
+                 const char **warning)
 {
     /* JetStream comes first, because the subject of its requests can end in a filter with wildcards. */
     if (jetstream_owns_subject(message->subject) && strlen(message->subject) <= SUBJECT_MAX) {
-        jetstream_show(c->jetstream, message, c->frontend->is_cut_off);
+        jetstream_show(c->jetstream, message, is_cut_off);
         if (jetstream_execute(c->jetstream, message))
             return 0;
     }
     if (c->options.pedantic && !subject_is_valid(message->subject))
         return ERR_INVALID_ARGUMENT;
     int rv = subject_publish(&c->base.session, message);
-    if ((rv == 0 || rv == ERR_NO_ROUTE) &&
-        jetstream_capture(c->jetstream, message, c->frontend->is_cut_off, warning))
+    if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message, is_cut_off, warning))
         return 0;
     return rv;
 }
@@ -142,13 +105,15 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
                                             .size = op->payload_size};
     (void)subject_take_lag(c->base.server->service); /* Only this message's subscribers count. */
     const char *warning = NULL;
-    int rv = route(c, &message, &warning);
+    /* Subscribers need no majority, so the message reaches them although it is reported as failed. */
+    bool is_cut_off = c->base.has_stale_names && !names_are_current(c->base.server->service);
+    int rv = route(c, &message, is_cut_off, &warning);
     bool is_routed = rv == 0 || rv == ERR_NO_ROUTE;
     const char *rejection = view_write_rejection(c->base.server->service);
     /* Clients report a permissions violation without closing their connection, unlike other errors. */
     if (is_routed && rejection != NULL && jetstream_is_unconfirmed_write(c->jetstream, &message))
         nats_reject(c, "Permissions Violation for Publish to \"%s\": %s", op->subject, rejection);
-    else if (is_routed && c->frontend->is_cut_off && !jetstream_owns_subject(op->subject))
+    else if (is_routed && is_cut_off && !jetstream_owns_subject(op->subject))
         nats_reject(c,
                     "Permissions Violation for Publish to \"%s\": streams may miss this message, because the "
                     "node cannot reach a majority",

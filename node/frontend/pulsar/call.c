@@ -26,6 +26,7 @@ void pulsar_call_detach(struct pulsar_connection *c)
     c->call = NULL;
     call->connection = NULL;
     env_timer_stop(c->base.server->env, &call->poll);
+    name_wait_cancel(&call->names);
     if (!call->is_busy)
         free_call(call);
 }
@@ -198,7 +199,7 @@ static void on_caught_up(struct admin_req *req, int status)
         resolve(call);
 }
 
-/* Clients do not ask again for what is missing, and another node may have created it a moment ago. */
+/* Clients do not ask again for what is missing, and its creation may still be completing on another node. */
 static void catch_up(struct pulsar_call *call)
 {
     call->is_busy = call->has_caught_up = true;
@@ -281,6 +282,23 @@ static const char *read_command(struct pulsar_call *call)
     }
 }
 
+static void on_gate_passed(struct name_wait *wait, int status)
+{
+    struct pulsar_call *call = container_of(wait, struct pulsar_call, names);
+    if (status != 0)
+        pulsar_call_fail(call, PULSAR__CODE__NOT_READY, names_error_text(status));
+    else
+        resolve(call);
+}
+
+static void pass_gate(struct pulsar_call *call)
+{
+    int status =
+        names_await(call->connection->base.server->service, &call->names, NAMES_REQUIRED, on_gate_passed);
+    if (status != NAMES_PENDING)
+        on_gate_passed(&call->names, status);
+}
+
 void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command, size_t size)
 {
     struct pulsar_call *call = memory_zalloc(sizeof *call);
@@ -306,7 +324,7 @@ void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command
     }
     if (call->schema != NULL && (int)call->schema->type <= PULSAR__SCHEMA__TYPE__BYTES)
         call->schema = NULL;
-    resolve(call);
+    pass_gate(call);
 }
 
 /* ---- lookups and lists ---- */

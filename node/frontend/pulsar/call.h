@@ -21,6 +21,7 @@ struct pulsar_call {
     bool may_create, is_busy, has_caught_up;
     bool has_asked; /* `creation` has been sent to the controller. */
     unsigned polls;
+    struct name_wait names;
     struct admin_req catch_up;
     struct auto_create_req creation;
     struct env_timer poll;

@@ -9,6 +9,7 @@
 #include "node/frontend/sqs/signature.h"
 #include "node/frontend/sqs/web_pages.h"
 #include "node/service/access/login.h"
+#include "node/service/names/gate.h"
 #include "node/service/pools.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -29,6 +30,7 @@ struct sqs_request {
     struct session session;
     struct login login;
     struct sigv4_claim claim;
+    struct name_wait names;
     struct definition_req find;
     struct costly_job work;
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
@@ -208,17 +210,27 @@ static void on_queue_found(struct definition_req *req, int status)
         run_action(r);
 }
 
-static void perform(struct sqs_request *r)
+static void on_gate_passed(struct name_wait *wait, int status)
 {
+    struct sqs_request *r = container_of(wait, struct sqs_request, names);
     struct sqs_call *call = &r->call;
     const char *url = json_string_value(json_object_get(call->input, "QueueUrl"));
-    if (r->action->right == 0)
+    if (status != 0)
+        fail_with_status(r, status, names_error_text(status));
+    else if (r->action->right == 0)
         run_action(r);
     else if (url == NULL || !sqs_url_queue_name(url, call->queue_name))
         fail_with_status(r, ERR_UNKNOWN_QUEUE, NULL);
     else
         queue_find(call->session, &r->find, VHOST_DEFAULT, call->queue_name, r->action->right,
                    on_queue_found);
+}
+
+static void perform(struct sqs_request *r)
+{
+    int status = names_await(r->server->service, &r->names, NAMES_REQUIRED, on_gate_passed);
+    if (status != NAMES_PENDING)
+        on_gate_passed(&r->names, status);
 }
 
 static size_t count_values(json_t *value)

@@ -506,7 +506,7 @@ void admin_delete_acls(const struct session *session, struct admin_req *req, con
     }
     /* Outdated metadata would select too few rules, and the call would report a revocation that is
      * incomplete. */
-    if (!view_is_current(session->service)) {
+    if (!cluster_metadata_current(session->service->cluster)) {
         reject(c, ERR_NOT_READY,
                "this node may not know all ACLs at the moment; try again or use another node");
         return;

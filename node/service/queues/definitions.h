@@ -1,8 +1,9 @@
 /* Creates, changes and deletes virtual hosts, queues, exchanges and bindings.
  *
  * Each call checks the session's rights (docs/reference/permissions.md), and writes a change to the audit
- * log. A call that changes nothing writes nothing to the metadata log. No call reports that something is
- * missing before this node has caught up with the metadata log.
+ * log. A call that changes nothing writes nothing to the metadata log. A call first passes names/gate.h, and
+ * can fail with its errors. No call reports that something is missing before this node has also caught up
+ * with the changes that are still completing.
  *
  * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
  * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
@@ -40,7 +41,7 @@ void vhost_create(const struct session *session, struct definition_req *req, con
 /* Fails with ERR_IN_USE while the virtual host has queues or exchanges of its own. */
 void vhost_delete(const struct session *session, struct definition_req *req, const char *vhost,
                   definition_cb cb);
-/* Fails with ERR_UNKNOWN_VHOST. It needs no right. */
+/* Fails with ERR_UNKNOWN_VHOST. It needs no right, and skips the gate, so clients can always connect. */
 void vhost_find(const struct session *session, struct definition_req *req, const char *vhost,
                 definition_cb cb);
 
@@ -71,6 +72,9 @@ void queue_declare(const struct session *session, struct definition_req *req,
  * ERR_QUEUE_LOCKED. */
 void queue_find(const struct session *session, struct definition_req *req, const char *vhost,
                 const char *name, enum acl_operation operation, definition_cb cb);
+/* Works like queue_find, but skips the gate. It is for the API, whose operations have their own rule. */
+void queue_find_ungated(const struct session *session, struct definition_req *req, const char *vhost,
+                        const char *name, enum acl_operation operation, definition_cb cb);
 /* Finds a queue for a publisher that relies on the removal of duplicates. Fails like queue_find, or with
  * ERR_UNSUPPORTED if the queue has no dedup-window. */
 void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,

@@ -97,8 +97,6 @@ bool share_queues_permit(const struct session *session, enum acl_operation opera
 static int create_queue(struct definition_op *op, const char *group, const char *topic)
 {
     struct share_queue_settings settings;
-    if (!op->has_caught_up) /* The group's settings may have changed through another node. */
-        return op_confirm(op, 0);
     share_settings_for_queue(op->service, group, topic, &settings);
     op->queue = (struct queue_declaration){
         .vhost = op->vhost, .name = op->name, .settings = settings.items, .setting_count = settings.count};

@@ -329,8 +329,6 @@ static int evaluate_alter(struct definition_op *op)
         return rc;
     if (op->name[0] == '\0')
         return op_fail(op, ERR_INVALID_GROUP, "%s", error_text(ERR_INVALID_GROUP));
-    if (!op->has_caught_up)
-        return op_confirm(op, 0);
     if (changes_queues(by_key) && !share_queues_permit(op->session, ACL_ALTER, op->name))
         return op_fail(op, ERR_GROUP_DENIED, SHARE_QUEUE_DENIED_MESSAGE("alter"));
     if ((rc = check_dead_letter_rights(op, by_key)) != 0)

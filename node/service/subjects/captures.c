@@ -101,16 +101,6 @@ const struct capture *captures_find(struct captures *c, const char *subject)
     return found;
 }
 
-bool captures_are_current(const struct service *s)
-{
-    return cluster_may_route(s->cluster);
-}
-
-void captures_await(const struct service *s, struct routing_wait *wait, void (*cb)(struct routing_wait *wait))
-{
-    cluster_await_routing(s->cluster, wait, cb);
-}
-
 struct captures *captures_create(struct service *s)
 {
     struct captures *c = memory_zalloc(sizeof *c);

@@ -4,7 +4,6 @@
 #define SERVICE_SUBJECTS_CAPTURES_H
 
 #include "node/cluster/metadata/topic_subjects.h"
-#include "node/cluster/routing_lease.h"
 #include "node/service/service.h"
 
 #define LABEL_NO_ACK            "label.nats.no_ack"
@@ -24,11 +23,6 @@ struct captures *captures_create(struct service *s);
 void captures_destroy(struct captures *c);
 /* Returns NULL if no topic captures the subject. The result is valid until the next call. */
 const struct capture *captures_find(struct captures *c, const char *subject);
-/* The results of captures_find are current only under a routing lease. These work like cluster_may_route and
- * cluster_await_routing. */
-bool captures_are_current(const struct service *s);
-void captures_await(const struct service *s, struct routing_wait *wait,
-                    void (*cb)(struct routing_wait *wait));
 
 /* Returns 0 if the session may read every subject that this value of LABEL_SUBJECTS captures, and otherwise
  * ERR_SUBJECT_DENIED with a message. */

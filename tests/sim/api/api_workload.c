@@ -7,13 +7,15 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
+#include "tests/sim/api/name_clients.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
 #define TOPIC "api"
 
 enum { WRITERS = 3, FOLLOWER = WRITERS, POLLER, CREATOR, FIRST_LEASE_CALLER };
-enum { CALLERS = FIRST_LEASE_CALLER + LEASE_CALLERS, FINAL_POLLS = 3 };
+enum { FIRST_NAME_CALLER = FIRST_LEASE_CALLER + LEASE_CALLERS };
+enum { CALLERS = FIRST_NAME_CALLER + NAME_CALLERS, FINAL_POLLS = 3 };
 
 struct writer {
     int64_t sent, acknowledged; /* The current record, and the number of stored ones. */
@@ -26,6 +28,7 @@ struct api_workload {
     struct caller callers[CALLERS];
     struct writer writers[WRITERS];
     struct lease_clients *leases;
+    struct name_clients *names; /* May be NULL. */
     bool has_topic, has_ended;
     unsigned follow_polls;
     json_t *last_event_id;
@@ -162,13 +165,16 @@ static void on_node_stopping(void *data, struct sim_node *n)
         w->next_observer.stopping(w->next_observer.data, n);
 }
 
-struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload)
+struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                         bool checks_names)
 {
     struct api_workload *w = memory_alloc(sizeof(*w));
     *w = (struct api_workload){cluster, workload, .next_observer = cluster->observer};
     for (unsigned i = 0; i < CALLERS; i++)
         w->callers[i] = (struct caller){cluster, .owner = w};
     w->leases = lease_clients_create(&w->callers[FIRST_LEASE_CALLER], workload->history);
+    if (checks_names)
+        w->names = name_clients_create(&w->callers[FIRST_NAME_CALLER], workload);
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
     return w;
 }
@@ -190,11 +196,13 @@ void api_workload_step(struct api_workload *w)
 {
     if (w == NULL)
         return;
-    for (struct caller *c = w->callers; c < w->callers + CALLERS; c++)
+    for (struct caller *c = w->callers; c < w->callers + FIRST_NAME_CALLER; c++)
         caller_cancel_if_due(c);
     if (!w->has_topic)
         return;
     lease_clients_step(w->leases, w->has_ended);
+    if (w->names != NULL && !w->has_ended)
+        name_clients_step(w->names);
     for (int partition = 0; partition < WRITERS; partition++)
         produce(w, partition);
     /* Every other poll has a filter that all records pass, so the same check covers the selection. */

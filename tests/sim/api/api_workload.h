@@ -8,8 +8,10 @@
 
 struct api_workload;
 
-/* Call it after any other observer of the cluster has been set. All other functions accept NULL. */
-struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload);
+/* Call it after any other observer of the cluster has been set. `checks_names` adds name_clients.h. All other
+ * functions accept NULL. */
+struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                         bool checks_names);
 /* Creates the topic. Returns true once it exists, and the clients have started. */
 bool api_workload_set_up(struct api_workload *w);
 /* Call it after each cluster_step. */

@@ -203,7 +203,8 @@ bool run_has_compaction(const struct run_options *o)
 bool run_has_api(const struct run_options *o)
 {
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
-        return is_between(o->sabotage, SABOTAGE_KEY_NOT_REPLICATED, SABOTAGE_CANCEL_NOT_RELAYED);
+        return is_between(o->sabotage, SABOTAGE_KEY_NOT_REPLICATED, SABOTAGE_CANCEL_NOT_RELAYED) ||
+               is_between(o->sabotage, SABOTAGE_NAMES_UNGATED, SABOTAGE_TOPIC_CHANGE_UNAWAITED);
     return o->seed % 5 < 2 && takes_part(o, API);
 }
 

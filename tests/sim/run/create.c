@@ -141,8 +141,11 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
     if (run_has_webhooks(r->options))
         r->webhooks = webhook_workload_create(&r->cluster, &r->history);
+    /* A recovery may lose changes, and the model of the queue workload knows only its own policies. */
+    bool checks_names =
+        !run_is_disaster(r->options) && r->scenario != SCENARIO_LOST_MAJORITY && r->queues == NULL;
     if (run_has_api(r->options))
-        r->api = api_workload_create(&r->cluster, &r->workload);
+        r->api = api_workload_create(&r->cluster, &r->workload, checks_names);
     if (options.has_protocols)
         r->protocols = protocol_workload_create(&r->cluster, &r->workload);
     if (options.bucket != NULL)

@@ -313,7 +313,7 @@ static const struct field key_parameters[] = {
 
 const struct api_operation user_operations[] = {
     {"whoami", "GET", "/v1/whoami", "Describe the client's own login", "none", .result = session_fields,
-     .run = get_session},
+     .gate = API_GATE_NONE, .run = get_session},
     {"listUsers", "GET", "/v1/users", "List the users", "describe on the cluster",
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(user_fields), {0}}, .run = list_users},

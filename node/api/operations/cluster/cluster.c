@@ -103,7 +103,7 @@ static void report_status(struct api_call *call)
 const struct api_operation status_report_operations[] = {
     {"reportStatus", "GET", .parameters = (const struct field[]){BOOLEAN("brief", OPTIONAL, ""), {0}},
      .result = (const struct field[]){STRING("report", REQUIRED, "A ClusterStatusResponse in base64."), {0}},
-     .relay_timeout_ms = HEALTH_REPORT_TIMEOUT_MS, .run = report_status},
+     .relay_timeout_ms = HEALTH_REPORT_TIMEOUT_MS, .gate = API_GATE_NONE, .run = report_status},
     {0},
 };
 
@@ -197,6 +197,6 @@ static void get_cluster(struct api_call *call)
 
 const struct api_operation cluster_operations[] = {
     {"getCluster", "GET", "/v1/cluster", "Describe the nodes and their health", "describe on the cluster",
-     .result = cluster_fields, .run = get_cluster},
+     .result = cluster_fields, .gate = API_GATE_NONE, .run = get_cluster},
     {0},
 };

@@ -4,6 +4,7 @@
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/frontend/nats/jetstream/transform.h"
+#include "node/service/names/gate.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
@@ -289,7 +290,7 @@ void jetstream_announce(struct jetstream *js, const struct subject_message *mess
     if (subject_has_subscribers(js->service, message->subject))
         subject_respond(js->service, message->subject, message);
     if (!jetstream_client_is_full(js->announcer))
-        jetstream_capture(js->announcer, message, !captures_are_current(js->service), NULL);
+        jetstream_capture(js->announcer, message, !names_are_current(js->service), NULL);
 }
 
 bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message)

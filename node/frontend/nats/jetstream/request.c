@@ -149,15 +149,24 @@ void js_request_restart(struct js_request *r)
     admin_catch_up(&r->session, req, on_caught_up);
 }
 
-/* Under a routing lease, this node knows every completed change of a stream, so a read of a message can spare
- * the round trip to the controller. */
-static void run(struct js_request *r)
+/* A request that lists the streams, or misses its own, also catches up. Its client may have seen a stream on
+ * another node while its creation was still completing. */
+static void on_gate_passed(struct name_wait *wait, int status)
 {
-    if (strstr(r->operation->name, ".GET") != NULL && captures_are_current(r->session.service) &&
-        topic_captures(view_visible_topic(&r->session, r->stream, strlen(r->stream))))
+    struct js_request *r = container_of(wait, struct js_request, names);
+    if (js_request_failed(r, status, names_error_text(status)))
+        return;
+    if (topic_captures(view_visible_topic(&r->session, r->stream, strlen(r->stream))))
         r->operation->handle(r);
     else
         js_request_restart(r);
+}
+
+static void run(struct js_request *r)
+{
+    int status = names_await(r->session.service, &r->names, NAMES_REQUIRED, on_gate_passed);
+    if (status != NAMES_PENDING)
+        on_gate_passed(&r->names, status);
 }
 
 static bool split_arguments(struct js_request *r, struct js_error *error)

@@ -1,14 +1,14 @@
 /* One request to $JS.API, from its dispatch (api.c) to its JSON response.
  *
- * A handler runs after this node has caught up with the metadata log, so whatever it does not find does not
- * exist. One that reads a message may run earlier, if its stream is known. It ends the request exactly once,
- * which frees it. A request has its own copy of the session and outlives its connection, so a handler never
- * cancels a call. Its callbacks begin with js_request_failed. */
+ * A handler runs after the request has passed names/gate.h, so whatever it does not find does not exist. It
+ * ends the request exactly once, which frees it. A request has its own copy of the session and outlives its
+ * connection, so a handler never cancels a call. Its callbacks begin with js_request_failed. */
 #ifndef FRONTEND_NATS_JETSTREAM_REQUEST_H
 #define FRONTEND_NATS_JETSTREAM_REQUEST_H
 
 #include "node/frontend/nats/jetstream/client.h"
 #include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/names/gate.h"
 #include "node/service/pools.h"
 
 struct js_request;
@@ -37,6 +37,7 @@ struct js_request {
     void (*close_state)(void *state);
     struct list node;
     struct fair_hold slot;
+    struct name_wait names;
     char *reply, *arguments;
 };
 

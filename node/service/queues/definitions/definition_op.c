@@ -37,6 +37,28 @@ static void on_evaluated(struct env_task *task)
     op_finish(op, op->change.status);
 }
 
+static int fail_at_gate(struct definition_op *op, int status)
+{
+    return op_fail(op, status, "%s '%s': %s", op->kind, op->name, names_error_text(status));
+}
+
+static void on_gate_passed(struct name_wait *wait, int status)
+{
+    struct definition_op *op = container_of(wait, struct definition_op, names);
+    if (status != 0)
+        op_finish(op, fail_at_gate(op, status));
+    else
+        op_evaluate_again(op);
+}
+
+static int evaluate_behind_gate(struct definition_op *op)
+{
+    int status = op->skips_gate ? 0 : names_await(op->service, &op->names, NAMES_REQUIRED, on_gate_passed);
+    if (status == NAMES_PENDING)
+        return OP_PENDING;
+    return status == 0 ? op->evaluate(op) : fail_at_gate(op, status);
+}
+
 void definition_op_start(const struct session *session, struct definition_req *req,
                          const struct definition_op *call, definition_cb cb)
 {
@@ -58,7 +80,7 @@ void definition_op_start(const struct session *session, struct definition_req *r
         memmove(req->name, op->name,
                 strlen(op->name) + 1); /* The caller may pass the result of an earlier call. */
         op->name = req->name;
-        status = op->evaluate(op);
+        status = evaluate_behind_gate(op);
     }
     if (status != OP_PENDING) {
         op->change.status = status;
@@ -133,8 +155,6 @@ static void on_definitions_complete(struct cluster_op *change)
 int op_unchanged(struct definition_op *op)
 {
     struct cluster *cluster = op->service->cluster;
-    if (!cluster_may_route(cluster) && !op->has_caught_up)
-        return op_confirm(op, 0);
     if (cluster_definitions_are_complete(cluster))
         return 0;
     cluster_complete_definitions(cluster, &op->change, on_definitions_complete);

@@ -8,8 +8,8 @@
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
 
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/routing_lease.h"
 #include "node/service/access/access.h"
+#include "node/service/names/gate.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/inspect.h"
 #include "node/service/queues/queue_access.h"
@@ -44,6 +44,7 @@ struct definition_op {
         enum acl_operation operation;
         bool if_unused;
     };
+    bool skips_gate; /* The call may find an object that has been deleted. */
 
     struct service *service;
     const struct session *session; /* NULL once the call is canceled. */
@@ -57,6 +58,7 @@ struct definition_op {
 
     /* Private. */
     definition_cb cb;
+    struct name_wait names;
     bool has_caught_up, creates;
     unsigned changes;
     char requester[USER_NAME_MAX + 1];
@@ -64,7 +66,7 @@ struct definition_op {
     struct env_task task;
 };
 
-/* Copies `call`, and runs its function before returning. */
+/* Copies `call`, and runs its function once it has passed names/gate.h, which is usually before returning. */
 void definition_op_start(const struct session *session, struct definition_req *req,
                          const struct definition_op *call, definition_cb cb);
 const struct metadata *op_metadata(const struct definition_op *op);
@@ -77,10 +79,11 @@ void op_finish(struct definition_op *op, int status);
 __attribute__((format(printf, 3, 4))) int op_fail(struct definition_op *op, int error, const char *format,
                                                   ...);
 /* Returns `status`, which depends on something being absent, if the node has caught up during this call.
- * Otherwise starts to catch up and returns OP_PENDING. */
+ * Otherwise starts to catch up and returns OP_PENDING. The gate is not enough for that: a client may have
+ * seen the object on another node while its creation was still completing. */
 int op_confirm(struct definition_op *op, int status);
-/* Ends a call that has found its object as it should be. Returns 0, or OP_PENDING while this node may be
- * behind, or another one may still route without the object. */
+/* Ends a call that has found its object as it should be. Returns 0, or OP_PENDING while another node may
+ * still route without the object. */
 int op_unchanged(struct definition_op *op);
 /* Creates EVENTS_TOPIC, evaluates the call again, and returns OP_PENDING. */
 int op_create_events_topic(struct definition_op *op);

@@ -197,9 +197,8 @@ static int evaluate_put(struct definition_op *op)
     if (!metadata_has_vhost(op_metadata(op), op->vhost))
         return op_missing(op, ERR_UNKNOWN_VHOST, op->vhost);
     const struct policy *former = existing(op);
-    /* Another node may have replaced the policy that this one still has. */
     if (former != NULL && policies_are_equal(former, p))
-        return op->has_caught_up ? op_unchanged(op) : op_confirm(op, 0);
+        return op_unchanged(op);
     if (!metadata_policy_fits(op_metadata(op), p) || makes_matching_too_long(op))
         return op_confirm(op,
                           op_fail(op, ERR_TOO_LARGE,

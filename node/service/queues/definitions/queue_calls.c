@@ -473,6 +473,14 @@ void queue_find(const struct session *session, struct definition_req *req, const
     definition_op_start(session, req, &call, cb);
 }
 
+void queue_find_ungated(const struct session *session, struct definition_req *req, const char *vhost,
+                        const char *name, enum acl_operation operation, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_find,          "queue",           vhost, name,
+                                       .operation = operation, .skips_gate = true};
+    definition_op_start(session, req, &call, cb);
+}
+
 static int evaluate_find_deduplicating(struct definition_op *op)
 {
     const struct queue_meta *q;

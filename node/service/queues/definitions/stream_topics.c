@@ -32,9 +32,8 @@ static void on_topic_created(struct cluster_op *change)
     access_change_end(op->audit, change->status);
     change->owner = NULL;
     if (change->status == ERR_TOPIC_EXISTS)
-        cluster_catch_up(op->service->cluster, change, op_on_step);
-    else
-        op_on_step(change);
+        change->status = 0;
+    op_on_step(change);
 }
 
 static int create_topic(struct definition_op *op, const char *name, bool is_derived, uint32_t replicas)

@@ -16,7 +16,7 @@ static int evaluate_create(struct definition_op *op)
     if (!access_name_is_valid(op->name)) /* An ACL must be able to name it. */
         return op_fail(op, ERR_INVALID_ARGUMENT, "the name of a virtual host must be " NAME_RULE);
     if (metadata_has_vhost(op_metadata(op), op->name))
-        return 0;
+        return op_unchanged(op);
     op_begin_creation(op, "create-vhost", "");
     cluster_create_vhost(op->service->cluster, &op->change, op->name, op_on_changed);
     return OP_PENDING;
@@ -37,7 +37,9 @@ static int evaluate_find(struct definition_op *op)
 void vhost_find(const struct session *session, struct definition_req *req, const char *vhost,
                 definition_cb cb)
 {
-    definition_op_start(session, req, &(struct definition_op){evaluate_find, "vhost", "", .name = vhost}, cb);
+    definition_op_start(
+        session, req, &(struct definition_op){evaluate_find, "vhost", "", .name = vhost, .skips_gate = true},
+        cb);
 }
 
 static int evaluate_delete(struct definition_op *op)
@@ -78,11 +80,10 @@ const char *vhost_default_queue_type(const struct session *session, const char *
     return type != NULL ? type : "classic";
 }
 
-/* The next declaration may reach another node, so the call waits for them as a change of a binding does. */
 static void on_type_set(struct cluster_op *change)
 {
     struct definition_op *op = change->data;
-    if (change->status == 0 || change->status == ERR_NOT_FOUND) /* Another call may have deleted the note. */
+    if (change->status == ERR_NOT_FOUND) /* Another call may have deleted the note. */
         cluster_complete_definitions(op->service->cluster, change, op_on_changed);
     else
         op_on_changed(change);

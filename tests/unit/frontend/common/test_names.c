@@ -1,0 +1,320 @@
+/* Tests that requests of every protocol, and all operations of the API, pass the gate of
+ * node/service/names/gate.h. Node 1 lags, and the changes go through node 2. */
+#include "node/api/operations.h"
+#include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
+#include "proto/util/units.h"
+#include "tests/unit/proto/helper_cmocka.h"
+#include "tests/unit/support/amqp_client.h"
+#include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/protocols/amqp1_client.h"
+#include "tests/unit/support/protocols/nats_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
+#include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/stomp/stomp_client.h"
+
+#define CHANGE(...) assert_int_equal(client_run(&admin, NULL, __VA_ARGS__), 0)
+
+static struct local_nodes nodes, *const cluster = &nodes;
+static struct client admin, native;
+static uint64_t outage_ms;
+static struct env_timer heal_timer;
+
+static void enable_protocols(struct node_config *config)
+{
+    nats_enable(config);
+    stomp_enable(config);
+    pulsar_enable(config);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(cluster, 1, 3, enable_protocols);
+    local_nodes_connect(cluster, 0, &native);
+    local_nodes_connect(cluster, 1, &admin);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    sim_heal_all(cluster->sim);
+    client_close(&admin);
+    client_close(&native);
+    local_nodes_close(cluster);
+    return 0;
+}
+
+/* ---- each protocol ---- */
+
+static void heal(struct env_timer *timer)
+{
+    (void)timer;
+    sim_heal_all(cluster->sim);
+}
+
+/* Replaces queue "q" and topic "t" while node 1 is frozen. The node then runs for
+ * `outage_ms` before it can learn of that. */
+static void change_unnoticed(void)
+{
+    CHANGE("putQueue", "{'queue': 'q'}");
+    (void)client_run(&admin, NULL, "createTopic", "{'name': 't', 'partitions': 1}"); /* It may exist. */
+    sim_host_isolate(cluster->hosts[0]);
+    sim_host_freeze(cluster->hosts[0]);
+    CHANGE("deleteQueue", "{'queue': 'q'}");
+    CHANGE("putQueue", "{'queue': 'q'}");
+    CHANGE("publishToQueue", "{'queue': 'q', 'value': 'new'}");
+    CHANGE("deleteTopic", "{'topic': 't'}");
+    CHANGE("createTopic", "{'name': 't', 'partitions': 2}");
+    sim_host_thaw(cluster->hosts[0]);
+    env_timer_start(cluster->env, &heal_timer, outage_ms * NS_PER_MS, heal);
+}
+
+static bool queue_is_gone(void)
+{
+    return client_run(&admin, NULL, "getQueue", "{'queue': 'q'}") == ERR_UNKNOWN_QUEUE;
+}
+
+static bool topic_is_gone(void)
+{
+    return client_run(&admin, NULL, "getTopic", "{'topic': 't'}") == ERR_UNKNOWN_TOPIC;
+}
+
+static bool api_sees_change(void)
+{
+    change_unnoticed();
+    return client_run(&native, NULL, "deleteTopic", "{'topic': 't'}") == 0 && topic_is_gone();
+}
+
+static bool kafka_sees_change(void)
+{
+    struct kafka_client c;
+    kafka_client_open(&c, cluster->env, node_kafka_port(cluster->nodes[0]));
+    change_unnoticed();
+    int16_t error = kafka_client_delete_topic(&c, "t");
+    kafka_client_close(&c);
+    return error == 0 && topic_is_gone();
+}
+
+static bool amqp_sees_change(void)
+{
+    struct amqp_client c;
+    amqp_client_open(&c, cluster->env, node_amqp_port(cluster->nodes[0]), NULL);
+    change_unnoticed();
+    int code = amqp_client_try(&c, METHOD(QUEUE_DELETE, .queue = TEXT("q")));
+    amqp_client_close(&c);
+    return code == 0 && queue_is_gone();
+}
+
+static bool sqs_sees_change(void)
+{
+    struct sqs_client c = {.cluster = cluster};
+    change_unnoticed();
+    bool has_succeeded = sqs_client_call(&c, "DeleteQueue", "{'QueueUrl': 'q'}")[0] == '\0';
+    sqs_client_close(&c);
+    return has_succeeded && queue_is_gone();
+}
+
+/* The stream that node 1 still knows has become a plain topic. */
+static bool nats_sees_change(void)
+{
+    struct nats_client c = {0};
+    nats_client_open(&c, cluster, 0, NULL);
+    assert_null(
+        strstr(nats_client_request(&c, "$JS.API.STREAM.CREATE.t", NULL, "{\"name\":\"t\"}"), "error"));
+    change_unnoticed();
+    bool is_missing =
+        strstr(nats_client_request(&c, "$JS.API.CONSUMER.NAMES.t", NULL, ""), "not found") != NULL;
+    nats_client_close(&c);
+    return is_missing;
+}
+
+static bool stomp_sees_change(void)
+{
+    struct stomp_client c = {0};
+    stomp_client_open(&c, cluster, 0, "");
+    assert_string_equal(stomp_client_receive(&c), "CONNECTED");
+    change_unnoticed();
+    stomp_client_send(&c, "SUBSCRIBE\nid:1\ndestination:/amq/queue/q\n\n");
+    bool has_message = strcmp(stomp_client_receive(&c), "MESSAGE") == 0;
+    stomp_client_close(&c);
+    return has_message;
+}
+
+static bool pulsar_sees_change(void)
+{
+    struct pulsar_client c = {0};
+    Pulsar__Partitions request = PULSAR__PARTITIONS__INIT;
+    request.topic = PULSAR_TEXT("t");
+    pulsar_client_open(&c, cluster, 0);
+    change_unnoticed();
+    uint32_t count =
+        pulsar_client_call(&c, PULSAR__COMMAND__TYPE__PARTITIONS, &request)->partitions_response->count;
+    pulsar_client_close(&c);
+    return count == 2;
+}
+
+static void expect_of_each_protocol(bool sees_change)
+{
+    static bool (*const probes[LISTENER_PROTOCOLS])(void) = {
+        [LISTENER_NATIVE] = api_sees_change,    [LISTENER_KAFKA] = kafka_sees_change,
+        [LISTENER_AMQP] = amqp_sees_change,     [LISTENER_SQS] = sqs_sees_change,
+        [LISTENER_NATS] = nats_sees_change,     [LISTENER_STOMP] = stomp_sees_change,
+        [LISTENER_PULSAR] = pulsar_sees_change,
+    };
+    for (enum listener_protocol p = 0; p < LISTENER_PROTOCOLS; p++) {
+        if (p == LISTENER_HTTP || p == LISTENER_MANAGEMENT) /* They only run operations of the API. */
+            continue;
+        if (probes[p] == NULL)
+            fail_msg("add a probe for %s", listener_protocol_name(p));
+        if (probes[p]() != sees_change)
+            fail_msg("%s %s the change", listener_protocol_name(p), sees_change ? "missed" : "saw");
+        run_loop_for(cluster->env, outage_ms + 3000);
+        (void)client_run(&admin, NULL, "deleteQueue", "{'queue': 'q'}");
+        (void)client_run(&admin, NULL, "deleteTopic", "{'topic': 't'}");
+    }
+}
+
+static void test_each_protocol_on_a_node_that_lags_briefly_sees_the_change(void **state)
+{
+    (void)state;
+    outage_ms = 20;
+    expect_of_each_protocol(true);
+}
+
+static void test_each_protocol_on_a_node_that_is_cut_off_sees_the_change(void **state)
+{
+    (void)state;
+    outage_ms = NAMES_PREFERRED_WAIT_MS + 200;
+    expect_of_each_protocol(true);
+}
+
+static void test_each_protocol_without_the_gate_misses_the_change(void **state)
+{
+    (void)state;
+    outage_ms = 20;
+    cluster->env->sabotage = SABOTAGE_NAMES_UNGATED;
+    expect_of_each_protocol(false);
+}
+
+static void test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue(void **state)
+{
+    (void)state;
+    struct amqp1_client c = {0};
+    amqp1_client_connect(&c, cluster->env, node_amqp_port(cluster->nodes[0]), NULL);
+    outage_ms = NAMES_PREFERRED_WAIT_MS + 200;
+    change_unnoticed();
+    amqp1_wire_start(&c.out, "test", 0);
+    amqp1_wire_attach(&c.out, 0, true, "q");
+    amqp1_client_expect(&c, AMQP1_ATTACH, "");
+    amqp1_client_expect_nothing(&c, 3000); /* The link to the deleted queue would be detached. */
+    amqp1_client_close(&c);
+}
+
+/* ---- without a majority ---- */
+
+static void lose_majority(void)
+{
+    local_nodes_stop_node(cluster, 1, false);
+    local_nodes_stop_node(cluster, 2, false);
+}
+
+static void report_missing(struct api_call *call)
+{
+    json_object_set_new(call->arguments, "has_run", json_true());
+    api_fail(call, ERR_NOT_FOUND, NULL);
+}
+
+static void store_status(void *data, unsigned status, json_t *body)
+{
+    (void)body;
+    *(unsigned *)data = status;
+}
+
+static bool names_definition(const struct api_operation *o)
+{
+    static const char *const names[] = {"topic", "queue", "exchange", "vhost", "policy", "group", "user"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (operation_has_in_path(o, names[i]))
+            return true;
+    return false;
+}
+
+static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
+{
+    (void)state;
+    struct session session;
+    session_init_internal(&session, &cluster->nodes[0]->service);
+    lose_majority();
+    run_loop_for(cluster->env, 2000);
+    assert_int_equal(client_run(&native, NULL, "listTopics", "{}"), 0);
+    for (size_t i = 0; operation_at(i, NULL) != NULL; i++) {
+        struct api_operation o = *operation_at(i, NULL);
+        json_t *arguments = json_object();
+        unsigned status = 0;
+        o.run = report_missing;
+        if (api_call_start(&o, &session, json_incref(arguments), 1, store_status, &status) != NULL)
+            run_loop_for(cluster->env, 100);
+        bool may_run = o.gate != API_GATE_DEFAULT || operation_is_read(&o);
+        bool may_report_missing = o.gate == API_GATE_NONE && !names_definition(&o);
+        if ((json_object_size(arguments) > 0) != may_run || status != (may_report_missing ? 404 : 503))
+            fail_msg("%s does not obey the gate, and has the status %u", o.id, status);
+        json_decref(arguments);
+    }
+    assert_int_equal(client_run(&native, NULL, "getCluster", "{}"), 0);
+}
+
+static void test_partition_with_its_own_majority_pauses_once(void **state)
+{
+    (void)state;
+    enum { BATCHES = 50 };
+    uint8_t id[16];
+    uint32_t partition = 0;
+    uint64_t paused_ms = 0;
+    create_topic(&native, "t", 3, 1, id);
+    while (find_leader(&native, "t", partition, 0) != 1)
+        partition++;
+    lose_majority();
+    for (unsigned i = 0; i < BATCHES; i++) {
+        run_loop_for(cluster->env, 100);
+        uint64_t start_ms = env_now_ms(cluster->env);
+        assert_int_equal(produce(&native, id, partition, "m", 1, -1, NULL), 0);
+        assert_int_equal(read_back(&native, id, partition, i + 1, "m"), 0);
+        uint64_t elapsed_ms = env_now_ms(cluster->env) - start_ms;
+        paused_ms += elapsed_ms > 40 ? elapsed_ms : 0;
+    }
+    assert_in_range(paused_ms, NAMES_BRIEF_WAIT_MS, NAMES_BRIEF_WAIT_MS + 100);
+}
+
+/* The second client finds the topic while the first one still waits for the lease of the late node. */
+static void test_repeated_creation_of_a_topic_waits_like_the_first(void **state)
+{
+    (void)state;
+    run_loop_for(cluster->env, 2000);
+    unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1, late = controller == 0 ? 2 : 0;
+    const struct service *s = &cluster->nodes[late]->service;
+    while (!names_are_current(s))
+        run_loop_for(cluster->env, 10);
+    sim_host_isolate(cluster->hosts[late]);
+    client_send_operation(&admin, "createTopic", "{'name': 't'}");
+    run_loop_for(cluster->env, 100);
+    assert_int_equal(client_run(&admin, NULL, "createTopic", "{'name': 't'}"), ERR_TOPIC_EXISTS);
+    assert_false(names_are_current(s));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_each_protocol_on_a_node_that_lags_briefly_sees_the_change),
+        TEST(test_each_protocol_on_a_node_that_is_cut_off_sees_the_change),
+        TEST(test_each_protocol_without_the_gate_misses_the_change),
+        TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
+        TEST(test_each_operation_without_a_majority_obeys_its_gate),
+        TEST(test_partition_with_its_own_majority_pauses_once),
+        TEST(test_repeated_creation_of_a_topic_waits_like_the_first),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
