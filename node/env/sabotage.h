@@ -65,7 +65,6 @@
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
-    X(TOPIC_IDS_FORGOTTEN, "a topic's new leader does not read the recent ids")                              \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
@@ -80,6 +79,7 @@
     X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \
     X(TOMBSTONE_REMOVED_EARLY, "a tombstone is removed before delete.retention.ms has passed")               \
     X(REMOVALS_FORGOTTEN, "a snapshot omits the removed offsets")                                            \
+    X(ID_REMOVED_WITH_RECORD, "duplicate detection forgets an id once its record is gone")                   \
     X(REMOVED_SERVED, "a fetch returns removed records")                                                     \
     X(BATCH_UNVERIFIED, "a transactional batch is accepted without asking the coordinator")                  \
     X(UNSTABLE_SERVED, "a read_committed fetch goes beyond the last stable offset")                          \

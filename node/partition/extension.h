@@ -34,6 +34,9 @@ struct partition_extension {
     /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
     int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
+    /* Returns NULL, or a state entry for the index before the batch that was just admitted. The partition
+     * proposes both or neither. */
+    const struct bytes *(*tied_entry)(void *state);
     /* Precedes a marker, whose decision is final, even if the partition drops it as obsolete. Returns 0, 1 if
      * its effect is proposed but not committed, or an error after which the coordinator sends it again. */
     int (*before_marker)(void *state, const struct marker *marker);

@@ -338,6 +338,35 @@ static int propose_owner(struct partition *p, int64_t producer_id, struct chain_
     return 0;
 }
 
+static void on_state_done(struct proposal *proposal, int status)
+{
+    (void)status; /* A proposal fails only with its leader's term, which the extension tracks itself. */
+    free(proposal);
+}
+
+static int propose_state(struct partition *p, const void *entry, size_t size)
+{
+    struct proposal *proposal = memory_zalloc(sizeof *proposal);
+    int status = raft_group_propose_state(p->group, proposal, entry, size, on_state_done);
+    if (status != 0)
+        free(proposal);
+    return status;
+}
+
+/* Works like start_in_flight, but first proposes the entry that the extension ties to the batch. */
+static int start_admitted(struct partition *p, const struct slice *batch, const struct batch_header *header,
+                          bool sets_append_time, struct in_flight **out)
+{
+    const struct bytes *tied = p->extension != NULL ? p->extension->tied_entry(p->extension_state) : NULL;
+    int status;
+    if (tied != NULL && ((status = raft_group_check_proposal(p->group, batch->size)) != 0 ||
+                         (status = propose_state(p, tied->data, tied->size)) != 0))
+        return status;
+    status = start_in_flight(p, batch, header, sets_append_time, out);
+    ASSERT(status == 0 || tied == NULL); /* The entry would otherwise apply to another batch. */
+    return status;
+}
+
 static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
                    const struct batch_header *header)
 {
@@ -362,7 +391,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
                                 req->only_deletes ? BATCH_DELETES : BATCH_ADDS, batch->size, req->message,
                                 sizeof req->message);
     if (status == 0)
-        status = start_in_flight(p, batch, header, gets_append_time(p, req, header), &f);
+        status = start_admitted(p, batch, header, gets_append_time(p, req, header), &f);
     if (status != 0)
         return status;
     histogram_record(&p->broker->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
@@ -372,24 +401,12 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
 
 /* ---- proposals of the extension ---- */
 
-static void on_state_done(struct proposal *proposal, int status)
-{
-    (void)status; /* A proposal fails only with its leader's term, which the extension tracks itself. */
-    free(proposal);
-}
-
 int partition_propose_state(struct partition *p, const void *entry, size_t size)
 {
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
     int status = removals_propose(p); /* The entry may depend on them. */
-    if (status != 0)
-        return status;
-    struct proposal *proposal = memory_zalloc(sizeof *proposal);
-    status = raft_group_propose_state(p->group, proposal, entry, size, on_state_done);
-    if (status != 0)
-        free(proposal);
-    return status;
+    return status != 0 ? status : propose_state(p, entry, size);
 }
 
 /* Returns false if the disks are too full for a tied batch. A few pass at any level, because one message that

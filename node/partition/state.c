@@ -3,6 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/env/sabotage.h"
+#include "node/partition/producers/producer_snapshot.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -82,6 +83,19 @@ static void encoder_close(struct encoder *e)
     free(e->batch_pointers);
 }
 
+void producer_snapshot_pack(const struct producer_table *t, Flotilla__PartitionState state, struct bytes *out)
+{
+    struct encoder e;
+    encoder_init(&e, t != NULL ? producer_table_count(t) : 0);
+    if (t != NULL)
+        producer_table_each(t, encode_producer, &e);
+    state.producers = e.producer_pointers;
+    state.n_producers = e.producer_count;
+    size_t size = flotilla__partition_state__get_packed_size(&state);
+    flotilla__partition_state__pack(&state, bytes_extend(out, size));
+    encoder_close(&e);
+}
+
 void partition_state_encode(const struct partition *p, struct bytes *out)
 {
     struct encoder e;
@@ -129,7 +143,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     encoder_close(&e);
 }
 
-static int decode_producer(struct producer_table *t, const Flotilla__ProducerRecord *record, uint64_t now_ns)
+int producer_snapshot_load(struct producer_table *t, const Flotilla__ProducerRecord *record, uint64_t now_ns)
 {
     if (record->n_batches > PRODUCER_BATCHES || record->producer_epoch > INT16_MAX ||
         record->producer_epoch < 0)
@@ -177,8 +191,8 @@ static int decode_producers(struct partition *p, const Flotilla__PartitionState 
     producer_table_reset(p->keys, -1);
     int status = 0;
     for (size_t i = 0; i < state->n_producers && status == 0; i++)
-        status = decode_producer(producers_table_of(p, state->producers[i]->producer_id), state->producers[i],
-                                 env_now_ns(p->broker->env));
+        status = producer_snapshot_load(producers_table_of(p, state->producers[i]->producer_id),
+                                        state->producers[i], env_now_ns(p->broker->env));
     return status;
 }
 

@@ -1,7 +1,10 @@
 #include "node/queue/engine.h"
 #include "node/base/assert.h"
+#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
 #include "node/partition/transactions/transactions.h"
+#include "node/queue/dedup/dedup.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/log/time_search.h"
@@ -9,6 +12,7 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 /* A router's append, from its arrival to the log's callback. */
@@ -20,6 +24,7 @@ struct append {
     uint64_t number;
     struct screening screening;
     int64_t producer_id;       /* That of the screened batch. */
+    int64_t dedup_window_ms;   /* 0 unless the ids of the batch are checked. */
     struct topic_append topic; /* Zeroed in a private log. */
     struct stream_call confirmation;
     char transactional_id[];
@@ -41,13 +46,14 @@ struct queue_engine {
     uint64_t tied_index; /* The index of that entry. */
     bool is_corrupt;     /* A tied entry was invalid. The next state entry reports it. */
     struct env_task index_task;
+    struct recent_ids ids;
 
     bool leads;
     uint64_t term;
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
     struct list appends, preparations;
-    struct append *screened; /* An append that has passed screening, whose batch is proposed next. */
-    struct topic_screen topic_screen;
+    struct append *screened;      /* An append that has passed screening, whose batch is proposed next. */
+    struct dedup *dedup;          /* NULL unless it leads. */
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
 };
 
@@ -165,10 +171,13 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
 {
     struct queue_engine *e = data;
     struct state_entry entry;
-    if (e->is_corrupt || state_entry_decode(bytes, size, &entry) != 0)
+    bool has_ids = recent_ids_is_entry(bytes, size);
+    if (e->is_corrupt || (!has_ids && state_entry_decode(bytes, size, &entry) != 0))
         return ERR_CORRUPT;
     e->applied_index = index;
     discard_tied(e);
+    if (has_ids)
+        return recent_ids_apply_entry(&e->ids, index, bytes, size);
     if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
         return execute_entry(e, &entry);
     bytes_append(&e->tied, bytes, size);
@@ -182,6 +191,9 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
 {
     struct queue_engine *e = data;
     e->applied_index = index;
+    recent_ids_apply_batch(&e->ids, index, header, batch->data);
+    if (e->dedup != NULL)
+        dedup_applied(e->dedup, batch_next_offset(header));
     if (e->replica.index != NULL)
         side_index_apply(e->replica.index, header, batch);
     if (e->tied.size > 0) {
@@ -198,16 +210,19 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct queue_engine *e = data;
-    struct bytes table = {0}, mover = {0};
+    struct bytes table = {0}, mover = {0}, ids = {0};
     queue_table_snapshot(&e->replica.committed, &table);
     if (e->replica.mover != NULL)
         mover_snapshot(e->replica.mover, &mover);
-    if (table.size + mover.size + e->tied.size > 0)
+    recent_ids_snapshot(&e->ids, &ids);
+    if (table.size + mover.size + e->tied.size + ids.size > 0)
         engine_snapshot_encode(&(struct engine_snapshot){table.data, mover.data, e->tied.data, table.size,
-                                                         mover.size, e->tied.size, e->tied_index},
+                                                         mover.size, e->tied.size, e->tied_index, ids.data,
+                                                         ids.size},
                                out);
     bytes_close(&table);
     bytes_close(&mover);
+    bytes_close(&ids);
 }
 
 static int on_restore(void *data, const void *state, size_t size)
@@ -217,6 +232,7 @@ static int on_restore(void *data, const void *state, size_t size)
     queue_table_clear(&r->committed);
     destroy_index(r);
     discard_tied(e);
+    recent_ids_clear(&e->ids);
     e->applied_index = 0;
     e->is_corrupt = false;
     if (size == 0)
@@ -224,7 +240,8 @@ static int on_restore(void *data, const void *state, size_t size)
 
     struct engine_snapshot s;
     if (engine_snapshot_decode(state, size, &s) != 0 ||
-        queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL) != 0)
+        queue_table_apply(&r->committed, s.table, s.table_size, NULL, NULL) != 0 ||
+        recent_ids_restore(&e->ids, s.ids, s.ids_size) != 0)
         return ERR_CORRUPT;
     bytes_append(&e->tied, s.tied, s.tied_size);
     e->tied_index = s.tied_index;
@@ -242,7 +259,6 @@ uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
         int64_t offset = env_sabotaged(r->log->env, SABOTAGE_OPEN_RANGE_TRIMMED)
                              ? queue_state_backlog_offset(q)
                              : queue_state_next_needed(q, 0);
-        offset = q->keep_from < offset ? q->keep_from : offset;
         if ((q->flags & (QUEUE_HOLDS_LOG | QUEUE_UNSUBSCRIBED)) == QUEUE_HOLDS_LOG && offset < *held) {
             *held = offset;
             id = q->id;
@@ -265,7 +281,7 @@ static bool on_is_held(void *data, int64_t first, int64_t end)
     const struct queue_table *t = &((struct queue_engine *)data)->replica.committed;
     for (size_t i = 0; i < t->queues.count; i++) {
         const struct queue_state *q = t->queues.items[i];
-        if (end > q->keep_from || queue_state_next_needed(q, first) < end)
+        if (queue_state_next_needed(q, first) < end)
             return true;
     }
     return t->queues.count == 0;
@@ -306,7 +322,9 @@ static void start_leader(struct queue_engine *e)
 
 static void stop_leader(struct queue_engine *e)
 {
-    topic_screen_reset(&e->topic_screen);
+    if (e->dedup != NULL)
+        dedup_destroy(e->dedup);
+    e->dedup = NULL;
     if (e->leader == NULL)
         return;
     if (env_sabotaged(e->replica.log->env, SABOTAGE_PLAN_KEPT))
@@ -333,6 +351,23 @@ void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta 
         queue_engine_definitions_changed(e);
 }
 
+/* Implements dedup_window_fn. A leader whose metadata is behind may not know that the window has grown. */
+static int64_t current_dedup_window_ms(void *data)
+{
+    const struct queue_engine *e = data;
+    const struct queue_engine_host *host = e->replica.host;
+    const struct metadata *m = host->metadata(host->data);
+    if (!host->may_route(host->data) || metadata_needs_refresh(m) ||
+        metadata_archive(m)->role != ROLE_PRIMARY)
+        return INT64_MAX;
+    if (e->replica.log->is_private)
+        return e->leader != NULL && leader_has_queues(e->leader) ? leader_dedup_window_ms(e->leader)
+                                                                 : INT64_MAX;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, e->replica.log->id, &partition);
+    return topic != NULL ? topic->config.dedup_window_ms : INT64_MAX;
+}
+
 static void on_leading(void *data, bool leads, uint64_t term)
 {
     struct queue_engine *e = data;
@@ -340,6 +375,7 @@ static void on_leading(void *data, bool leads, uint64_t term)
     e->term = term;
     e->screened = NULL;
     if (leads) {
+        e->dedup = dedup_create(e->replica.log, &e->ids, current_dedup_window_ms, e);
         e->replica.proposed_end = e->replica.undecided_end =
             e->replica.log->ops->stable_offset(e->replica.log);
         /* A follower's start offset is too high until it has applied the entries of the remote log. */
@@ -431,12 +467,14 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
         a->req.adds_partition = true;
     }
     if (!e->replica.log->is_private) {
-        a->topic =
-            (struct topic_append){.dedup_window_ms = request->dedup_window_ms, .batch = slice_ref(*batch)};
+        a->topic.batch = slice_ref(*batch);
         bytes_append(&a->topic.screen.conditions, request->conditions.data, request->conditions.len);
         a->req.screen = &a->topic.screen;
         a->req.chain_owner = (struct chain_owner){request->name_check, request->ticket};
     }
+    /* Either node's metadata may be the newer one. */
+    a->dedup_window_ms =
+        max_i64(request->dedup_window_ms, e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0);
     a->req.data = e;
     a->engine = e;
     a->from = *from;
@@ -445,12 +483,25 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
     e->replica.log->ops->append(e->replica.log, &a->req, batch, on_appended);
 }
 
-static int admit_to_topic(struct queue_engine *e, struct append *a, const struct batch_header *header)
+/* The other rules apply when the router has removed the duplicates. The original of a duplicate could
+ * otherwise be rejected in the same result, and the records to dead-letter could not be stored. */
+static int screen_append(struct queue_engine *e, struct append *a, const struct batch_header *header,
+                         const struct slice *batch)
 {
-    const struct queue_replica *r = &e->replica;
-    int64_t high_watermark = r->log->ops->high_watermark(r->log);
-    a->topic.offset = r->proposed_end > high_watermark ? r->proposed_end : high_watermark;
-    return topic_screen_admit(&e->topic_screen, r->log, &a->topic, header, &a->screening);
+    const struct queue_log *log = e->replica.log;
+    bool has_conditions = a->topic.screen.conditions.size > 0 || a->topic.screen.is_done;
+    if (a->dedup_window_ms > 0) {
+        int status = dedup_admit(e->dedup, a->dedup_window_ms, log->is_private ? batch : &a->topic.batch,
+                                 &a->screening);
+        if (status == ERR_QUEUE_FULL && has_conditions)
+            screening_defer_repeated_ids(&a->screening);
+        if (status != 0)
+            return status;
+    }
+    if (!has_conditions)
+        return e->leader != NULL ? leader_admit(e->leader, header, batch, &a->screening) : 0;
+    a->topic.offset = max_i64(e->replica.proposed_end, log->ops->high_watermark(log));
+    return screening_check_conditions(&a->screening, &a->topic);
 }
 
 static int on_admit(void *data, struct produce_req *req, const struct batch_header *header,
@@ -463,14 +514,16 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
     struct append *a = container_of(req, struct append, req);
     screening_clear(&a->screening);
     a->producer_id = header->producer_id;
-    int status = 0;
-    if (a->topic.dedup_window_ms > 0 || a->topic.screen.conditions.size > 0 || a->topic.screen.is_done)
-        status = admit_to_topic(e, a, header);
-    else if (e->leader != NULL)
-        status = leader_admit(e->leader, header, batch, &a->screening);
+    int status = screen_append(e, a, header, batch);
     if (status == 0)
         e->screened = a;
     return status;
+}
+
+static const struct bytes *on_tied_entry(void *data)
+{
+    const struct queue_engine *e = data;
+    return e->screened != NULL && e->screened->dedup_window_ms > 0 ? dedup_entry(e->dedup) : NULL;
 }
 
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
@@ -484,10 +537,10 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     r->proposed_end = batch_next_offset(header);
     /* If the screened append was rejected afterwards, this can be a tied batch or a marker. */
     const struct append *a = e->screened;
-    if (a != NULL && header->producer_id >= 0 && !batch_is_transactional(header))
-        topic_screen_proposed(&e->topic_screen, &a->topic, header);
-    bool has_verdicts = a != NULL && header->producer_id == a->producer_id && !batch_is_control(header) &&
-                        a->screening.verdicts.size == (size_t)header->record_count;
+    bool is_screened = a != NULL && header->producer_id == a->producer_id && !batch_is_marker(header);
+    if (is_screened && a->dedup_window_ms > 0)
+        dedup_proposed(e->dedup, header->base_offset);
+    bool has_verdicts = is_screened && a->screening.verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
         leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);
     e->screened = NULL;
@@ -529,6 +582,7 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,
@@ -541,6 +595,7 @@ struct queue_engine *queue_engine_create(struct queue_log *log, const struct que
     struct queue_engine *e = memory_zalloc(sizeof(*e));
     e->replica.log = log;
     e->replica.host = host;
+    e->ids.stored.env = log->env;
     list_init(&e->appends);
     list_init(&e->preparations);
     log->listener = &listener;
@@ -568,6 +623,7 @@ void queue_engine_destroy(struct queue_engine *e)
         mover_destroy(r->mover);
     queue_table_clear(&r->committed);
     queue_table_clear(&e->kept_plan);
+    recent_ids_clear(&e->ids);
     bytes_close(&e->tied);
     free(e);
 }

@@ -334,6 +334,7 @@ static void append_marker(struct part *p, const struct open_transaction *t)
             marker.decision = commits[i].decision;
         }
     }
+    replay_decide_ids(&p->replay, t->producer_id, marker.commits);
     marker_encode(&batch, &marker);
     batch_stamp(batch.data, log_end_offset(p->log), (int32_t)log_last_term(p->log));
     append_one(p, batch_entry(log_last_index(p->log) + 1, log_last_term(p->log), LOG_DATA, &batch));

@@ -1,5 +1,6 @@
 #include "node/archive/copy/replay.h"
 #include "node/partition/producers/chain.h"
+#include "node/partition/producers/producer_snapshot.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/error.h"
 #include "proto/marker.h"
@@ -12,9 +13,20 @@ void replay_close(struct replay *r)
     sorted_set_clear(&r->transactions, free);
     id_table_clear(&r->ids);
     queue_table_clear(&r->queues);
+    recent_ids_clear(&r->recent_ids);
     bytes_close(&r->tied);
     removal_state_clear(&r->removals);
     remote_log_close(&r->remote);
+    if (r->chains != NULL)
+        producer_table_destroy(r->chains);
+    r->chains = NULL;
+}
+
+static struct producer_table *chains_of(struct replay *r)
+{
+    if (r->chains == NULL)
+        r->chains = producer_table_create(0, &r->chain_count);
+    return r->chains;
 }
 
 /* ---- transactions ---- */
@@ -67,11 +79,19 @@ static int apply_state(struct replay *r, const struct batch_control *control)
 static int restore_queues(struct replay *r, ProtobufCBinaryData state)
 {
     struct engine_snapshot s;
-    if (engine_snapshot_decode(state.data, state.len, &s) != 0)
+    if (engine_snapshot_decode(state.data, state.len, &s) != 0 ||
+        recent_ids_restore(&r->recent_ids, s.ids, s.ids_size) != 0)
         return ERR_CORRUPT;
+    if (r->queue_id == 0)
+        return 0;
     bytes_append(&r->tied, s.tied, s.tied_size);
     r->tied_index = s.tied_index;
     return queue_table_apply(&r->queues, s.table, s.table_size, NULL, NULL);
+}
+
+void replay_decide_ids(struct replay *r, int64_t producer_id, bool commits)
+{
+    recent_ids_decide(&r->recent_ids, producer_id, commits);
 }
 
 void replay_commit_prepared(struct replay *r, int64_t producer_id)
@@ -107,7 +127,7 @@ static void release(struct range *r)
 
 static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes *out)
 {
-    struct bytes archived = {0}, table = {0};
+    struct bytes archived = {0};
     struct reader in;
     struct operation op;
     queue_table_snapshot(&r->queues, &archived);
@@ -120,17 +140,29 @@ static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes
             op.flags = (op.flags & (QUEUE_HOLDS_LOG | QUEUE_HAS_MARKERS)) | QUEUE_RESTORED;
         if (op.type == OPERATION_PUT)
             release(&op.range);
-        operation_encode(&op, &table);
+        operation_encode(&op, out);
     }
     const struct queue_state *q = queue_table_find(&r->queues, r->queue_id);
     if (q != NULL) { /* The totals of the copy begin with its unsettled messages. */
         int64_t settled = q->passed - (int64_t)(q->deferred + q->open.messages - q->skipped.messages);
         op = (struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_IGNORED, max_i64(settled, 0)}};
-        operation_encode(&op, &table);
+        operation_encode(&op, out);
     }
-    engine_snapshot_encode(&(struct engine_snapshot){.table = table.data, .table_size = table.size}, out);
-    bytes_close(&table);
     bytes_close(&archived);
+}
+
+static void encode_engine(const struct replay *r, uint64_t queue_id, struct bytes *out)
+{
+    struct bytes table = {0}, ids = {0};
+    if (queue_table_find(&r->queues, r->queue_id) != NULL)
+        encode_queue(r, queue_id, &table);
+    recent_ids_snapshot(&r->recent_ids, &ids);
+    const struct engine_snapshot s = {
+        .table = table.data, .table_size = table.size, .ids = ids.data, .ids_size = ids.size};
+    if (table.size + ids.size > 0)
+        engine_snapshot_encode(&s, out);
+    bytes_close(&ids);
+    bytes_close(&table);
 }
 
 /* ---- snapshots and entries ---- */
@@ -140,13 +172,15 @@ static int restore_state(struct replay *r, const Flotilla__PartitionState *state
     r->start_offset = state->log_start_offset;
     for (size_t i = 0; i < state->n_producers; i++) {
         const Flotilla__ProducerRecord *p = state->producers[i];
+        if (producer_is_chained(p->producer_id) && producer_snapshot_load(chains_of(r), p, 0) != 0)
+            return ERR_CORRUPT;
         if (p->transactions != NULL && p->transactions->first_offset >= 0)
             open_transaction(r, (struct open_transaction){p->producer_id, (int16_t)p->producer_epoch,
                                                           p->transactions->first_offset});
     }
     if (r->is_coordinator)
         return id_table_restore(&r->ids, state->application.data, state->application.len, 0);
-    if (r->queue_id != 0 && state->queues.len > 0 && restore_queues(r, state->queues) != 0)
+    if (state->queues.len > 0 && restore_queues(r, state->queues) != 0)
         return ERR_CORRUPT;
     if (removal_state_decode(&r->removals, state->removals.data, state->removals.len) != 0)
         return ERR_CORRUPT;
@@ -189,9 +223,16 @@ static int apply_command(struct replay *r, const struct slice *batch)
     if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
         return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL,
                                    NULL);
-    bool is_for_queues =
-        control.type == BATCH_CONTROL_STATE && !chain_is_entry(control.payload, control.payload_size);
-    return is_for_queues && r->queue_id != 0 ? apply_state(r, &control) : 0;
+    if (control.type == BATCH_CONTROL_STATE && recent_ids_is_entry(control.payload, control.payload_size))
+        return recent_ids_apply_entry(&r->recent_ids, control.index, control.payload, control.payload_size);
+    if (control.type == BATCH_CONTROL_EXPIRE_PRODUCERS)
+        (void)producer_table_expire(chains_of(r), control.offset);
+    if (control.type == BATCH_CONTROL_STATE && chain_is_entry(control.payload, control.payload_size)) {
+        producer_table_apply_chain_entry(chains_of(r), control.payload, control.payload_size,
+                                         control.next_offset, 0);
+        return 0;
+    }
+    return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
 }
 
 static int apply_entry(struct replay *r, const struct log_entry *entry)
@@ -202,12 +243,15 @@ static int apply_entry(struct replay *r, const struct log_entry *entry)
     if (batch_is_control(&h))
         return apply_command(r, &entry->bytes);
     r->has_had_markers |= batch_is_marker(&h);
+    recent_ids_apply_batch(&r->recent_ids, entry->index, &h, entry->bytes.data);
     if (batch_is_marker(&h))
         free(sorted_set_remove(&r->transactions, &h.producer_id, compare_producer));
     else if (r->is_coordinator)
         return apply_to_coordinator(r, &entry->bytes);
     else if (batch_is_transactional(&h))
         open_transaction(r, (struct open_transaction){h.producer_id, h.producer_epoch, h.base_offset});
+    else if (producer_is_chained(h.producer_id))
+        producer_table_apply(chains_of(r), &h, 0);
     size_t tied_size = r->tied.size;
     r->tied.size = 0;
     return tied_size > 0 && entry->index == r->tied_index + 1 ? execute_state(r, r->tied.data, tied_size) : 0;
@@ -239,8 +283,7 @@ void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint
     struct bytes queues = {0}, removals = {0}, remote = {0};
     removal_state_encode(&r->removals, &removals);
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
-    if (queue_table_find(&r->queues, r->queue_id) != NULL)
-        encode_queue(r, queue_id, &queues);
+    encode_engine(r, queue_id, &queues);
     state.log_start_offset = start_of_copy(r, local_start_offset);
     remote_log_encode(&r->remote, &remote);
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
@@ -252,8 +295,7 @@ void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint
     state.compaction =
         compaction_encode(&(struct compaction){.target_offset = r->compaction.target_offset}, &compaction);
     state.queues = (ProtobufCBinaryData){queues.size, queues.data};
-    size_t size = flotilla__partition_state__get_packed_size(&state);
-    flotilla__partition_state__pack(&state, bytes_extend(out, size));
+    producer_snapshot_pack(r->chains, state, out);
     bytes_close(&remote);
     bytes_close(&removals);
     bytes_close(&queues);

@@ -5,6 +5,7 @@
 
 #include "node/partition/cleaner/compaction.h"
 #include "node/partition/removal/removal_state.h"
+#include "node/queue/dedup/recent_ids.h"
 #include "node/queue/table/table.h"
 #include "node/remote/remote_log.h"
 #include "node/storage/log/log.h"
@@ -34,6 +35,9 @@ struct replay {
     struct compaction compaction;
     struct removal_state removals;
     struct queue_table queues;
+    struct recent_ids recent_ids;
+    struct producer_table *chains; /* The chained producers, or NULL. */
+    size_t chain_count;
     struct bytes tied;
     uint64_t tied_index;
 };
@@ -46,10 +50,13 @@ int replay_entries(struct replay *r, const struct log_entry *entries, unsigned c
 
 /* Settles the wanted queue's leases whose acknowledgements the producer has prepared. */
 void replay_commit_prepared(struct replay *r, int64_t producer_id);
+/* Keeps or drops the message ids of the producer's open transaction. */
+void replay_decide_ids(struct replay *r, int64_t producer_id, bool commits);
 
-/* Appends the packed PartitionState of a copy. It has no producers, and no queue other than the wanted one,
- * whose id becomes `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is
- * that of the archived leader's log. */
+/* Appends the packed PartitionState of a copy. It keeps the message ids and the chained producers, which
+ * detect duplicates. It has no other producers, and no queue other than the wanted one, whose id becomes
+ * `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is that of the
+ * archived leader's log. */
 void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
                         struct bytes *out);
 

@@ -48,9 +48,8 @@ bool reclaim_is_wanted(const struct partition *p)
 
 static int64_t below_offset(const struct partition *p)
 {
-    return min_i64(
-        removals_reclaim_limit(p),
-        log_rewritable_offset(raft_group_log(p->group), raft_group_durable_snapshot_index(p->group)));
+    return min_i64(p->high_watermark, log_rewritable_offset(raft_group_log(p->group),
+                                                            raft_group_durable_snapshot_index(p->group)));
 }
 
 /* The snapshot must have the removals. A backup could otherwise lack both a record and its removal. */

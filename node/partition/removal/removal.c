@@ -324,22 +324,12 @@ int removals_admit(struct partition *p, struct produce_req *req)
 
 /* ---- freeing the disk ---- */
 
-/* A new leader reads the ids of the window of duplicate detection from the log. */
-int64_t removals_reclaim_limit(const struct partition *p)
-{
-    if (p->config.dedup_window_ms == 0)
-        return p->high_watermark;
-    int64_t oldest_ms = max_i64(0, partition_time_ms(p) - p->config.dedup_window_ms);
-    return max_i64(p->removals.state.erased_end,
-                   log_retention_offset(raft_group_log(p->group), -1, oldest_ms, p->high_watermark));
-}
-
 /* The start lags by one check, so that it does not overtake a consumer that is merely a moment behind. */
 int64_t removals_wanted_start(struct partition *p)
 {
     if (p->removals.state.removed.runs == 0)
         return 0;
-    int64_t offset = min_i64(p->removals.checked_first_offset, removals_reclaim_limit(p));
+    int64_t offset = min_i64(p->removals.checked_first_offset, p->high_watermark);
     p->removals.checked_first_offset = partition_first_offset(p);
     return log_bytes_below(raft_group_log(p->group), offset, true) > 0 ? offset : 0;
 }

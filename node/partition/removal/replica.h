@@ -56,8 +56,6 @@ void removals_apply_reclaim(struct partition *p, int64_t offset);
 int removals_propose(struct partition *p);
 /* Returns 0 if the leader may propose a client's batch. */
 int removals_admit(struct partition *p, struct produce_req *req);
-/* Returns the offset below which removed records may leave the disk. */
-int64_t removals_reclaim_limit(const struct partition *p);
 /* Returns the log start offset that frees the removed start of the log, or 0. Call it once per retention
  * check. */
 int64_t removals_wanted_start(struct partition *p);

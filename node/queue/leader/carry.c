@@ -59,12 +59,11 @@ static bool skip_gap(struct served_queue *q, int64_t end)
     return c->offset < end;
 }
 
-/* Returns the end of the prefix that neither a cursor nor the detection of duplicates needs. */
+/* Returns the end of the prefix that no cursor needs. */
 static int64_t prefix_end(const struct served_queue *q)
 {
     const struct queue_log *log = q->leader->log;
-    return min_i64(min_i64(queue_state_lowest_cursor(q->state), q->state->keep_from),
-                   log->ops->stable_offset(log));
+    return min_i64(queue_state_lowest_cursor(q->state), log->ops->stable_offset(log));
 }
 
 /* Returns true if a wait is long enough for a carry. A copy starts behind the backlog, and a cursor should

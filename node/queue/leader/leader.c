@@ -530,6 +530,12 @@ void leader_each_stats(struct leader *l,
     }
 }
 
+int64_t leader_dedup_window_ms(const struct leader *l)
+{
+    const struct served_queue *q = private_queue(l);
+    return q != NULL && q->settings.dedup_window_ms != QUEUE_NO_LIMIT ? q->settings.dedup_window_ms : 0;
+}
+
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,
                  struct screening *screening)
 {

@@ -89,6 +89,8 @@ void leader_each_stats(struct leader *l,
                        void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                        void *data);
 
+/* Returns the `dedup-window` of the queue that owns the log, or 0. */
+int64_t leader_dedup_window_ms(const struct leader *l);
 /* Decides about each record of a publish. Leaves `screening` empty if it accepts all. Returns 0,
  * ERR_QUEUE_FULL or ERR_QUEUE_LOADING, as QueueAppend in queue_peer.proto describes. */
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,

@@ -4,14 +4,11 @@
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/totals.h"
-#include "node/queue/records/recent_ids.h"
 #include "proto/util/memory.h"
-#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
     COUNTED_RUNS_MAX = 256 * 1024,
-    KEEP_INTERVAL_MS = 1000, /* Time between two moves of the start of the window of duplicate detection. */
     REJECTED_DEAD_LETTERS_MAX = 4096, /* Per batch. The operations for them must fit into one state entry. */
 };
 
@@ -35,8 +32,6 @@ struct limits {
     /* In a log with removals: the offsets of the counted records, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
-    struct recent_ids *ids;
-    uint64_t next_keep_ns;
 };
 
 struct limits *limits_create(void)
@@ -46,8 +41,6 @@ struct limits *limits_create(void)
 
 void limits_destroy(struct limits *limits)
 {
-    if (limits->ids != NULL)
-        recent_ids_destroy(limits->ids);
     offset_set_clear(&limits->counted);
     bytes_close(&limits->unstable);
     free(limits);
@@ -56,11 +49,6 @@ void limits_destroy(struct limits *limits)
 bool limits_are_set(const struct served_queue *q)
 {
     return q->settings.max_length != QUEUE_NO_LIMIT || q->settings.max_bytes != QUEUE_NO_LIMIT;
-}
-
-static void on_ids_loaded(void *leader)
-{
-    leader_wake(leader);
 }
 
 static void reserve(struct limits *limits, struct unstable_batch batch)
@@ -100,25 +88,11 @@ void limits_configure(struct served_queue *q)
 {
     struct limits *limits = q->limits;
     struct queue_log *log = q->leader->log;
-    int64_t window_ms = q->settings.dedup_window_ms;
     limits_recount(q);
     /* The sizes of the records that this leader has not screened are unknown, so only their offsets count. */
     int64_t end = leader_log_end(q->leader);
     if (log->is_private && limits->unstable.size == 0 && end > served_queue_end(q))
         reserve(limits, (struct unstable_batch){end, {end - served_queue_end(q), 0}});
-    if (window_ms == QUEUE_NO_LIMIT) {
-        if (limits->ids != NULL)
-            recent_ids_destroy(limits->ids);
-        limits->ids = NULL;
-        if (q->state->keep_from != INT64_MAX)
-            PLAN(q, OPERATION_KEEP, .offset = INT64_MAX);
-    } else if (limits->ids != NULL) {
-        recent_ids_set_window(limits->ids, window_ms);
-    } else {
-        limits->ids = recent_ids_create(log, window_ms, on_ids_loaded, q->leader);
-        if (q->state->keep_from == INT64_MAX)
-            PLAN(q, OPERATION_KEEP, .offset = log->ops->start_offset(log));
-    }
 }
 
 /* ---- counting ---- */
@@ -308,24 +282,8 @@ static void drop_head(struct served_queue *q)
     }
 }
 
-static void move_dedup_window(struct served_queue *q)
-{
-    struct limits *limits = q->limits;
-    uint64_t now_ns = env_now_ns(q->leader->log->env);
-    if (q->state->keep_from < served_queue_end(q) && now_ns >= limits->next_keep_ns) {
-        limits->next_keep_ns = now_ns + KEEP_INTERVAL_MS * NS_PER_MS;
-        int64_t offset = min_i64(recent_ids_first_offset(limits->ids), served_queue_end(q));
-        if (offset > q->state->keep_from && q->leader->clock_trusted && q->leader->is_active)
-            PLAN(q, OPERATION_KEEP, .offset = offset);
-    }
-    if (q->state->keep_from < served_queue_end(q))
-        leader_wake_in(q->leader, limits->next_keep_ns - now_ns);
-}
-
 void limits_enforce(struct served_queue *q)
 {
-    if (q->limits->ids != NULL)
-        move_dedup_window(q);
     if (!limits_are_set(q))
         return;
     unsigned reads = q->reads_left;
@@ -428,17 +386,10 @@ static bool can_dead_letter(const struct served_queue *q, int64_t count)
 int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
                  struct screening *screening)
 {
-    if (q->limits->ids == NULL && !screens_length(q))
+    if (!screens_length(q))
         return 0;
     if (batch_codec_of(header) != BATCH_NONE)
         return ERR_INVALID_ARGUMENT;
-    /* The length is screened when the router has removed the duplicates. The original of a duplicate could
-     * otherwise be rejected in the same result, and the records to dead-letter could not be stored. */
-    struct recent_ids *ids = q->limits->ids;
-    int duplicates = ids != NULL ? screening_find_duplicates(screening, ids, header, batch) : 0;
-    if (duplicates != 0 || !screens_length(q))
-        return duplicates > 0 ? ERR_QUEUE_FULL : duplicates;
-
     size_t size = (size_t)header->record_count;
     unsigned char *each =
         memset(bytes_extend(&screening->verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
@@ -460,8 +411,6 @@ void limits_batch_proposed(struct served_queue *q, const struct batch_header *he
 {
     struct limits *limits = q->limits;
     bool is_stable = served_queue_end(q) >= batch_next_offset(header);
-    if (limits->ids != NULL)
-        (is_stable ? recent_ids_add : recent_ids_add_unstable)(limits->ids, header, batch);
     /* The next batch can be admitted before the next pass, so this one is counted here. */
     if (!screens_length(q) || (is_stable && limits->counted_end != header->base_offset))
         return;

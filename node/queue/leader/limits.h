@@ -1,4 +1,4 @@
-/* The settings that keep messages out of a queue: `max-length`, `max-bytes`, `overflow` and `dedup-window`.
+/* The settings that keep messages out of a queue: `max-length`, `max-bytes` and `overflow`.
  *
  * A length limit applies to the ready messages. The table counts those in open ranges. The leader counts
  * those of the backlog itself, by reading each record once, because only the record shows its size, whether
@@ -14,8 +14,7 @@ void limits_configure(struct served_queue *q);
 /* Returns true if the queue has a length limit. */
 bool limits_are_set(const struct served_queue *q);
 
-/* Counts new records, drops the head if the queue is too long, and moves the window of duplicate detection.
- */
+/* Counts new records, and drops the head if the queue is too long. */
 void limits_enforce(struct served_queue *q);
 /* Counts new records if the queue has `count-backlog`. */
 void limits_count(struct served_queue *q);

@@ -24,7 +24,6 @@ struct filter;
 struct holders;
 struct latest;
 struct limits;
-struct recent_ids;
 struct searches;
 
 /* The facts about a message at the head that the leader needs without its record. */

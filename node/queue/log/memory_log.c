@@ -386,6 +386,9 @@ static int append_new(struct memory_log *m, struct produce_req *req, const struc
                                sizeof req->message);
     if (status != 0)
         return status;
+    const struct bytes *tied = m->log.listener->tied_entry(m->log.listener_data);
+    if (tied != NULL)
+        entry_propose(m, tied->data, tied->size);
     struct batch_header stored = propose_batch(m, batch);
     traffic_add(&m->options.budget->appended, (uint64_t)header->record_count, batch->size);
     req->base_offset = stored.base_offset;

@@ -496,6 +496,12 @@ static int on_admit(void *state, struct produce_req *req, const struct batch_hea
     return l->log.listener->admit(l->log.listener_data, req, header, batch);
 }
 
+static const struct bytes *on_tied_entry(void *state)
+{
+    struct partition_log *l = state;
+    return l->log.listener->tied_entry(l->log.listener_data);
+}
+
 static int on_before_marker(void *state, const struct marker *marker)
 {
     struct partition_log *l = state;
@@ -593,6 +599,7 @@ static const struct partition_extension extension = {
     .held_offset = on_held_offset,
     .compacted = on_compacted,
     .admit = on_admit,
+    .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .proposed = on_proposed,
     .before_append = on_before_append,

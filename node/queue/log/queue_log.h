@@ -30,7 +30,7 @@ struct queue_log_listener {
                           const struct slice *batch);
     /* Returns 0, or ERR_CORRUPT, which stops the replica. */
     int (*state_applied)(void *data, uint64_t index, const void *entry, size_t size);
-    /* Appends the state as of the last applied entry. Appends nothing if the log has never had a queue. */
+    /* Appends the state as of the last applied entry. Appends nothing for the empty state. */
     void (*snapshot)(void *data, struct bytes *out);
     /* Replaces the state. A size of 0 selects the empty state. Returns 0 or ERR_CORRUPT. The log's accessors
      * may not reflect the snapshot yet. */
@@ -53,6 +53,9 @@ struct queue_log_listener {
      * here. Returns 0, or an error with which the request fails without consuming its sequence numbers. */
     int (*admit)(void *data, struct produce_req *req, const struct batch_header *header,
                  const struct slice *batch);
+    /* Returns NULL, or a state entry for the index before the batch that was just admitted. The log proposes
+     * both or neither. */
+    const struct bytes *(*tied_entry)(void *data);
     /* Works like `before_marker` of struct partition_extension, and may propose. */
     int (*before_marker)(void *data, const struct marker *marker);
     /* Reports a proposed batch of any origin. Its offsets are assigned. */

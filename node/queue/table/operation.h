@@ -19,7 +19,6 @@ enum operation_type {
     OPERATION_UNSKIP,   /* Removes that mark, because a cursor has passed the range. */
     OPERATION_COUNT,    /* Adds to a total. */
     OPERATION_PURGE,    /* Settles everything below an offset that is neither leased nor moving. */
-    OPERATION_KEEP,     /* Sets the start of the window for duplicate detection. */
     OPERATION_CARRY,    /* Voids the records below an offset, including `count` deferred ones. */
     OPERATION_OWNER,    /* Names the exclusive or the single active consumer. */
     OPERATION_SEEK,     /* Restarts the queue at an offset, without open messages. */
@@ -79,7 +78,7 @@ struct operation {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
         struct queue_marks marks;
-        int64_t offset;       /* PURGE, KEEP, SEEK, REWIND and UNASSIGN. */
+        int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT, SKIP and ASSIGN. */
     };

@@ -38,6 +38,7 @@ void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out)
     put_section(out, s->mover, s->mover_size);
     put_section(out, s->tied, s->tied_size);
     bytes_put_u64(out, s->tied_index);
+    bytes_append(out, s->ids, s->ids_size);
 }
 
 static const void *get_section(struct reader *r, size_t *size)
@@ -55,5 +56,7 @@ int engine_snapshot_decode(const void *data, size_t size, struct engine_snapshot
     s->mover = get_section(&r, &s->mover_size);
     s->tied = get_section(&r, &s->tied_size);
     s->tied_index = reader_u64(&r);
-    return r.failed || reader_left(&r) > 0 || format != SNAPSHOT_FORMAT ? ERR_CORRUPT : 0;
+    s->ids = r.at;
+    s->ids_size = reader_left(&r);
+    return r.failed || format != SNAPSHOT_FORMAT ? ERR_CORRUPT : 0;
 }

@@ -20,6 +20,8 @@ struct engine_snapshot {
     const void *table, *mover, *tied; /* `tied` is an entry that waits for its batch. */
     size_t table_size, mover_size, tied_size;
     uint64_t tied_index;
+    const void *ids; /* See recent_ids_snapshot. */
+    size_t ids_size;
 };
 
 void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out);

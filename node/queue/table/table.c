@@ -218,7 +218,6 @@ static int create(struct queue_table *t, const struct operation *op)
     q->id = op->queue_id;
     q->flags = QUEUE_HOLDS_LOG;
     q->floor = q->passed = op->create.offset;
-    q->keep_from = INT64_MAX;
     q->levels = (unsigned)op->create.levels;
     for (unsigned level = 0; level < q->levels; level++)
         q->next[level] = op->create.offset;
@@ -387,9 +386,6 @@ static int change(struct queue_state *q, const struct operation *op)
         q->totals[TOTAL_REPEATED] += (uint64_t)(q->passed - op->offset);
         q->next[0] = q->passed = op->offset;
         return 0;
-    case OPERATION_KEEP:
-        q->keep_from = op->offset;
-        return 0;
     case OPERATION_CARRY:
         return carry(q, op->carry.end, (uint64_t)op->carry.count);
     case OPERATION_OWNER:
@@ -448,7 +444,6 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
 #define ENCODE(type, ...) operation_encode(&(struct operation){type, q->id, __VA_ARGS__}, out)
     ENCODE(OPERATION_CREATE, .create = {q->levels, q->floor});
     ENCODE(OPERATION_FLAGS, .flags = q->flags);
-    ENCODE(OPERATION_KEEP, .offset = q->keep_from);
     for (unsigned level = 0; level < q->levels; level++)
         ENCODE(OPERATION_ADVANCE, .advance = {level, q->next[level], level == 0 ? q->passed - q->floor : 0});
     ENCODE(OPERATION_TIMER, .timer = {q->timer.due_ms, q->timer.offset, 0});

@@ -56,8 +56,7 @@ struct deferred_span {
 struct queue_state {
     uint64_t id;
     unsigned flags;
-    int64_t floor;     /* Records below it are void unless they are open. */
-    int64_t keep_from; /* The log is needed from here on to detect duplicates; INT64_MAX if it is not. */
+    int64_t floor; /* Records below it are void unless they are open. */
     /* The start offset plus the number of records that their own level's cursor has passed. With one level it
      * equals that cursor. */
     int64_t passed;

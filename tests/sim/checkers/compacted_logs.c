@@ -30,10 +30,16 @@ static bool is_ahead_of_horizon(const struct partition *p)
            partition_end_offset(p) > horizon_of(p);
 }
 
+/* The set of removed offsets drops those below the log start offset, which may be inside a segment. */
+static bool may_have_reclaimed(const struct partition *p)
+{
+    return (topic_config_is_indexed(&p->config) || p->config.retention_policy != TOPIC_RETAIN_LIMITS) &&
+           (partition_next_removed(p, REMOVALS_COMMITTED, 0) != INT64_MAX || partition_start_offset(p) > 0);
+}
+
 void compacted_range_add(struct compacted_range *range, const struct partition *p)
 {
-    if (p != NULL && topic_config_is_indexed(&p->config) &&
-        partition_next_removed(p, REMOVALS_COMMITTED, 0) != INT64_MAX) {
+    if (p != NULL && may_have_reclaimed(p)) {
         range->target_offset = INT64_MAX;
         range->stream = p;
         raise_to(&range->start_offset, partition_start_offset(p));

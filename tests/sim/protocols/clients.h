@@ -39,6 +39,13 @@ void key_value_clients_node_stopping(struct key_value_clients *c, const struct s
 /* Returns true if the bucket works again after the faults, and all its replicas hold what they must. */
 bool key_value_clients_are_settled(struct key_value_clients *c, char *why, size_t why_size);
 
+/* Repeat the ids of messages in two topics or queues, whose records are being removed. */
+struct workload;
+struct duplicate_clients *duplicate_clients_create(struct message_history *h,
+                                                   const struct workload *workload);
+bool duplicate_clients_step(struct duplicate_clients *c, bool has_started); /* True once both exist. */
+void duplicate_clients_node_stopping(struct duplicate_clients *c, const struct sim_node *n);
+
 /* Produce batches to the stream's topic and to one without dedup.window.ms, and consume the second. */
 struct pulsar_clients *pulsar_clients_create(struct message_history *h, struct env *env);
 void pulsar_clients_step(struct pulsar_clients *c);

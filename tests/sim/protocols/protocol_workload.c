@@ -12,6 +12,7 @@ struct protocol_workload {
     struct stomp_client *stomp;
     struct ordering_client *ordering;
     struct key_value_clients *key_value;
+    struct duplicate_clients *duplicates;
     struct http_clients *http;
     struct pulsar_clients *pulsar;
     bool has_started;
@@ -29,6 +30,7 @@ static void on_node_stopping(void *data, struct sim_node *n)
     struct protocol_workload *w = data;
     http_clients_node_stopping(w->http, n);
     key_value_clients_node_stopping(w->key_value, n);
+    duplicate_clients_node_stopping(w->duplicates, n);
     if (w->next_observer.stopping != NULL)
         w->next_observer.stopping(w->next_observer.data, n);
 }
@@ -51,6 +53,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->stomp = stomp_client_create(&w->history, env);
     w->ordering = ordering_client_create(&w->history, env, workload->replicas);
     w->key_value = key_value_clients_create(&w->history, env, workload->replicas);
+    w->duplicates = duplicate_clients_create(&w->history, workload);
     w->http = http_clients_create(&w->history);
     w->pulsar = pulsar_clients_create(&w->history, env);
     w->next_observer = cluster->observer;
@@ -64,6 +67,7 @@ bool protocol_workload_set_up(struct protocol_workload *w)
         return true;
     bool has_queues = amqp_clients_step(w->amqp, false);
     has_queues &= ordering_client_step(w->ordering, false);
+    has_queues &= duplicate_clients_step(w->duplicates, false);
     bool has_bucket = key_value_clients_step(w->key_value, false);
     w->has_started =
         nats_client_step(w->nats, false) && http_clients_step(w->http, false) && has_queues && has_bucket;
@@ -80,6 +84,7 @@ void protocol_workload_step(struct protocol_workload *w)
     stomp_client_step(w->stomp);
     ordering_client_step(w->ordering, true);
     key_value_clients_step(w->key_value, true);
+    duplicate_clients_step(w->duplicates, true);
     http_clients_step(w->http, true);
     pulsar_clients_step(w->pulsar);
 }

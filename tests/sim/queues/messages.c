@@ -191,14 +191,8 @@ static bool is_stored(struct tracked_message *m, const struct definition *d, boo
         return true;
     if (!is_duplicate || d->settings.dedup_window_ms == QUEUE_NO_LIMIT)
         return false;
-    /* A moved message also occupies its id. */
-    for (size_t at = 0; at < m->original->tallies.size; at += sizeof(struct tally)) {
-        const struct tally *t = (const struct tally *)(m->original->tallies.data + at);
-        if (t->store == d->id && t->value > 0 && t->kind != DEDUP_UNTIL_MS && t->kind != STORED_AT &&
-            t->kind != ID_STORED_AT)
-            return true;
-    }
-    return false;
+    return *tally(m->original, PUBLISHED, 0, d->id) > 0 ||
+           *tally(m->original, PUBLISHED, m->original->id, d->id) > 0;
 }
 
 void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int status, bool is_duplicate)

@@ -1,5 +1,6 @@
 /* Replays the committed entries of a queue log. */
 #include "tests/sim/queues/replay.h"
+#include "node/queue/dedup/recent_ids.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/marker.h"
 #include "proto/queue/death.h"
@@ -293,6 +294,8 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
         return;
     log->index = index;
     discard_tied(log);
+    if (recent_ids_is_entry(bytes, size))
+        return;
     if (state_entry_decode(bytes, size, &entry) != 0)
         VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": malformed state entry", log->name, index);
     else if (entry.is_tied)

@@ -204,6 +204,12 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
     return t->listener->admit(t->engine, req, header, batch);
 }
 
+static const struct bytes *on_tied_entry(void *data)
+{
+    const struct log_tap *t = data;
+    return t->listener->tied_entry(t->engine);
+}
+
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
 {
     const struct log_tap *t = data;
@@ -246,6 +252,7 @@ static const struct queue_log_listener listener = {
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
+    .tied_entry = on_tied_entry,
     .before_marker = on_before_marker,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,

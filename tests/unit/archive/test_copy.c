@@ -3,6 +3,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/partition/internal.h"
+#include "node/partition/producers/chain.h"
 #include "node/partition/removal/removal.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/admin/copy.h"
@@ -381,6 +382,69 @@ static void test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica(v
     publisher_destroy(publisher.publisher);
 }
 
+/* The queue's name begins with a q. */
+static bool is_duplicate(const char *name, const char *id)
+{
+    struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (const void *)id, strlen(id)};
+    test_publish_one(&publisher, (struct publication){.routing_key = name,
+                                                      .record = {.headers = &header, .header_count = 1},
+                                                      .topic.name = name[0] != 'q' ? name : NULL});
+    test_publisher_confirm(&publisher);
+    return publisher.is_duplicate[publisher.sent - 1];
+}
+
+static void on_produced(struct produce_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+/* Appends the first batch of a chained producer, as for Pulsar. */
+static int begin_chain(const char *topic, int64_t number)
+{
+    struct call_outcome outcome = {0};
+    struct produce_req req = {.data = &outcome, .chain_owner = {1, 1}};
+    struct batch_builder builder;
+    struct bytes bytes = {0};
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, BATCH_NO_TIMESTAMP, NULL, 0, "v", 1, NULL, 0);
+    batch_builder_finish(
+        &builder, &(struct batch_options){.producer_id = PRODUCER_ID_FIRST_CHAINED + (number << 16)}, &bytes);
+    batch_stamp(bytes.data, -1, -1);
+    struct slice batch = slice_copy(bytes.data, bytes.size);
+    partition_produce(leading_replica(topic, 0), &req, &batch, ACKS_ALL, on_produced);
+    int status = await_call(cluster, &outcome);
+    slice_unref(&batch);
+    bytes_close(&bytes);
+    batch_builder_close(&builder);
+    return status;
+}
+
+static void test_copy_detects_the_duplicates_of_removed_messages(void **state)
+{
+    (void)state;
+    RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'dedup.window.ms': '3600000'}}");
+    visitor_declare(&visitor, "q", "dedup-window=1h");
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    assert_false(is_duplicate("q", "a") || is_duplicate("t", "in the snapshot"));
+    assert_int_equal(begin_chain("t", 1), 0);
+    RUN("purgeQueue", "{'queue': 'q'}");
+    RUN("trimTopic", "{'topic': 't', 'to': 'end'}");
+    sim_run_for(cluster->sim, 2000 * MS);
+    assert_false(is_duplicate("t", "in an entry"));
+    assert_int_equal(begin_chain("t", 2), 0);
+    int64_t at_ms = await_moment();
+    assert_false(is_duplicate("t", "later"));
+
+    restore(NULL, "t", "t2", at_ms);
+    restore(VHOST_DEFAULT, "q", "q2", at_ms);
+    assert_true(is_duplicate("q2", "a"));
+    assert_true(is_duplicate("t2", "in the snapshot") && is_duplicate("t2", "in an entry"));
+    assert_false(is_duplicate("t2", "later"));
+    for (int64_t number = 1; number <= 3; number++)
+        assert_int_equal(begin_chain("t2", number), number < 3 ? ERR_CONFLICT : 0);
+    publisher_destroy(publisher.publisher);
+}
+
 static void test_attached_and_dead_letter_queues_are_restored(void **state)
 {
     (void)state;
@@ -607,6 +671,7 @@ int main(void)
         TEST(test_removed_records_stay_removed_and_the_others_stay),
         TEST(test_topic_with_reclaimed_segments_keeps_its_offsets),
         TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica),
+        TEST(test_copy_detects_the_duplicates_of_removed_messages),
         TEST(test_attached_and_dead_letter_queues_are_restored),
         TEST(test_queue_transaction_without_its_markers_is_restored_as_decided),
         TEST(test_job_resumes_after_power_failures),

@@ -91,6 +91,12 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
     return w->admit_status;
 }
 
+static const struct bytes *no_tied_entry(void *data)
+{
+    (void)data;
+    return NULL;
+}
+
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
 {
     struct world *w = data;
@@ -120,6 +126,7 @@ static const struct queue_log_listener listener = {
     .held_offset = on_held_offset,
     .leading = on_leading,
     .admit = on_admit,
+    .tied_entry = no_tied_entry,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,
 };

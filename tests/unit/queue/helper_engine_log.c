@@ -147,6 +147,9 @@ static void op_append(struct queue_log *log, struct produce_req *req, const stru
     if (req->status == 0)
         req->status = REPORT(r->leader, admit, req, &header, batch);
     req->base_offset = req->status == 0 ? r->end_offset : -1;
+    const struct bytes *tied = req->status == 0 ? REPORT(r->leader, tied_entry) : NULL;
+    if (tied != NULL)
+        push_entry(r, (struct rig_entry){.kind = RIG_STATE, .bytes = slice_copy(tied->data, tied->size)});
     if (req->status == 0)
         push_batch(r, batch, req);
     else

@@ -230,9 +230,10 @@ static void test_carry_neither_shortens_nor_renews_the_window_of_duplicates(void
     rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS));
     add_settled(r);
     rig_run(r, 50000);
-    assert_int_equal(r->start_offset, 0);
-    rig_run(r, CARRY_MS);
     assert_int_equal(r->start_offset, SETTLED + 1);
+    rig_publish(r, 1, MESSAGE(.id = "7"));
+    assert_int_equal(rig_await(r)->error, ERR_QUEUE_FULL);
+    rig_run(r, 10000);
     rig_publish(r, 1, MESSAGE(.id = "7"));
     assert_received(r, 1, "402");
     rig_stop(r);

@@ -180,30 +180,6 @@ static void test_reject_publish_dlx_dead_letters_the_rejected_records(void **sta
     rig_stop(r);
 }
 
-static void test_duplicate_id_is_rejected_within_the_window_also_by_a_successor(void **state)
-{
-    (void)state;
-    struct rig *r = rig_start("dedup-window=10s");
-    r->trims = true;
-    rig_consume(r, 1, 10);
-    rig_run(r, 5);
-    rig_publish(r, 1, MESSAGE(.id = "x"));
-    assert_received(r, 1, "0");
-    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
-    rig_run(r, 5000);
-    assert_int_equal(rig_held_offset(r, 1), 0);
-    rig_elect(r, 1);
-    rig_run(r, 5);
-    rig_stage(r, MESSAGE(.id = "y"));
-    rig_publish(r, 1, MESSAGE(.id = "x"));
-    assert_verdicts(r, ERR_QUEUE_FULL, "ad");
-    rig_run(r, 8000);
-    assert_int_equal(rig_held_offset(r, 2), 1);
-    rig_publish(r, 1, MESSAGE(.id = "x"));
-    assert_verdicts(r, 0, "");
-    rig_stop(r);
-}
-
 static void test_repetition_of_a_rejected_record_is_not_confirmed_with_it(void **state)
 {
     (void)state;
@@ -423,7 +399,6 @@ int main(void)
         cmocka_unit_test(test_reject_publish_gives_a_verdict_per_record),
         cmocka_unit_test(test_reject_publish_accepts_batches_for_a_waiting_consumer),
         cmocka_unit_test(test_reject_publish_dlx_dead_letters_the_rejected_records),
-        cmocka_unit_test(test_duplicate_id_is_rejected_within_the_window_also_by_a_successor),
         cmocka_unit_test(test_repetition_of_a_rejected_record_is_not_confirmed_with_it),
         cmocka_unit_test(test_purge_removes_all_but_leased_and_moving_messages),
         cmocka_unit_test(test_retention_without_hold_counts_lost_messages),

@@ -74,6 +74,12 @@ static int admit(void *data, struct produce_req *req, const struct batch_header 
     return ((struct fixture *)data)->admission;
 }
 
+static const struct bytes *no_tied_entry(void *data)
+{
+    (void)data;
+    return NULL;
+}
+
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
 {
     (void)header, (void)batch;
@@ -102,6 +108,7 @@ static void start(struct fixture *f)
                                                        .is_held = is_held,
                                                        .leading = on_leading,
                                                        .admit = admit,
+                                                       .tied_entry = no_tied_entry,
                                                        .batch_proposed = on_batch_proposed,
                                                        .plan = plan};
     *f = (struct fixture){.sim = sim_create(1)};

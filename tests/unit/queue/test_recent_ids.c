@@ -1,190 +1,201 @@
-/* Tests duplicate detection by message id. */
-#include "node/queue/records/recent_ids.h"
-#include "tests/unit/queue/helper_array_log.h"
-#include "tests/unit/seed.h"
+/* Tests duplicate detection by message id, on engines whose commits and elections the test controls. */
+#include "node/queue/dedup/dedup.h"
+#include "node/queue/table/state_entry.h"
+#include "tests/unit/queue/helper_engine.h"
 
-enum { WINDOW_MS = 1000, BATCH_RECORDS_MAX = 4096 };
+enum { WINDOW_MS = 60000, NO_TRANSACTION = -1 };
 
-struct fixture {
-    struct array_log log;
-    struct recent_ids *ids;
-    unsigned loads;
-};
+static struct rig *r;
 
-static void on_loaded(void *data)
+static int set_up(void **state)
 {
-    ((struct fixture *)data)->loads++;
+    (void)state;
+    r = rig_start("dedup-window=60s");
+    r->trims = true;
+    rig_run(r, 5);
+    return 0;
 }
 
-static void start(struct fixture *f)
+static int tear_down(void **state)
 {
-    *f = (struct fixture){0};
-    array_log_init(&f->log, unit_seed());
-    f->ids = recent_ids_create(&f->log.log, WINDOW_MS, on_loaded, f);
-    array_log_run(&f->log, 1);
+    (void)state;
+    rig_stop(r);
+    return 0;
 }
 
-static void stop(struct fixture *f)
+/* Sends one record for each character, which is its id. A space stands for no id. */
+static void send_ids(int64_t producer, const char *ids)
 {
-    recent_ids_destroy(f->ids);
-    array_log_close(&f->log);
-}
-
-/* Adds one record for each character, which is its id. A space stands for no id. */
-static void add_records(struct fixture *f, const char *ids)
-{
+    Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
+    struct batch_header header;
     for (; *ids != '\0'; ids++)
-        array_log_add(&f->log, 200, 0, MESSAGE_NO_PRIORITY, *ids != ' ' ? (char[]){*ids, '\0'} : NULL);
+        rig_stage(r, MESSAGE(.id = *ids != ' ' ? (char[]){*ids, '\0'} : NULL));
+    struct slice batch = rig_take_staged(r);
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    header.producer_id = producer;
+    header.attributes = producer != NO_TRANSACTION ? BATCH_TRANSACTIONAL : 0;
+    batch_seal(batch.data, &header);
+    rig_send(r, 0, &FRAME(APPEND, append, &append), &batch);
+    slice_unref(&batch);
 }
 
-static void propose(struct fixture *f, const char *ids, enum batch_codec codec)
+/* Returns "stored", "wait", or a character for each verdict: a dot if the record is accepted, and otherwise
+ * the initial of duplicate, undecided or limit. */
+static const char *publish_in(int64_t producer, const char *ids)
 {
-    add_records(f, ids);
-    struct array_batch batch = array_log_append(&f->log, codec);
-    recent_ids_add(f->ids, &batch.header, &batch.bytes);
+    send_ids(producer, ids);
+    const Flotilla__QueueResult *result = rig_await(r);
+    if (result->error != ERR_QUEUE_FULL)
+        return result->error == 0 ? "stored" : result->error == ERR_QUEUE_LOADING ? "wait" : "error";
+    for (size_t i = 0; i < result->verdicts.len; i++)
+        r->text[i] = ".?d????????ul"[result->verdicts.data[i]];
+    r->text[result->verdicts.len] = '\0';
+    return r->text;
 }
 
-static void commit(struct fixture *f)
+#define assert_publish(ids, expected) assert_string_equal(publish_in(NO_TRANSACTION, ids), expected)
+
+static void elect_from_snapshot(unsigned replica)
 {
-    f->log.high_watermark = f->log.end_offset;
+    rig_restart_from_snapshot(r, replica);
+    rig_elect(r, replica);
+    rig_run(r, 5);
 }
 
-/* `expected` has a D for each duplicate and a dot for each other record, or is "wait". */
-static void check(struct fixture *f, const char *ids, const char *expected)
+/* The result points into `out`. */
+static struct engine_snapshot snapshot_of(unsigned replica, struct bytes *out)
 {
-    int64_t originals[16];
-    char result[16] = "";
-    add_records(f, ids);
-    struct array_batch batch = array_log_build(&f->log, BATCH_NONE);
-    int status = recent_ids_check(f->ids, &batch.header, &batch.bytes, originals);
-    for (size_t i = 0; i < strlen(ids); i++)
-        result[i] = originals[i] != ORIGINAL_NONE ? 'D' : '.';
-    assert_string_equal(status == ERR_QUEUE_LOADING ? "wait" : result, expected);
-    slice_unref(&batch.bytes);
+    const struct queue_log *log = &r->replicas[replica].log;
+    struct engine_snapshot s;
+    bytes_clear(out);
+    log->listener->snapshot(log->listener_data, out);
+    assert_int_equal(engine_snapshot_decode(out->data, out->size, &s), 0);
+    return s;
 }
 
-static void test_check_repeated_id_is_duplicate_once_committed(void **state)
-{
-    (void)state;
-    struct fixture f;
-    start(&f);
-    check(&f, "ab a ", "...D.");
-    propose(&f, "ab", BATCH_NONE);
-    check(&f, "c", ".");
-    check(&f, "cb", "wait");
-    commit(&f);
-    check(&f, "cb", ".D");
-    stop(&f);
-}
-
-static void test_ids_that_expired_by_a_wrong_clock_return_with_its_correction(void **state)
-{
-    (void)state;
-    struct fixture f;
-    start(&f);
-    propose(&f, "a", BATCH_NONE);
-    commit(&f);
-    f.log.time_ms += 60000;
-    check(&f, "a", ".");
-    f.log.time_ms -= 60000;
-    check(&f, "a", "wait");
-    array_log_run(&f.log, 10);
-    check(&f, "ab", "D.");
-    stop(&f);
-}
-
-static void test_check_id_that_expired_by_only_some_clocks_waits(void **state)
+static void test_id_lasts_for_its_window_without_its_record(void **state)
 {
     (void)state;
-    struct fixture f;
-    start(&f);
-    propose(&f, "a", BATCH_NONE);
-    commit(&f);
-    f.log.time_ms += f.log.time_doubt_ms = 60000;
-    check(&f, "a", "wait");
-    check(&f, "b", ".");
-    propose(&f, "b", BATCH_NONE);
-    commit(&f);
-    check(&f, "b", "D");
-    f.log.time_ms += WINDOW_MS;
-    check(&f, "a", ".");
-    stop(&f);
+    assert_publish("ab a ", "...d.");
+    assert_publish("ab", "stored");
+    assert_int_equal(rig_purge(r), 2);
+    rig_run(r, WINDOW_MS - 100);
+    assert_int_equal(r->start_offset, 2);
+    elect_from_snapshot(1);
+    assert_publish("cb", ".d");
+    assert_int_equal(r->result->result->originals[1], 1);
+    rig_run(r, 100);
+    assert_publish("cb", "stored");
+    assert_publish("ab", ".d");
 }
 
-static void test_check_id_outside_window_is_new(void **state)
+static void test_id_counts_only_if_its_batch_commits(void **state)
 {
     (void)state;
-    struct fixture f;
-    start(&f);
-    propose(&f, "a", BATCH_NONE);
-    f.log.time_ms += 500;
-    propose(&f, "b", BATCH_NONE);
-    commit(&f);
-    f.log.time_ms += 499;
-    check(&f, "ab", "DD");
-    assert_int_equal(recent_ids_first_offset(f.ids), 0);
-    f.log.time_ms += 1;
-    check(&f, "ab", ".D");
-    assert_int_equal(recent_ids_first_offset(f.ids), 1);
-    recent_ids_set_window(f.ids, 500);
-    check(&f, "ab", "..");
-    assert_int_equal(recent_ids_first_offset(f.ids), 2);
-    stop(&f);
+    r->holds_commits = true;
+    send_ids(NO_TRANSACTION, "a");
+    send_ids(NO_TRANSACTION, "b");
+    assert_publish("b", "wait");
+    rig_commit(r, 1);
+    rig_restart_from_snapshot(r, 1); /* It lies between an id entry and its batch. */
+    rig_commit(r, 2);
+    rig_elect(r, 1);
+    r->holds_commits = false;
+    rig_run(r, 5);
+    assert_publish(" ", "stored");
+    assert_publish("ab", "d.");
 }
 
-static void test_create_on_existing_log_rebuilds_table(void **state)
+static void test_open_transaction_holds_up_only_repetitions_of_its_ids(void **state)
 {
     (void)state;
-    struct fixture f;
-    start(&f);
-    propose(&f, "a", BATCH_NONE);
-    f.log.time_ms += WINDOW_MS;
-    propose(&f, "bc", BATCH_ZSTD);
-    commit(&f);
-    recent_ids_destroy(f.ids);
-    f.log.failing_reads = 1;
-    f.ids = recent_ids_create(&f.log.log, WINDOW_MS, on_loaded, &f);
-    propose(&f, "d", BATCH_NONE);
-    array_log_run(&f.log, 500);
-    check(&f, "e", "wait");
-    assert_int_equal(f.loads, 1);
-    commit(&f);
-    array_log_run(&f.log, 500);
-    assert_int_equal(f.loads, 2);
-    check(&f, "abcde", ".DDD.");
-    stop(&f);
+    assert_string_equal(publish_in(0, "a"), "stored");
+    assert_string_equal(publish_in(1, "b"), "stored");
+    elect_from_snapshot(1);
+    assert_publish("c", "stored");
+    assert_publish("c", "d");
+    assert_publish("a", "wait");
+    rig_run(r, DEDUP_UNDECIDED_WAIT_MS);
+    assert_publish("a cd", "u.d.");
+    assert_string_equal(publish_in(0, "a"), "d");
+    assert_string_equal(publish_in(0, "b"), "wait");
+    rig_end_transaction(r, 0, false);
+    rig_end_transaction(r, 1, true);
+    rig_run(r, 5);
+    elect_from_snapshot(2);
+    assert_publish("ab", ".d");
 }
 
-static void test_check_full_table_waits_for_expiry(void **state)
+static void test_idle_log_frees_expired_ids_once_its_metadata_is_current(void **state)
 {
     (void)state;
-    struct fixture f;
-    start(&f);
-    propose(&f, "a", BATCH_NONE);
-    for (int i = 1; i < RECENT_IDS_MAX; i++) {
-        char id[16];
-        snprintf(id, sizeof id, "%d", i);
-        array_log_add(&f.log, 0, 0, MESSAGE_NO_PRIORITY, id);
-        if (i % BATCH_RECORDS_MAX == BATCH_RECORDS_MAX - 1)
-            propose(&f, "", BATCH_NONE);
+    struct bytes bytes = {0};
+    assert_publish("ab", "stored");
+    r->metadata_is_stale = true;
+    rig_run(r, WINDOW_MS + DEDUP_SWEEP_MS);
+    rig_define(r, 1, "dedup-window=1h");
+    r->metadata_is_stale = false;
+    rig_run(r, DEDUP_SWEEP_MS);
+    assert_publish("a", "d");
+    rig_define(r, 1, "");
+    rig_run(r, DEDUP_SWEEP_MS + 5);
+    assert_int_equal(snapshot_of(2, &bytes).ids_size, 0);
+    bytes_close(&bytes);
+}
+
+static void test_truncated_snapshot_is_corrupt(void **state)
+{
+    (void)state;
+    struct bytes bytes = {0};
+    struct recent_ids ids = {0};
+    assert_publish("a b", "stored");
+    struct engine_snapshot s = snapshot_of(1, &bytes);
+    for (size_t size = 1; size <= s.ids_size; size++)
+        assert_int_equal(recent_ids_restore(&ids, s.ids, size), size < s.ids_size ? ERR_CORRUPT : 0);
+    assert_int_equal(id_ring_at(&ids.stored, 1)->offset, 2);
+    recent_ids_clear(&ids);
+    bytes_close(&bytes);
+}
+
+static void test_full_table_rejects_only_new_ids_until_some_expire(void **state)
+{
+    (void)state;
+    static const uint8_t expected[] = {0, FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT, 0};
+    struct recent_ids ids = {0};
+    struct screening s = {0};
+    for (struct recent_id id = {.time_ms = rig_now_ms(r)}; id.offset < DEDUP_IDS_MAX - 1; id.offset++) {
+        store_be64(id.digest, (uint64_t)id.offset << 44);
+        id_ring_push(&ids.stored, id);
     }
-    commit(&f);
-    check(&f, "a7 ", "DD.");
-    check(&f, "b", "wait");
-    f.log.time_ms += WINDOW_MS;
-    check(&f, "ab", "..");
-    stop(&f);
+    struct dedup *d = dedup_create(&r->leader->log, &ids, NULL, NULL);
+    rig_stage(r, MESSAGE(.id = "a"));
+    rig_stage(r, MESSAGE(.id = "b"));
+    rig_stage(r, MESSAGE(0));
+    struct slice batch = rig_take_staged(r);
+    assert_int_equal(dedup_admit(d, 100, &batch, &s), ERR_QUEUE_FULL);
+    assert_memory_equal(s.verdicts.data, expected, sizeof expected);
+    screening_clear(&s);
+    rig_run(r, 100);
+    assert_int_equal(dedup_admit(d, 100, &batch, &s), 0);
+    assert_int_equal(recent_ids_apply_entry(&ids, 1, dedup_entry(d)->data, dedup_entry(d)->size), 0);
+    assert_int_equal(id_ring_count(&ids.stored), 0);
+    slice_unref(&batch);
+    dedup_destroy(d);
+    screening_close(&s);
+    recent_ids_clear(&ids);
 }
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_check_repeated_id_is_duplicate_once_committed),
-        cmocka_unit_test(test_ids_that_expired_by_a_wrong_clock_return_with_its_correction),
-        cmocka_unit_test(test_check_id_that_expired_by_only_some_clocks_waits),
-        cmocka_unit_test(test_check_id_outside_window_is_new),
-        cmocka_unit_test(test_create_on_existing_log_rebuilds_table),
-        cmocka_unit_test(test_check_full_table_waits_for_expiry),
+        TEST(test_id_lasts_for_its_window_without_its_record),
+        TEST(test_id_counts_only_if_its_batch_commits),
+        TEST(test_open_transaction_holds_up_only_repetitions_of_its_ids),
+        TEST(test_idle_log_frees_expired_ids_once_its_metadata_is_current),
+        TEST(test_truncated_snapshot_is_corrupt),
+        TEST(test_full_table_rejects_only_new_ids_until_some_expire),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

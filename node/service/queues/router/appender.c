@@ -274,6 +274,16 @@ static void allocate_producer_id(struct appender *a)
 
 static const struct append_outcome queue_full = {
     .status = ERR_QUEUE_FULL, .text = "the queue has reached its length limit", .offset = -1};
+static const struct append_outcome id_undecided = {
+    .status = ERR_OVERLOADED,
+    .text = "the message was not stored, because an unfinished transaction has one with the same id; send it "
+            "again later",
+    .offset = -1};
+static const struct append_outcome id_limit = {
+    .status = ERR_QUEUE_FULL,
+    .text = "the partition remembers 1048576 ids for duplicate detection, which is the limit; retry later, "
+            "or shorten the window",
+    .offset = -1};
 
 /* Returns the original of the duplicate at `index`. */
 static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
@@ -297,6 +307,10 @@ static struct append_outcome rejection_of(const Flotilla__QueueResult *result, s
             .text = "the message was not stored, because its condition or the topic's limits cannot be "
                     "checked behind an open Kafka transaction; commit or abort that",
             .offset = -1};
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED)
+        return id_undecided;
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
+        return id_limit;
     enum stream_rejection rejection = result->verdicts.data[index];
     if (rejection < REJECTED_END || rejection > REJECTED_SUBJECT_LIMIT)
         return queue_full;

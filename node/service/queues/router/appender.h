@@ -36,11 +36,11 @@ struct append_target {
     uint32_t partition;
     int64_t first_offset; /* The offset under which clients see the log's first record. */
     size_t max_batch_bytes;
-    bool is_screened; /* See queue_settings_screen_publishes. */
+    bool is_screened;        /* See queue_settings_screen_publishes. */
+    int64_t dedup_window_ms; /* 0 unless the log must check the message's id. */
 
     /* These fields apply only to a topic. */
-    bool is_for_all_queues;  /* Every attached queue that this node knows must get the message. */
-    int64_t dedup_window_ms; /* 0 unless the topic must check the message's id. */
+    bool is_for_all_queues; /* Every attached queue that this node knows must get the message. */
     struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
     const struct subscription *wrapped_for;  /* If not NULL, the copy has its envelope. */

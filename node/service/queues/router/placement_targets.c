@@ -99,6 +99,8 @@ int attempt_add_target(struct attempt *a, const struct queue_meta *q)
                                    .max_batch_bytes = BATCH_MAX_SIZE,
                                    .delay_ms = default_delay_ms(a, q),
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
+    if (q->settings.dedup_window_ms != QUEUE_NO_LIMIT && message_dedup_id(&a->placement->record) != NULL)
+        target.dedup_window_ms = q->settings.dedup_window_ms;
     if (env_sabotaged(a->placer->router->env, SABOTAGE_REDRIVEN_TO_TOPIC))
         target.log_id = queue_log_id(a->metadata, q, partition);
     if (target.log_id == 0)

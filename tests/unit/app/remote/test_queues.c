@@ -201,7 +201,7 @@ static bool is_duplicate(const char *id)
     return p.is_duplicate[0];
 }
 
-static void test_new_leader_finds_recent_ids_in_the_bucket(void **state)
+static void test_new_leader_knows_the_ids_of_evicted_records(void **state)
 {
     (void)state;
     open_topic(14, TIERED ", 'dedup.window.ms': '600000'");
@@ -219,7 +219,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_queue_that_starts_in_the_past_outlasts_an_outage),
         TEST(test_stream_consumer_on_another_node_pauses_during_an_outage),
-        TEST(test_new_leader_finds_recent_ids_in_the_bucket),
+        TEST(test_new_leader_knows_the_ids_of_evicted_records),
         TEST(test_receive_during_outage_delivers_from_the_other_partitions),
         TEST(test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions),
         TEST(test_follower_without_remote_log_keeps_its_deferred_messages),

@@ -1,6 +1,7 @@
 /* Tests what readers see of removed records, and what stays on the disks. */
 #include "node/env/env_ops.h"
 #include "node/service/data/positions.h"
+#include "proto/queue/message.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/removal/fixture.h"
 
@@ -133,16 +134,36 @@ static void test_erasure_does_not_read_other_large_segments(void **state)
     close_cluster();
 }
 
-static void test_removed_records_stay_on_disk_for_the_dedup_window(void **state)
+static bool is_duplicate(const char *id)
+{
+    static struct test_publisher p;
+    struct visitor visitor;
+    struct record_header header = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (const void *)id, strlen(id)};
+    visitor_init(&visitor, &cluster, leader(), NULL);
+    test_publisher_open(&p, &visitor, (struct publisher_options){0});
+    test_publish_one(&p, (struct publication){.routing_key = "",
+                                              .record = {.headers = &header, .header_count = 1},
+                                              .topic = {.name = "t"}});
+    test_publisher_confirm(&p);
+    publisher_destroy(p.publisher);
+    return p.is_duplicate[0];
+}
+
+static void test_wiped_replica_that_leads_knows_the_ids_of_erased_records(void **state)
 {
     (void)state;
-    open_topic(3, SMALL_SEGMENTS ", 'dedup.window.ms': '20000'");
+    open_topic(3, SMALL_SEGMENTS ", 'dedup.window.ms': '600000'");
+    assert_false(is_duplicate("a"));
     write_batches(60);
-    remove_range(0, 600);
-    run(15000);
-    assert_int_equal(count_differences(leader(), true), 600);
-    run(12000);
-    assert_in_range(log_size_bytes(partition_storage(replica(leader()))), 0, 4096);
+    remove_with(partition_erase, 0, end_offset());
+    WAIT_UNTIL(log_size_bytes(partition_storage(replica(leader()))) <= 4096);
+    for (unsigned node = 0; node < NODES; node++) {
+        crash(node);
+        run(3000);
+        restart(node, true);
+    }
+    assert_true(is_duplicate("a"));
+    assert_false(is_duplicate("b"));
     close_cluster();
 }
 
@@ -205,7 +226,7 @@ int main(void)
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
         cmocka_unit_test(test_overwritten_bucket_stays_small_while_a_replica_is_down),
         cmocka_unit_test(test_erasure_does_not_read_other_large_segments),
-        cmocka_unit_test(test_removed_records_stay_on_disk_for_the_dedup_window),
+        cmocka_unit_test(test_wiped_replica_that_leads_knows_the_ids_of_erased_records),
         cmocka_unit_test(test_epoch_ends_after_the_gap_of_its_removed_records),
         cmocka_unit_test(test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads),
     };

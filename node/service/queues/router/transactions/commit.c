@@ -220,7 +220,8 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         const struct append_target *target = &placement->targets[i];
         *error =
             "a topic checks neither ids nor conditions within a transaction; send the message outside it";
-        if (target->dedup_window_ms > 0 || !stream_conditions_are_empty(&target->conditions))
+        bool topic_checks_id = target->dedup_window_ms > 0 && !target->is_screened;
+        if (topic_checks_id || !stream_conditions_are_empty(&target->conditions))
             return ERR_INVALID_ARGUMENT;
         size_t size;
         const struct record *record = placer_copy_for(r->placer, placement, target, &size);
