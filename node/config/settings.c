@@ -318,11 +318,11 @@ static const struct setting table[] = {
      "45s", NULL,
      "Time without a heartbeat after which a Kafka consumer with group.protocol=consumer is removed from its "
      "group."},
-    {"group-consumer-heartbeat", SETTING_DURATION, FIELD(group_consumer_heartbeat_ms), 30, 10 * MINUTE,
-     "250ms", NULL,
+    {"group-consumer-heartbeat", SETTING_DURATION, FIELD(group_consumer_heartbeat_ms), 30, 10 * MINUTE, "",
+     "250ms for Java and franz-go, 5s for librdkafka and others",
      "Heartbeat interval of Kafka consumers with group.protocol=consumer, and so the time until they learn "
-     "of "
-     "a join or leave. It is capped at a third of their session timeout."},
+     "of a join or leave. It is capped at a third of their session timeout. librdkafka cannot commit while "
+     "responses take a second longer than this."},
     {"group-grace", SETTING_DURATION, FIELD(group_grace_ms), 100, HOUR, "1s", NULL,
      "Default time in which a member may reconnect after losing its connection, before it is removed from "
      "its group. Members with an instance id get their session timeout instead."},

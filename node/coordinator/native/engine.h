@@ -41,7 +41,7 @@ struct engine_settings {
     uint32_t grace_ms;
     uint32_t revocation_timeout_ms;
     uint32_t poll_session_timeout_ms; /* The session timeout of members that poll. */
-    uint32_t poll_interval_ms;        /* Their heartbeat interval while they have their target assignment. */
+    uint32_t poll_interval_ms;        /* Their heartbeat interval, or 0 for each client's default. */
     uint32_t members_max;             /* Maximum number of members per group. */
     uint32_t groups_max;              /* Maximum number of groups; 0 means unlimited. */
     /* Joins that would grow the table beyond this are rejected; 0 means unlimited. */

@@ -13,8 +13,6 @@ enum {
     ENGINE_STALL_MS = 1000,
     /* Delay before retrying a failed transition or rechecking a timed-out member. */
     ENGINE_RETRY_MS = 100,
-    /* Heartbeat interval of a member that polls, until it has its target assignment. */
-    ENGINE_RECONCILING_POLL_MS = 50,
 };
 
 /* The coordinator's knowledge of a member that polls; see engine_poll.c. */

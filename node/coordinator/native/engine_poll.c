@@ -13,7 +13,14 @@
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <string.h>
+
+enum {
+    DEFAULT_INTERVAL_MS = 250,
+    RECONCILING_INTERVAL_MS = 50, /* Until a member has its target assignment. */
+    KAFKA_INTERVAL_MS = 5000,     /* Kafka's default. */
+};
 
 /* ---- the partitions that a member may hold ---- */
 
@@ -115,13 +122,18 @@ static void send_assignment(struct poller *p, const struct member_share *share, 
     p->sent_epoch = share->epoch;
 }
 
-static uint32_t interval_ms(const struct engine_settings *settings, const struct consumer_member *m)
+/* Short intervals make rebalances fast. But a client that uses the interval as a timeout closes its
+ * connection to a slower coordinator again and again, and so fetches without ever committing. No response
+ * reaches it then, so its interval must be long from the start (decision 16). */
+static uint32_t interval_ms(const struct engine_settings *settings, const struct consumer_member *m,
+                            const struct engine_poll *poll)
 {
-    uint32_t ms = settings->poll_interval_ms;
-    if (ms > m->value->session_timeout_ms / 3)
-        ms = m->value->session_timeout_ms / 3;
-    return member_share_is_settled(&m->share) || ms < ENGINE_RECONCILING_POLL_MS ? ms
-                                                                                 : ENGINE_RECONCILING_POLL_MS;
+    uint64_t ms = settings->poll_interval_ms;
+    if (ms == 0)
+        ms = poll->interval_is_timeout ? KAFKA_INTERVAL_MS : DEFAULT_INTERVAL_MS;
+    if (!poll->interval_is_timeout && !member_share_is_settled(&m->share))
+        ms = min_u64(ms, RECONCILING_INTERVAL_MS);
+    return (uint32_t)min_u64(ms, m->value->session_timeout_ms / 3);
 }
 
 static void respond_to_member(struct session *s, const struct consumer_member *m, struct engine_poll *poll)
@@ -135,7 +147,7 @@ static void respond_to_member(struct session *s, const struct consumer_member *m
                           "the group's epoch exceeds the 32 bits of Kafka's protocol; use a new group");
     } else {
         poll->new_epoch = (int32_t)m->share.epoch;
-        poll->interval_ms = interval_ms(&e->settings, m);
+        poll->interval_ms = interval_ms(&e->settings, m, poll);
         if (poll->epoch != m->share.epoch || is_full(poll))
             send_assignment(&s->poller, &m->share, poll);
         e->effects.polled(e->data, poll, 0, NULL);

@@ -59,8 +59,10 @@ static int16_t identify_software(const struct request *r)
         return KAFKA_ERR_NONE;
     if (!name_is_valid(m->client_software_name) || !name_is_valid(m->client_software_version))
         return KAFKA_ERR_INVALID_REQUEST;
-    kafka_connection_of(r->connection)->is_java_client =
-        kafka_string_is(m->client_software_name, "apache-kafka-java");
+    struct kafka_connection *c = kafka_connection_of(r->connection);
+    c->is_java_client = kafka_string_is(m->client_software_name, "apache-kafka-java");
+    /* librdkafka always sends a name, but each of its bindings may choose its own. "kgo" is franz-go. */
+    c->may_be_librdkafka = !c->is_java_client && !kafka_string_is(m->client_software_name, "kgo");
     return KAFKA_ERR_NONE;
 }
 

@@ -27,6 +27,7 @@ struct kafka_connection {
     struct unacked_table unacked;
     struct list share_sessions; /* The share sessions that end with this connection. */
     bool is_java_client;        /* ApiVersions has named Apache Kafka's Java client. */
+    bool may_be_librdkafka;     /* It has named software that is not known to be something else. */
     bool produces_without_acks; /* A Produce request with acks=0 has arrived. */
     bool advancing;
     struct env_task later;

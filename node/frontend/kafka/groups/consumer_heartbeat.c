@@ -3,6 +3,7 @@
  * its fields. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/kafka_connection.h"
 #include "node/service/groups/polling_members.h"
 #include "node/service/share/share_groups.h"
 #include "proto/error.h"
@@ -171,6 +172,7 @@ void kafka_consumer_heartbeat(struct request *r)
             poll->member_id = create_member_id(r, call);
         poll->epoch = m->member_epoch;
         poll->revocation_timeout_ms = m->rebalance_timeout_ms > 0 ? (uint32_t)m->rebalance_timeout_ms : 0;
+        poll->interval_is_timeout = kafka_connection_of(r->connection)->may_be_librdkafka;
         decode_owned(m, poll);
         group_poll(request_session(r), &call->req, on_polled);
     }

@@ -20,19 +20,25 @@ static struct kafka_client *client_of(void **state)
     kafka_response_first_error(KAFKA_API_##api,                                                              \
                                kafka_client_call_text(c, KAFKA_API_##api, version, __VA_ARGS__))
 
-/* Joins as the member "m", and subscribes to the topics that the regular expression selects. */
-static struct kafka_consumer_heartbeat_response join(struct kafka_client *c, const char *group,
-                                                     const char *regex)
+/* Joins, and subscribes to the topics that the regular expression selects. */
+static struct kafka_consumer_heartbeat_response join_as(struct kafka_client *c, const char *group,
+                                                        const char *member, const char *regex)
 {
     struct kafka_consumer_heartbeat_request request = kafka_consumer_heartbeat_request_default;
     struct kafka_consumer_heartbeat_response response;
     request.group_id = kafka_string_of(group);
-    request.member_id = kafka_string_of("m");
+    request.member_id = kafka_string_of(member);
     request.rebalance_timeout_ms = 60000;
     request.subscribed_topic_regex = kafka_string_of(regex);
     request.topic_partitions.count = 0;
     kafka_client_call(c, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 1, &request, &response);
     return response;
+}
+
+static struct kafka_consumer_heartbeat_response join(struct kafka_client *c, const char *group,
+                                                     const char *regex)
+{
+    return join_as(c, group, "m", regex);
 }
 
 static void leave(struct kafka_client *c, const char *group)
@@ -83,6 +89,30 @@ static void test_offset_requests_check_member_and_epoch(void **state)
     leave(c, "offsets");
     assert_int_equal(commit(c, "offsets", "m", epoch), KAFKA_ERR_UNKNOWN_MEMBER_ID);
     assert_int_equal(commit(c, "offsets", "", -1), 0);
+}
+
+/* librdkafka uses the interval as a timeout, so a short one keeps it from committing to a slow node. */
+static void test_short_heartbeat_interval_is_only_for_clients_that_wait_longer(void **state)
+{
+    static const struct {
+        const char *software;
+        int32_t settled_ms, reconciling_ms;
+    } clients[] = {
+        {"librdkafka", 5000, 5000},
+        {"any-binding", 5000, 5000},
+        {"kgo", 250, 50},
+        {"apache-kafka-java", 250, 50},
+    };
+    struct kafka_client *c = client_of(state);
+    kafka_client_create_topic(c, "halves", 2, 1);
+    for (size_t i = 0; i < sizeof(clients) / sizeof(clients[0]); i++) {
+        const char *name = clients[i].software;
+        assert_int_equal(
+            ERROR_OF(c, API_VERSIONS, 3, "client_software_name=%s client_software_version=1", name), 0);
+        assert_int_equal(join(c, name, "halves").heartbeat_interval_ms, clients[i].settled_ms);
+        assert_int_equal(join_as(c, name, "second", "halves").heartbeat_interval_ms,
+                         clients[i].reconciling_ms);
+    }
 }
 
 static void test_empty_group_converts_and_keeps_offsets(void **state)
@@ -162,6 +192,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_offset_requests_check_member_and_epoch),
+        cmocka_unit_test(test_short_heartbeat_interval_is_only_for_clients_that_wait_longer),
         cmocka_unit_test(test_empty_group_converts_and_keeps_offsets),
         cmocka_unit_test(test_deletions_respect_members_and_their_regex),
         cmocka_unit_test(test_membership_survives_restart_and_deleted_topic_is_revoked),
