@@ -63,6 +63,9 @@
     X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
+    X(CYCLE_UNBROKEN, "full queues that dead-letter into each other wait forever")                           \
+    X(SCAN_POSTPONES_CARRY, "every scan postpones the carry, so a monitor keeps a log from shrinking")       \
+    X(CARRY_RENUMBERS, "a carry gives every delayed message a new offset, which browsers then miss")         \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \

@@ -79,9 +79,15 @@ static void record_move(void *data, const void *operations, size_t size)
     leader_record_move(leader_of(data), operations, size);
 }
 
-static int32_t count_fitting(void *data, const struct batch_header *header, const struct slice *batch)
+static int32_t count_fitting(void *data, const struct batch_header *header, const struct slice *batch,
+                             bool breaks_cycle)
 {
-    return leader_count_fitting(leader_of(data), header, batch);
+    return leader_count_fitting(leader_of(data), header, batch, breaks_cycle);
+}
+
+static bool awaits_moves(void *data)
+{
+    return leader_awaits_moves(leader_of(data));
 }
 
 static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch)
@@ -101,7 +107,7 @@ static struct mover *mover_of(struct queue_engine *e)
     if (r->mover == NULL)
         r->mover = mover_create(r->log, r->host,
                                 &(struct mover_engine){e, next_departure, finish_move, record_move,
-                                                       count_fitting, record_tied, wake});
+                                                       count_fitting, awaits_moves, record_tied, wake});
     return r->mover;
 }
 

@@ -7,6 +7,7 @@
 
 struct queue_host;
 struct queue_meta;
+struct queue_obstacles;
 
 struct queue_figures {
     uint64_t published, acknowledged, retried; /* Since the queue's creation. */
@@ -25,5 +26,12 @@ void queue_host_each_figures(const struct queue_host *host, queue_figures_visito
 /* Returns the figures of one of those partitions, or NULL. They are valid during the loop iteration. */
 const struct queue_figures *queue_host_find_figures(const struct queue_host *host, uint64_t queue_id,
                                                     uint64_t log_id);
+
+/* `target` is that of the blocked move, or NULL. */
+typedef void (*queue_obstacles_visitor)(void *data, const struct queue_meta *q,
+                                        const struct queue_obstacles *obstacles,
+                                        const struct queue_meta *target);
+/* Visits those of the partitions that have an obstacle. */
+void queue_host_each_obstacle(const struct queue_host *host, queue_obstacles_visitor each, void *data);
 
 #endif

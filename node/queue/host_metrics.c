@@ -42,6 +42,11 @@ enum {
     X(CONSUMERS, "flotilla_queue_consumers", "Consumers of the queue.", s->consumers)                        \
     X(PAUSED, "flotilla_queue_paused",                                                                       \
       "0 if the queue is running, 1 if a user paused it, 2 if its breaker did.", q->settings.paused)         \
+    X(MOVE_BLOCKED, "flotilla_queue_move_blocked",                                                           \
+      "1 while a message has waited for 10 seconds to move to another queue.",                               \
+      s->obstacles.move != OBSTACLE_NONE)                                                                    \
+    X(TRANSACTION_STUCK, "flotilla_queue_transaction_stuck",                                                 \
+      "1 while a limit keeps messages from an idle transaction.", s->obstacles.transaction != OBSTACLE_NONE) \
     X(STATE_FULL, "flotilla_queue_state_full",                                                               \
       "1 while too many unsettled messages keep new ones from being delivered.", s->is_state_full)
 
@@ -71,6 +76,7 @@ struct series_key {
 struct queue_series {
     struct series_key key;
     uint64_t generation; /* The last refresh that found the partition. */
+    struct queue_obstacles obstacles;
     double gauges[GAUGES];
     uint64_t counters[COUNTERS];
     struct queue_figures figures;
@@ -153,6 +159,7 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
 #define X(field, name, help) series->counters[COUNTER_##field] = s->field;
     COUNTER_TABLE(X)
 #undef X
+    series->obstacles = s->obstacles;
 }
 
 /* Removes the series that the current refresh has not visited. */
@@ -222,6 +229,11 @@ static void set_removed(const struct walk *walk, struct queue_series *series, co
     }
 }
 
+static bool has_obstacle(const struct queue_obstacles *o)
+{
+    return o->move != OBSTACLE_NONE || o->transaction != OBSTACLE_NONE;
+}
+
 static void update_series(void *data, uint64_t queue_id, const struct queue_stats *stats)
 {
     struct walk *walk = data;
@@ -234,7 +246,8 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     if (q == NULL || k == NULL)
         return;
     HASH_FIND(hh, metrics->series, &key, sizeof key, series);
-    if (series == NULL && q->owner.session_id != 0 && stats->ready + stats->in_flight < EXCLUSIVE_BACKLOG_MIN)
+    if (series == NULL && q->owner.session_id != 0 &&
+        stats->ready + stats->in_flight < EXCLUSIVE_BACKLOG_MIN && !has_obstacle(&stats->obstacles))
         return;
     if (series == NULL && *series_count(metrics, key.log_id) >= QUEUE_PARTITIONS_MAX) {
         metrics->omitted++;
@@ -303,6 +316,18 @@ const struct queue_figures *queue_host_find_figures(const struct queue_host *hos
     const struct queue_series *series;
     HASH_FIND(hh, host->metrics.series, &key, sizeof key, series);
     return series != NULL ? &series->figures : NULL;
+}
+
+void queue_host_each_obstacle(const struct queue_host *host, queue_obstacles_visitor each, void *data)
+{
+    for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
+        if (!has_obstacle(&s->obstacles))
+            continue;
+        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), s->key.queue_id);
+        if (q != NULL)
+            each(data, q, &s->obstacles,
+                 metadata_queue_by_id(host_metadata(host), s->obstacles.target_queue_id));
+    }
 }
 
 /* ---- the node's totals ---- */

@@ -2,6 +2,7 @@
 #ifndef PROTO_QUEUE_STATS_H
 #define PROTO_QUEUE_STATS_H
 
+#include "proto/queue/obstacle.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -79,6 +80,7 @@ struct queue_stats {
     bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
     bool awaits_bucket; /* The queue's start or its oldest message has yet to be read from the bucket. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */
+    struct queue_obstacles obstacles; /* In a sum, each is that of one of the partitions. */
 };
 
 #endif

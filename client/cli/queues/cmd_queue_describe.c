@@ -62,6 +62,10 @@ static void note_cell(struct cli_table *table, const json_t *q)
         cli_table_cell(table, "waiting for the bucket");
     else if (cli_member_is_true(q, "state_full"))
         cli_table_cell(table, "too many unsettled messages");
+    else if (cli_member(q, "move_blocked") != NULL)
+        cli_table_cell(table, "%s cannot move to another queue", count_of(text, q, "moving"));
+    else if (cli_member(q, "transaction_stuck") != NULL)
+        cli_table_cell(table, "a transaction is stuck");
     else if (cli_member_integer(q, "moving") > 0)
         cli_table_cell(table, "%s moving to another queue", count_of(text, q, "moving"));
     else if (may_share_dead_letters(q))
@@ -144,6 +148,10 @@ static void print_state(const json_t *q)
     } else {
         display_field("State", "running");
     }
+    if (cli_member(q, "move_blocked") != NULL)
+        display_field("Blocked", "%s", cli_member_text(q, "move_blocked"));
+    if (cli_member(q, "transaction_stuck") != NULL)
+        display_field("Blocked", "%s", cli_member_text(q, "transaction_stuck"));
     if (cli_member(q, "hot_key") != NULL)
         display_field("Hot key", "%s (its messages wait for each other, and block other keys)",
                       cli_member_text(q, "hot_key"));

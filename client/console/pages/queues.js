@@ -193,6 +193,8 @@ export const Queue = component(({ name }) => {
       <p class="note info">This queue is exclusive to one connection, such as a subscriber’s. Its messages and figures are private.</p>` : whenLoaded(queue, data => html`
       ${isPaused(data) && html`<p class="note warn">Deliveries are paused${data.settings.paused === 'breaker' && ', because too many messages failed'}.</p>`}
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
+      ${data.move_blocked && html`<p class="note warn">Blocked: ${data.move_blocked}.</p>`}
+      ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
       ${pageTabs({ '': 'Messages', consumers: 'Consumers', ...!data.stream && { dead: 'Dead letters', totals: 'Totals' }, bindings: 'Bindings', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' })}

@@ -74,6 +74,7 @@ struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_opt
     source->no_ack = options->settles_on_delivery;
     options->data = source;
     options->lease = LEASE_FIXED;
+    options->channel = call->channel;
     options->hands_over_on_cancel = true;
     options->lease_lost = on_lease_lost;
     source->receiver = receiver_open(amqp_call_session(call), options);

@@ -113,7 +113,8 @@ void amqp_handle_tx_select(struct amqp_call *call)
         return;
     }
     struct amqp_channel *ch = call->channel;
-    const struct queue_transaction_options options = {ch->connection->vhost, ch, on_committed, on_returned};
+    const struct queue_transaction_options options = {ch->connection->vhost, ch, on_committed, on_returned,
+                                                      .channel = ch};
     if (ch->transaction.service == NULL)
         ch->transaction.service = queue_transaction_create(amqp_channel_session(ch), &options);
     ch->mode = AMQP_MODE_TRANSACTION;

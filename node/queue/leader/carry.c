@@ -4,6 +4,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
+#include "proto/marker.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,8 +17,10 @@ enum {
     STEP_BYTES = 1024 * 1024,
     STEP_MESSAGES = 1024,
     STEP_OPERATION_BYTES =
-        256 * 1024,       /* One more range, which may hold an edit, still fits into the entry. */
-    WATCHES_PER_WAIT = 5, /* Most messages are settled while they are watched, and so are never copied. */
+        256 * 1024,          /* One more range, which may hold an edit, still fits into the entry. */
+    WATCHES_PER_WAIT = 5,    /* Most messages are settled while they are watched, and so are never copied. */
+    KEPT_OFFSETS_MAX = 4096, /* A carry opens delayed messages until the queue has this many open ones. */
+    WAITS_FOR_SCANS = 3,
 };
 
 static const struct carry_limits *limits_of(const struct served_queue *q)
@@ -28,18 +31,112 @@ static const struct carry_limits *limits_of(const struct served_queue *q)
 static void pause_for(struct served_queue *q, uint64_t duration_ms)
 {
     q->carry.phase = CARRY_IDLE;
+    q->carry_waits.hold_from_ns = 0;
     q->carry.paused_until_ns = env_now_ns(q->leader->log->env) + duration_ms * NS_PER_MS;
-}
-
-void carry_postpone(struct served_queue *q)
-{
-    pause_for(q, (uint64_t)limits_of(q)->wait_ms);
-    q->carry.futile_settled = 0;
 }
 
 int64_t carry_next_offset(const struct served_queue *q)
 {
     return q->carry.phase >= CARRY_SURVEYING ? q->carry.offset : INT64_MAX;
+}
+
+void carry_close(struct served_queue *q)
+{
+    bytes_close(&q->carry_waits.producers);
+}
+
+/* ---- waiting for clients ---- */
+
+static uint64_t wait_ns(const struct served_queue *q)
+{
+    return (uint64_t)limits_of(q)->wait_ms * NS_PER_MS;
+}
+
+static uint64_t watch_ns(const struct served_queue *q)
+{
+    return wait_ns(q) / WATCHES_PER_WAIT;
+}
+
+void carry_note_scan(struct served_queue *q, bool has_removed)
+{
+    struct env *env = q->leader->log->env;
+    q->carry_waits.scanned_until_ns = env_now_ns(env) + wait_ns(q);
+    if (has_removed) { /* Such a scan uses up the messages that hold the log, so it ends by itself. */
+        q->carry_waits.scans_deadline_ns = 0;
+        q->carry_waits.overdue_end = 0;
+    }
+    if (env_sabotaged(env, SABOTAGE_SCAN_POSTPONES_CARRY)) {
+        pause_for(q, (uint64_t)limits_of(q)->wait_ms);
+        q->carry.futile_settled = 0;
+    }
+}
+
+/* Returns true if the message must not get a new offset yet, because a scan would miss it. One wait covers
+ * all records that exist at its end, so scans delay the carries but do not lower their rate. */
+static bool awaits_scans(struct served_queue *q, int64_t offset)
+{
+    struct carry_waits *w = &q->carry_waits;
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (offset < w->overdue_end)
+        return false;
+    if (w->scans_deadline_ns == 0)
+        w->scans_deadline_ns = now_ns + WAITS_FOR_SCANS * wait_ns(q);
+    uint64_t until_ns = min_u64(w->scanned_until_ns, w->scans_deadline_ns);
+    if (now_ns < until_ns) {
+        leader_wake_in(q->leader, until_ns - now_ns);
+        return true;
+    }
+    if (now_ns >= w->scans_deadline_ns)
+        w->overdue_end = q->leader->end;
+    w->scans_deadline_ns = 0;
+    return false;
+}
+
+/* Returns true while a transaction is open, behind which a copy could not be read. Overlapping transactions
+ * leave no gap, so the carry then holds back new ones. Each hold is short and starts at a random time,
+ * because an open transaction may in turn be held back by another log. */
+static bool awaits_transactions(struct served_queue *q)
+{
+    struct carry_waits *w = &q->carry_waits;
+    struct env *env = q->leader->log->env;
+    if (q->leader->end >= leader_log_end(q->leader))
+        return false;
+    if (w->hold_from_ns == 0 || env_now_ns(env) >= w->hold_from_ns + watch_ns(q))
+        w->hold_from_ns = env_now_ns(env) + watch_ns(q) / 2 + env_random(env) % (watch_ns(q) + 1);
+    return true;
+}
+
+/* Returns NULL if the producer has no open transaction. */
+static int64_t *find_producer(const struct bytes *producers, int64_t id)
+{
+    int64_t *ids = (int64_t *)(void *)producers->data;
+    for (size_t i = 0; i < producers->size / sizeof(id); i++)
+        if (ids[i] == id)
+            return &ids[i];
+    return NULL;
+}
+
+bool carry_holds_back(const struct served_queue *q, const struct batch_header *header)
+{
+    const struct carry_waits *w = &q->carry_waits;
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    return w->hold_from_ns != 0 && now_ns >= w->hold_from_ns && now_ns < w->hold_from_ns + watch_ns(q) &&
+           batch_is_transactional(header) && find_producer(&w->producers, header->producer_id) == NULL;
+}
+
+/* Only the nodes' own producers write to a private log, and their number is limited. */
+void carry_batch_proposed(struct served_queue *q, const struct batch_header *header)
+{
+    struct bytes *producers = &q->carry_waits.producers;
+    if (!batch_is_transactional(header))
+        return;
+    int64_t *known = find_producer(producers, header->producer_id);
+    if (known == NULL && !batch_is_marker(header)) {
+        bytes_append(producers, &header->producer_id, sizeof(*known));
+    } else if (known != NULL && batch_is_marker(header)) {
+        producers->size -= sizeof(*known);
+        memmove(known, producers->data + producers->size, sizeof(*known));
+    }
 }
 
 /* ---- the messages that can be carried ---- */
@@ -105,7 +202,9 @@ static int64_t count_freeable(const struct served_queue *q)
     const struct queue_state *s = q->state;
     if (s->deferred == 0 && (s->open.messages == 0 || q->leader->log->has_gaps))
         return 0;
-    int64_t first = oldest_live_offset(s), waiting = (int64_t)(s->deferred + s->open.messages);
+    /* A deferred record that is also skipped is open or settled. */
+    uint64_t deferred = s->deferred - min_u64(s->deferred, s->skipped.messages_in[MESSAGE_DELAYED]);
+    int64_t first = oldest_live_offset(s), waiting = (int64_t)(deferred + s->open.messages);
     int64_t settled = prefix_end(q) - first - waiting;
     if (settled < waiting || settled == q->carry.futile_settled)
         return 0;
@@ -131,10 +230,9 @@ static void consider_survey(struct served_queue *q)
                             .end = prefix_end(q),
                             .settled = settled};
     } else {
-        uint64_t watch_ns = (uint64_t)limits_of(q)->wait_ms * NS_PER_MS / WATCHES_PER_WAIT;
         *c = (struct carry){
-            .phase = CARRY_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns};
-        leader_wake_in(q->leader, watch_ns);
+            .phase = CARRY_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns(q)};
+        leader_wake_in(q->leader, watch_ns(q));
     }
 }
 
@@ -172,6 +270,7 @@ struct step {
     struct bytes operations;
     struct bytes opened; /* Of struct opened_copy. */
     int64_t deferred;    /* Number of the voided records that the timer has yet to pass. */
+    uint64_t taken_up;   /* Number of the deferred messages that the step opens. */
 };
 
 struct opened_copy {
@@ -194,15 +293,34 @@ static void add_record(struct step *step, const struct record *record)
     bytes_close(&headers);
 }
 
-/* The copy of a deferred record joins the backlog. An open message keeps its offset and its state, and
- * refers to its copy. */
-static void add_copy(struct served_queue *q, struct step *step, const struct cached_record *cached)
+/* Returns the range in which a waiting message keeps its offset, or NULL if the queue cannot afford one. The
+ * range of a deferred message is new, and is stored in `delayed`. */
+static const struct range *keep_offset(const struct served_queue *q, struct step *step,
+                                       const struct cached_record *record, struct range *delayed)
+{
+    const struct env *env = q->leader->log->env;
+    const struct range *open = range_set_at_record(&q->state->open, record->run.first_offset);
+    if (open != NULL)
+        return open;
+    if (q->state->open.messages + step->taken_up >= min_u64(KEPT_OFFSETS_MAX, open_messages_limit(env) / 4) ||
+        step->taken_up >= served_queue_capacity(q) || env_sabotaged(env, SABOTAGE_CARRY_RENUMBERS))
+        return NULL;
+    step->taken_up++;
+    *delayed = served_queue_new_range(q, record->run.first_offset, &record->facts);
+    delayed->state = MESSAGE_DELAYED;
+    delayed->time_ms = record->facts.due_ms;
+    return delayed;
+}
+
+/* The message keeps the offset and the state of `open`, and refers to its copy. With NULL, the copy joins the
+ * backlog as a new message. */
+static void add_copy(struct served_queue *q, struct step *step, const struct cached_record *cached,
+                     const struct range *open)
 {
     struct opened_copy copy = {q->leader->end + step->copies.count, cached->facts};
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
     add_record(step, &record);
-    const struct range *open = range_set_at_record(&q->state->open, record.offset);
     if (open == NULL)
         return;
     struct operation skip = {OPERATION_SKIP, q->id, .range = backlog_skip_range(q, copy.offset, &copy.facts)};
@@ -230,7 +348,13 @@ static bool fill_step(struct served_queue *q, struct step *step)
             if (step->copies.count > 0 &&
                 batch_builder_size(&step->copies) + record.encoded.size > STEP_BYTES)
                 break;
-            add_copy(q, step, &record);
+            struct range delayed;
+            const struct range *kept = keep_offset(q, step, &record, &delayed);
+            if (kept == NULL && awaits_scans(q, c->offset)) {
+                q->carry_waits.hold_from_ns = 0;
+                break;
+            }
+            add_copy(q, step, &record, kept);
         }
         step->deferred += c->offset >= q->state->floor && timer_defers(q, c->offset, &record.facts);
     }
@@ -268,15 +392,18 @@ static int propose_step(struct served_queue *q, struct step *step)
 static void copy(struct served_queue *q)
 {
     struct carry *c = &q->carry;
-    /* A copy behind an open transaction could not be read. */
-    if (q->leader->plan.committed < c->last_entry || q->leader->end < leader_log_end(q->leader))
+    if (q->leader->plan.committed < c->last_entry)
         return;
     int64_t first = c->offset = oldest_live_offset(q->state);
     c->goal = min_i64(c->goal, prefix_end(q));
     if (first >= c->goal) {
         pause_for(q, 0);
+        if (c->read_bytes >= SURVEY_ENOUGH_BYTES) /* A watch after each part would limit the rate. */
+            c->phase = CARRY_WATCHING;
         return;
     }
+    if (awaits_transactions(q))
+        return;
     struct step step = {0};
     batch_builder_init(&step.copies);
     bool can_continue = q->state->skipped.count + STEP_MESSAGES <= SKIPPED_RANGES_MAX && fill_step(q, &step);

@@ -2,7 +2,10 @@
  *
  * A survey reads the prefix and compares the bytes of the waiting messages with those of all records. If they
  * are less than a quarter, the following steps append these messages again. The state entry that voids the
- * originals is tied to the batch of the copies, so each message is live exactly once at every index. */
+ * originals is tied to the batch of the copies, so each message is live exactly once at every index.
+ *
+ * Clients only report what they do. This module decides how long a carry waits for them, and limits each
+ * wait. */
 #ifndef QUEUE_LEADER_CARRY_H
 #define QUEUE_LEADER_CARRY_H
 
@@ -11,8 +14,13 @@
 /* Continues a survey or a carry, or starts one if that is promising. It needs no timer, because a queue with
  * waiting messages has a pass every second. */
 void carry_plan(struct served_queue *q);
-/* Ends a carry and delays the next, because a request relies on the offsets of the messages. */
-void carry_postpone(struct served_queue *q);
+void carry_close(struct served_queue *q);
+/* Reports a step of a scan that has not reached its end. `has_removed` is true if it has discarded or
+ * redriven messages. */
+void carry_note_scan(struct served_queue *q, bool has_removed);
+/* Returns true if the batch must be sent again later, because it would open a transaction. */
+bool carry_holds_back(const struct served_queue *q, const struct batch_header *header);
+void carry_batch_proposed(struct served_queue *q, const struct batch_header *header);
 /* Returns the offset that the next step reads first, or INT64_MAX. */
 int64_t carry_next_offset(const struct served_queue *q);
 

@@ -540,6 +540,8 @@ int leader_admit(struct leader *l, const struct batch_header *header, const stru
                  struct screening *screening)
 {
     struct served_queue *q = private_queue(l);
+    if (q != NULL && carry_holds_back(q, header))
+        return ERR_QUEUE_LOADING;
     return q != NULL ? limits_admit(q, header, batch, screening) : 0;
 }
 
@@ -547,6 +549,8 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
                            const struct bytes *verdicts)
 {
     advance_end(l);
+    if (private_queue(l) != NULL)
+        carry_batch_proposed(private_queue(l), header);
     if (l->queues.count == 0 || batch_is_marker(header) || batch_is_thinned(header))
         return;
     if (!batch_is_transactional(header))
@@ -606,10 +610,17 @@ void leader_record_move(struct leader *l, const void *operations, size_t size)
         leader_wake(l);
 }
 
-int32_t leader_count_fitting(struct leader *l, const struct batch_header *header, const struct slice *batch)
+int32_t leader_count_fitting(struct leader *l, const struct batch_header *header, const struct slice *batch,
+                             bool breaks_cycle)
 {
     struct served_queue *q = private_queue(l);
-    return q != NULL ? limits_count_fitting(q, header, batch) : header->record_count;
+    return q != NULL ? limits_count_fitting(q, header, batch, breaks_cycle) : header->record_count;
+}
+
+bool leader_awaits_moves(const struct leader *l)
+{
+    const struct served_queue *q = private_queue(l);
+    return q != NULL && (q->settings.ordered_by_key || served_queue_capacity(q) == 0);
 }
 
 int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)

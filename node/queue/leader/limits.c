@@ -29,6 +29,7 @@ struct limits {
     struct length backlog;  /* Its records without a due time. */
     int64_t unpassed;       /* The queue's records below `counted_end` that their cursor has not passed. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
+    bool is_overfilled; /* A move has exceeded the limits to break a cycle, and they are still exceeded. */
     /* In a log with removals: the offsets of the counted records, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
@@ -288,6 +289,7 @@ void limits_enforce(struct served_queue *q)
         return;
     unsigned reads = q->reads_left;
     bool is_counted = limits_count_backlog(q);
+    q->limits->is_overfilled &= !is_counted || exceeds(q, ready_length(q));
     /* A partial count is too low, so it never drops too much. */
     if (q->settings.overflow == OVERFLOW_DROP_HEAD) {
         served_queue_begin_step(q, reads);
@@ -359,9 +361,10 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
 }
 
 int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
-                             const struct slice *batch)
+                             const struct slice *batch, bool breaks_cycle)
 {
-    if (!screens_length(q))
+    q->limits->is_overfilled |= breaks_cycle;
+    if (!screens_length(q) || breaks_cycle)
         return header->record_count;
     size_t size = (size_t)header->record_count;
     unsigned char *verdicts = memset(memory_alloc(size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
@@ -379,6 +382,8 @@ int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *
 
 static bool can_dead_letter(const struct served_queue *q, int64_t count)
 {
+    if (q->limits->is_overfilled) /* Rejected messages would otherwise feed the cycle without limit. */
+        return false;
     return count <= REJECTED_DEAD_LETTERS_MAX && (uint64_t)count <= served_queue_capacity(q) &&
            q->state->skipped.count + (uint64_t)count <= SKIPPED_RANGES_MAX;
 }

@@ -39,9 +39,9 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
                  struct screening *screening);
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,
                            const struct slice *batch, const struct bytes *verdicts);
-/* Returns how many of the first records of a mover's batch the queue accepts. */
+/* Implements `count_fitting` of struct mover_engine. */
 int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
-                             const struct slice *batch);
+                             const struct slice *batch, bool breaks_cycle);
 /* Makes a queue count its backlog from the first transaction in its private log on. */
 void limits_note_markers(struct served_queue *q);
 

@@ -156,6 +156,9 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->has_estimated_totals = stats->has_estimated_totals;
     out->is_state_full = stats->is_state_full;
     out->awaits_bucket = stats->awaits_bucket;
+    out->move_obstacle = stats->obstacles.move;
+    out->move_target_queue_id = stats->obstacles.target_queue_id;
+    out->transaction_obstacle = stats->obstacles.transaction;
     out->hot_key = stats->hot_key;
     out->returned = stats->returned;
     out->attempted = stats->attempted;

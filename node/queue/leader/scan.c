@@ -224,9 +224,6 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
     int64_t first = next_offset(q, scan, scan->from_offset, end, o), offset = first;
     size_t examined_bytes = 0;
     int status = 0;
-    /* A live tail may last for days, so it must not hold the log. */
-    if (!scan->includes_settled)
-        carry_postpone(q);
     while (offset < end && o->result.count < scan->max_messages && !output_is_full(o) &&
            examined_bytes < STEP_BYTES) {
         struct cached_record record;
@@ -252,6 +249,8 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
         }
         o->result.error = status;
     }
+    if (offset < end && !scan->includes_settled) /* A tail has no end, so it reaches the copies. */
+        carry_note_scan(q, !scan_only_reads(scan) && o->result.count > 0);
     o->result.oldest_offset = min_i64(next_candidate(q, 0), stable_end);
     o->result.end_offset = scan->end_offset > 0 ? scan->end_offset : end;
     o->result.next_offset = offset < end ? offset : o->result.end_offset;

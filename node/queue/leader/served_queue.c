@@ -171,6 +171,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     holders_destroy(q, error);
     searches_destroy(q);
+    carry_close(q);
     limits_destroy(q->limits);
     latest_reset(q);
     filter_destroy(q->filter);
@@ -250,9 +251,9 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         takes_reject_stalled(q);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
+    run_step(q, records, carry_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);
     totals_report(q);
-    run_step(q, records, carry_plan);
     replay_check_end(q);
     unused_check(q);
     if (!q->is_dispatching)

@@ -52,6 +52,16 @@ struct carry {
     uint64_t paused_until_ns;
 };
 
+/* Private to carry.c: the limited waits of a carry for clients. A time of 0 means none. */
+struct carry_waits {
+    uint64_t scanned_until_ns;  /* A scan may continue until then. */
+    uint64_t scans_deadline_ns; /* The end of the wait for scans. */
+    int64_t overdue_end;        /* The records below it have had that wait. */
+
+    uint64_t hold_from_ns;  /* New transactions are held back for a while from then on. */
+    struct bytes producers; /* Of int64_t: the ids of those that have an open transaction from this term. */
+};
+
 struct served_queue {
     struct leader *leader;
     uint64_t id;
@@ -104,6 +114,7 @@ struct served_queue {
         uint64_t until_ns;
     } reports; /* Private to totals.c. */
     struct carry carry;
+    struct carry_waits carry_waits;
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;

@@ -1,6 +1,7 @@
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/obstacles.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
@@ -148,4 +149,5 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
                            log->ops->is_remote(log, queue_state_next_unsettled(s, 0));
     if (stats->is_state_full)
         name_hot_key(q, stats->hot_key, sizeof(stats->hot_key));
+    stats->obstacles = obstacles_find(q, stats->ready);
 }

@@ -139,10 +139,12 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
     return true;
 }
 
-/* A length limit and priorities need to see all due messages. */
+/* A length limit and priorities need to see all due messages. Carried ones become ready without the timer,
+ * and must not overtake the others. */
 static bool needs_more(const struct served_queue *q)
 {
-    bool needs_all = limits_are_set(q) || q->state->levels > 1;
+    bool needs_all =
+        limits_are_set(q) || q->state->levels > 1 || range_set_first(&q->state->open, RANGES_CARRIED) != NULL;
     uint64_t window = needs_all ? OPEN_RANGES_MAX / 2 : READY_WINDOW;
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }
@@ -228,9 +230,11 @@ uint64_t timer_count_delayed(struct served_queue *q)
     }
     if (side_index_end(index) < l->log->ops->stable_offset(l->log))
         q->is_waiting = true;
-    struct range probe = {.time_ms = l->now_ms, .first = INT64_MAX};
-    for (const struct range *r = range_set_seek(&s->skipped, RANGES_BY_TIME, &probe); r != NULL;
-         r = range_set_next(&s->skipped, RANGES_BY_TIME, r))
-        count -= range_count(r) < count ? range_count(r) : count;
+    /* A carry can leave thousands of skipped records, of which few are due. */
+    uint64_t skipped = s->skipped.messages_in[MESSAGE_DELAYED];
+    for (const struct range *r = range_set_first(&s->skipped, RANGES_BY_TIME);
+         r != NULL && r->time_ms <= l->now_ms; r = range_set_next(&s->skipped, RANGES_BY_TIME, r))
+        skipped -= range_count(r);
+    count -= min_u64(skipped, count);
     return count < backlog ? count : backlog;
 }

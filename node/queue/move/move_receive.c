@@ -17,6 +17,7 @@ static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_i
     moved.target_log_id = m->log->id;
     moved.committed_sequence = stored_sequence(&m->committed, source_log_id);
     moved.error = error;
+    move_waits_report(m, &moved);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.log_id = source_log_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
@@ -90,7 +91,8 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
     int32_t count = header.record_count - (int32_t)repeated;
     struct slice rest = part_of(batch, header.record_count, (int32_t)repeated, count);
     header.record_count = count;
-    int32_t fitting = m->engine.count_fitting(m->engine.data, &header, &rest);
+    int32_t fitting = m->engine.count_fitting(m->engine.data, &header, &rest,
+                                              move_waits_for_source(m, move->source_log_id));
     int status = ERR_QUEUE_FULL;
     if (fitting > 0) {
         uint64_t last = move->first_sequence + repeated + (uint64_t)fitting - 1;

@@ -44,6 +44,11 @@ struct sweep {
     uint64_t futile_visits;
     uint64_t restart_ms; /* 0 until the sweep has reached the end. */
     bool awaits_dead_letter_queue;
+    struct {
+        int64_t offset;
+        enum queue_obstacle obstacle;
+        uint64_t target_queue_id;
+    } left_behind; /* The first departure that the sweep could not route. */
     UT_hash_handle hh;
 };
 
@@ -51,12 +56,45 @@ enum visit { VISIT_ROUTED, VISIT_PASSED_OVER, VISIT_POSTPONED, VISIT_WAIT };
 
 /* The message that is being routed. */
 struct routed {
+    struct sweep *sweep;
     const struct departure *departure;
     const struct queue_meta *source;
     const struct move *move; /* Not NULL if the message is routed again. */
     struct slice envelope;
     bool is_dropped; /* The queue keeps no such dead letter. */
 };
+
+static bool lacks_route(const struct mover *m, struct move_key key)
+{
+    struct departure departure;
+    const struct move *move = move_table_move(&m->ahead, key);
+    return (move == NULL || move->needs_route) && mover_find_departure(m, key, &departure);
+}
+
+static bool has_left_behind(const struct mover *m, const struct sweep *sweep)
+{
+    return sweep->left_behind.obstacle != OBSTACLE_NONE &&
+           lacks_route(m, (struct move_key){sweep->queue_id, sweep->left_behind.offset});
+}
+
+/* Records why the message cannot be routed now. `target_queue_id` may be 0. */
+static void leave_behind(const struct mover *m, const struct routed *r, enum queue_obstacle obstacle,
+                         uint64_t target_queue_id)
+{
+    struct sweep *sweep = r->sweep;
+    if (sweep->left_behind.offset < r->departure->offset && has_left_behind(m, sweep))
+        return;
+    sweep->left_behind.offset = r->departure->offset;
+    sweep->left_behind.obstacle = obstacle;
+    sweep->left_behind.target_queue_id = target_queue_id;
+}
+
+static enum visit postpone(const struct mover *m, const struct routed *r, enum queue_obstacle obstacle,
+                           uint64_t target_queue_id)
+{
+    leave_behind(m, r, obstacle, target_queue_id);
+    return VISIT_POSTPONED;
+}
 
 /* ---- choosing the targets ---- */
 
@@ -199,14 +237,21 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
     if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
         !queue_name_is_internal(r->source->name))
         return VISIT_ROUTED;
-    if (lacks_key_for(m, r, q) || is_too_large_for(m, r, q) || is_rejected_by(m, r, q))
-        return VISIT_POSTPONED;
+    if (lacks_key_for(m, r, q))
+        return postpone(m, r, OBSTACLE_TARGET_NEEDS_KEY, q->id);
+    if (is_too_large_for(m, r, q))
+        return postpone(m, r, OBSTACLE_TARGET_TOO_SMALL, q->id);
+    if (is_rejected_by(m, r, q))
+        return postpone(m, r, OBSTACLE_TARGET_DENIES, q->id);
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
-    if (leg.log_id == 0)
+    if (leg.log_id == 0) {
         m->host->create_inbox(m->host->data, q->id);
-    else if (!has_leg_to(r, leg.log_id, false))
+        leave_behind(m, r, OBSTACLE_TARGET_MISSING, q->id);
+        return VISIT_WAIT;
+    }
+    if (!has_leg_to(r, leg.log_id, false))
         bytes_append(&m->legs, &leg, sizeof(leg));
-    return leg.log_id != 0 ? VISIT_ROUTED : VISIT_WAIT;
+    return VISIT_ROUTED;
 }
 
 /* Keeps a message whose routing exceeds the limit, until its bindings have become simpler. */
@@ -217,7 +262,7 @@ static enum visit pass_over_costly(struct mover *m, const struct routed *r)
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return VISIT_POSTPONED;
+    return postpone(m, r, OBSTACLE_ROUTE_TOO_COSTLY, 0);
 }
 
 /* Only a publish gets the envelopes of an SNS topic, and the checks of its policies (decision 147). */
@@ -228,7 +273,7 @@ static enum visit pass_over_topic(struct mover *m, const struct routed *r)
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its exchange leads to an SNS topic",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return VISIT_POSTPONED;
+    return postpone(m, r, OBSTACLE_ROUTE_TO_SNS, 0);
 }
 
 /* Returns VISIT_ROUTED if it has chosen all queues. */
@@ -264,7 +309,7 @@ static void choose_advisory(struct mover *m, const struct routed *r)
 /* ---- assigning sequence numbers ---- */
 
 /* Returns VISIT_ROUTED if all chosen targets can take another leg. */
-static enum visit check_capacity(struct mover *m)
+static enum visit check_capacity(struct mover *m, const struct routed *r)
 {
     size_t limit = m->ahead.leg_count < SHARED_LEGS_MAX ? TARGET_LEGS_MAX : TARGET_LEGS_RESERVED;
     enum visit visit = m->ahead.leg_count < TABLE_LEGS_MAX ? VISIT_ROUTED : VISIT_WAIT;
@@ -273,6 +318,9 @@ static enum visit check_capacity(struct mover *m)
         if (target == NULL || (target->unconfirmed_count < limit && !target->progress.is_passed_over))
             continue;
         if (target->progress.is_passed_over || mover_now_ms(m) - target->progress.progress_ms >= STALL_MS) {
+            uint64_t target_queue_id;
+            enum queue_obstacle obstacle = move_waits_obstacle(m, target, &target_queue_id);
+            leave_behind(m, r, obstacle, target_queue_id);
             target->progress.is_passed_over = true;
             return VISIT_PASSED_OVER;
         }
@@ -327,7 +375,7 @@ static enum visit choose_queues(struct mover *m, const struct routed *r, const s
         return status == RECORD_LOADING ? VISIT_WAIT : VISIT_ROUTED;
     m->unpaid_cost += m->letter.record.header_count * 100;
     if (is_kept_by_source(m, r))
-        return VISIT_POSTPONED;
+        return postpone(m, r, OBSTACLE_SOURCE_DENIES, 0);
     return target != NULL         ? choose_queue(m, r, target)
            : r->envelope.size > 0 ? choose_by_exchange(m, r)
                                   : VISIT_ROUTED;
@@ -342,7 +390,7 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
     choose_advisory(m, r);
     if (chosen_count(m) == 0 && r->move == NULL)
         return finish(m, r->departure, r->is_dropped ? MOVE_DISCARDED : MOVE_DROPPED);
-    visit = check_capacity(m);
+    visit = check_capacity(m, r);
     if (visit == VISIT_ROUTED)
         assign(m, r, (struct move_key){r->departure->queue_id, r->departure->offset});
     return visit;
@@ -380,7 +428,7 @@ static bool has_attempts_left(const struct departure *d, const struct queue_sett
            (s->max_attempts == QUEUE_NO_LIMIT || d->failures < s->max_attempts);
 }
 
-static enum visit route_dead_letter(struct mover *m, struct sweep *sweep, struct routed r)
+static enum visit route_dead_letter(struct mover *m, struct routed r)
 {
     unsigned char envelope[ENVELOPE_MAX];
     const struct queue_settings *s = &r.source->settings;
@@ -394,23 +442,24 @@ static enum visit route_dead_letter(struct mover *m, struct sweep *sweep, struct
     const struct queue_meta *target = dead_letter_queue_of(m, r.source);
     if (target != NULL)
         return route(m, &r, target);
-    if (!sweep->awaits_dead_letter_queue)
+    if (!r.sweep->awaits_dead_letter_queue)
         m->host->create_dead_letter_queue(m->host->data, r.source->id);
-    sweep->awaits_dead_letter_queue = true;
+    r.sweep->awaits_dead_letter_queue = true;
+    leave_behind(m, &r, OBSTACLE_TARGET_MISSING, 0);
     return VISIT_PASSED_OVER;
 }
 
 static enum visit visit_departure(struct mover *m, struct sweep *sweep, const struct queue_meta *source,
                                   const struct departure *departure)
 {
-    struct routed r = {.departure = departure, .source = source};
+    struct routed r = {.sweep = sweep, .departure = departure, .source = source};
     r.move = move_table_move(&m->ahead, (struct move_key){departure->queue_id, departure->offset});
     if (r.move == NULL)
-        return departure->reason == 0 ? route_redrive(m, &r) : route_dead_letter(m, sweep, r);
+        return departure->reason == 0 ? route_redrive(m, &r) : route_dead_letter(m, r);
     if (!r.move->needs_route)
         return VISIT_PASSED_OVER;
     if (r.move->envelope.size == 0) /* It had an advisory and one more leg. */
-        return route_dead_letter(m, sweep, r);
+        return route_dead_letter(m, r);
     r.envelope = r.move->envelope;
     return route(m, &r, NULL);
 }
@@ -546,6 +595,16 @@ void move_route_restart(struct mover *m)
 {
     for (struct sweep *sweep = m->sweeps; sweep != NULL; sweep = sweep->hh.next)
         restart(sweep);
+}
+
+enum queue_obstacle move_route_obstacle(const struct mover *m, uint64_t queue_id, uint64_t *target_queue_id)
+{
+    const struct sweep *sweep;
+    HASH_FIND(hh, m->sweeps, &queue_id, sizeof(queue_id), sweep);
+    if (sweep == NULL || !has_left_behind(m, sweep))
+        return OBSTACLE_NOT_ROUTED;
+    *target_queue_id = sweep->left_behind.target_queue_id;
+    return sweep->left_behind.obstacle;
 }
 
 void move_route_stop(struct mover *m)

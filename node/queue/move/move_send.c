@@ -164,6 +164,8 @@ void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *move
         return;
     struct target_progress *p = &target->progress;
     move_table_confirm(&m->ahead, target, moved->committed_sequence);
+    p->error = moved->error;
+    move_waits_note_response(m, moved);
     if (moved->committed_sequence >= p->sent_sequence && p->attempts > 0) {
         p->progress_ms = mover_now_ms(m);
         p->attempts = 0;

@@ -52,6 +52,7 @@ struct target_progress {
     uint64_t sent_sequence;          /* The last sequence number in that frame. */
     size_t in_flight_bytes;          /* The size of that frame, or 0 if no response is expected. */
     bool is_passed_over;             /* True if routing has left out a message because of this target. */
+    int error;                       /* The response to the last frame that has had one. */
 };
 
 struct move_target {

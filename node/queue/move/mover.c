@@ -120,6 +120,7 @@ void mover_stop(struct mover *m)
     env_task_cancel(m->log->env, &m->release_letter);
     letter_close(&m->letter);
     bytes_close(&m->advised.text);
+    bytes_close(&m->awaited_logs);
 }
 
 bool mover_has_capacity(const struct mover *m)

@@ -14,6 +14,7 @@
 #include "node/queue/engine.h"
 #include "proto/nats/advisory.h"
 #include "proto/queue/death.h"
+#include "proto/queue/obstacle.h"
 
 struct mover;
 struct record_cache;
@@ -64,8 +65,12 @@ struct mover_engine {
     void (*finish)(void *data, uint64_t queue_id, int64_t offset, enum move_result result);
     void (*record)(void *data, const void *operations,
                    size_t size); /* Reaches mover_apply after the commit. */
-    /* Returns how many of the batch's first records the length limits of the log's queue accept. */
-    int32_t (*count_fitting)(void *data, const struct batch_header *header, const struct slice *batch);
+    /* Returns how many of the batch's first records the length limits of the log's queue accept. With
+     * `breaks_cycle`, they accept all. */
+    int32_t (*count_fitting)(void *data, const struct batch_header *header, const struct slice *batch,
+                             bool breaks_cycle);
+    /* Returns true if the moving messages of that queue can keep its consumers from the ready ones. */
+    bool (*awaits_moves)(void *data);
     /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied.
      */
     int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch);
@@ -102,6 +107,10 @@ void mover_plan(struct mover *m);
 void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
                    const struct slice *payload);
 void mover_link_reset(struct mover *m, uint32_t node_id);
+/* Returns the reason for which a departure waits, or OBSTACLE_NONE if all its targets have stored it or are
+ * storing earlier ones. Sets `target_queue_id` if the reason concerns a queue. */
+enum queue_obstacle mover_obstacle(const struct mover *m, uint64_t queue_id, int64_t offset,
+                                   uint64_t *target_queue_id);
 
 /* Finishes a batch in the form of a `move` frame's payload. The caller owns the reference. */
 struct slice move_batch_finish(struct batch_builder *builder);

@@ -5,6 +5,7 @@
  *      move_advisory.c  the target and the letter of a JetStream advisory
  *      move_send.c      the source sends the committed legs
  *      move_receive.c   the target stores them
+ *      move_waits.c     what a move waits for, and the cycles among those waits
  */
 #ifndef QUEUE_MOVE_MOVER_INTERNAL_H
 #define QUEUE_MOVE_MOVER_INTERNAL_H
@@ -57,6 +58,14 @@ struct mover {
         struct record_header header;
     } advised; /* Private to move_advisory.c. */
 
+    /* These two are private to move_waits.c. The array has the ids of the full log that this one waits for,
+     * of the one that it waits for, and so on. */
+    struct bytes awaited_logs;
+    struct wait_cycle {
+        uint64_t target_id, source_id; /* This log's neighbors. The source is 0 if the cycle is too long. */
+        uint64_t until_ms;
+    } cycle;
+
     struct list waiting_sources; /* The sources in `ahead` that get a response after a commit. */
 };
 
@@ -94,6 +103,8 @@ void move_route_plan(struct mover *m);
 /* Makes routing visit every departure again, because one that it has passed can now be routed. */
 void move_route_restart(struct mover *m);
 void move_route_stop(struct mover *m);
+/* Works like mover_obstacle, for the first departure of the queue that routing has left behind. */
+enum queue_obstacle move_route_obstacle(const struct mover *m, uint64_t queue_id, uint64_t *target_queue_id);
 
 /* ---- move_advisory.c ---- */
 
@@ -113,5 +124,17 @@ void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla_
                         const struct slice *batch);
 /* Responds to the sources whose batches have been committed. */
 void move_receive_committed(struct mover *m);
+
+/* ---- move_waits.c ---- */
+
+/* Sets `awaited_logs` of a response. The array is valid until the next call to the mover. */
+void move_waits_report(const struct mover *m, Flotilla__QueueMoved *moved);
+void move_waits_note_response(struct mover *m, const Flotilla__QueueMoved *moved);
+/* Returns true if this log must accept the source's letters beyond its limits, because it waits for that
+ * source. */
+bool move_waits_for_source(const struct mover *m, uint64_t source_log_id);
+/* Works like mover_obstacle, for the legs of one target. */
+enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move_target *target,
+                                        uint64_t *target_queue_id);
 
 #endif

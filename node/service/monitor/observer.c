@@ -11,6 +11,7 @@
 #include "node/service/queues/policies.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/storage/storage_quota.h"
+#include "proto/queue/obstacle.h"
 #include "proto/schema/monitor_peer.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -270,6 +271,27 @@ static void add_drop(void *list, const char *vhost, const char *name, const char
     add_condition(list, "messages_dropped", &names, "the queue drops messages that %s", cause);
 }
 
+/* The partitions of one queue must not use up the report. */
+static void add_obstacle(struct condition_list *list, const char *code, const struct queue_meta *q,
+                         enum queue_obstacle obstacle, const char *target)
+{
+    char text[OBSTACLE_TEXT_SIZE];
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].name == q->name && strcmp(list->items[i].code, code) == 0)
+            return;
+    const struct watched names = {.vhost = (char *)(uintptr_t)q->vhost, .name = (char *)(uintptr_t)q->name};
+    add_condition(list, code, &names, "%s", queue_obstacle_text(obstacle, target, text));
+}
+
+static void add_obstacles(void *list, const struct queue_meta *q, const struct queue_obstacles *obstacles,
+                          const struct queue_meta *target)
+{
+    if (obstacles->move != OBSTACLE_NONE)
+        add_obstacle(list, "move_blocked", q, obstacles->move, target != NULL ? target->name : NULL);
+    if (obstacles->transaction != OBSTACLE_NONE)
+        add_obstacle(list, "transaction_stuck", q, obstacles->transaction, NULL);
+}
+
 static void add_policy_conflict(void *data, const struct queue_meta *q)
 {
     struct condition_list *list = data;
@@ -322,6 +344,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     if (rejection != NULL)
         add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
     add_fragmentation(o->service, list);
+    queue_host_each_obstacle(o->service->queue_host, add_obstacles, list);
     queue_host_each_drop(o->service->queue_host, DEAD_LETTER_WINDOW_MS, add_drop, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         if (w->has_dead_letters)

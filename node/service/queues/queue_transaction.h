@@ -29,6 +29,9 @@ struct queue_transaction_options {
     /* Reports, before a successful `committed`, each mandatory message that has no route. If it is NULL, such
      * a message fails the commit with ERR_NO_ROUTE. */
     void (*returned)(void *data, const struct publication *publication);
+
+    /* Identifies the part of the session whose receivers the transaction can settle. NULL means all of it. */
+    const void *channel;
 };
 
 /* The session must remain valid until queue_transaction_destroy. An empty transaction costs no replicated

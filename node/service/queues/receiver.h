@@ -82,7 +82,8 @@ struct receiver_options {
     bool settles_on_delivery; /* Each message is acknowledged when `deliver` returns, and no prefetch applies.
                                */
     enum receiver_lease lease;
-    int64_t lease_ms; /* If positive, it replaces the queue's setting. */
+    int64_t lease_ms;    /* If positive, it replaces the queue's setting. */
+    const void *channel; /* As in struct queue_transaction_options. */
 
     void *data;
     /* Reports that every partition has accepted the receiver. It precedes the first delivery. */

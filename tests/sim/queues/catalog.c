@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/lease_clients.h"
+#include "tests/sim/api/liveness.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -14,6 +15,11 @@ const char *sim_exchange_name(enum sim_exchange exchange)
 }
 
 /* ---- queues ---- */
+
+bool catalog_ignores(const char *queue)
+{
+    return strcmp(queue, LEASE_QUEUE) == 0 || strncmp(queue, LIVENESS_PREFIX, strlen(LIVENESS_PREFIX)) == 0;
+}
 
 size_t catalog_count(const struct catalog *c)
 {
@@ -81,7 +87,7 @@ struct reading {
 static void read_queue(void *data, const struct queue_meta *q)
 {
     const struct reading *r = data;
-    if (strcmp(q->name, LEASE_QUEUE) == 0)
+    if (catalog_ignores(q->name))
         return;
     struct definition *d = catalog_find(r->catalog, q->id);
     if (d == NULL)

@@ -83,6 +83,8 @@ void catalog_read_node(struct catalog *c, const struct sim_node *n);
  * messages. */
 void catalog_read_all(struct catalog *c);
 
+/* Returns true for the queues of clients that have their own checks. */
+bool catalog_ignores(const char *queue);
 size_t catalog_count(const struct catalog *c);
 struct definition *catalog_at(const struct catalog *c, size_t position);
 struct definition *catalog_find(const struct catalog *c, uint64_t id); /* Returns NULL if it is unknown. */

@@ -321,9 +321,22 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
     count(q, "queue_redrives_returned", c->fate == MESSAGE_MOVING);
 }
 
+/* Only the tied entry shows that a carried message of the backlog keeps its offset. */
+static void keep_offset(struct queue_model *q, int64_t offset)
+{
+    struct copy *c = replay_copy(q, offset);
+    c->fate = MESSAGE_DELAYED;
+    c->time_ms = replay_record(q->log, offset)->facts.due_ms;
+    c->is_being_carried = true;
+    replay_copy(q, offset + c->carried_by)->fate = FATE_SETTLED;
+    count(q, "queue_delayed_offsets_kept", true);
+}
+
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range)
 {
     struct copy *c = replay_copy(q, offset);
+    if (c->fate == FATE_SETTLED && c->carried_at == q->log->index)
+        keep_offset(q, offset);
     bool was_leased = c->fate == MESSAGE_LEASED;
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
@@ -371,10 +384,11 @@ void fates_carry(struct queue_model *q, int64_t offset)
     struct copy *original = replay_copy(q, from);
     count(q, "queue_messages_carried", true);
     count(q, "queue_leases_carried", original->fate == MESSAGE_LEASED);
+    original->carried_by = offset - from;
     if (original->fate == FATE_BACKLOG) {
         original->fate = FATE_SETTLED;
+        original->carried_at = q->log->index;
     } else {
-        original->carried_by = offset - from;
         original->is_being_carried = true;
         replay_copy(q, offset)->fate = FATE_SETTLED;
     }

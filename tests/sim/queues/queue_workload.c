@@ -6,7 +6,7 @@
 #include "node/storage/log/log.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/api/lease_clients.h"
+#include "tests/sim/api/liveness.h"
 #include "tests/sim/queues/observers.h"
 #include "tests/sim/queues/operator.h"
 #include "tests/sim/queues/policies.h"
@@ -33,6 +33,7 @@ struct queue_workload {
     struct queue_operator operator;
     struct publishing publishing;
     struct observers *observers;
+    struct liveness *liveness;
     struct queue_machine machines[WORKLOAD_MACHINES];
     struct sim_publisher *local[LOCAL_PUBLISHERS];    /* On the first nodes; NULL while there is none. */
     struct transactor *transactors[LOCAL_PUBLISHERS]; /* Likewise. */
@@ -78,6 +79,7 @@ struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct
     q->operator=(struct queue_operator){.verifier = &q->verifier, .plan = &q->plan, .workload = workload};
     q->publishing = (struct publishing){.verifier = &q->verifier, .plan = &q->plan};
     q->observers = observers_create(&q->verifier);
+    q->liveness = liveness_create(&q->verifier);
     cluster->observer = (struct cluster_observer){q, on_node_started, on_node_stopping};
     CLUSTER_FOR_EACH_NODE (n, cluster)
         if (n->node != NULL)
@@ -157,7 +159,7 @@ static void release_queue(void *data, const struct queue_meta *meta)
     struct workers *workers = any_workers(q);
     if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
         operator_release(&q->operator, meta->name);
-    if (workers == NULL || strcmp(meta->name, LEASE_QUEUE) == 0 || has_worker(q, meta->name))
+    if (workers == NULL || catalog_ignores(meta->name) || has_worker(q, meta->name))
         return;
     struct worker_terms terms = draw_terms(q, meta->id, meta->name);
     if (terms.color < 0 || meta->settings.single_active_consumer) {
@@ -210,6 +212,7 @@ void queue_workload_step(struct queue_workload *q)
         follow_machine(q, i);
     add_workers(q);
     observers_step(q->observers, q->publishing.has_ended);
+    liveness_step(q->liveness, q->publishing.has_ended);
     if (q->publishing.has_ended)
         return;
     for (unsigned i = 0; i < LOCAL_PUBLISHERS && i < cluster->count; i++) {
@@ -252,6 +255,8 @@ bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_s
         snprintf(why, why_size, "a published message has no result");
         return false;
     }
+    if (!q->verifier.is_stopped && !liveness_is_proven(q->liveness, why, why_size))
+        return false;
     const struct catalog *c = &q->verifier.catalog;
     for (size_t at = 0; at < catalog_count(c); at++) {
         const struct definition *d = catalog_at(c, at);

@@ -44,6 +44,7 @@ struct copy {
     struct holder_id holder;
     int64_t time_ms, carried_by; /* As in struct range. */
     bool is_being_carried;       /* Its copy is committed, and the tied entry is next. */
+    uint64_t carried_at;         /* The index at which it was carried out of the backlog, or 0. */
     struct move_facts move;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */

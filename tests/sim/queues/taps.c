@@ -7,7 +7,6 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
-#include "tests/sim/api/lease_clients.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -365,12 +364,13 @@ static struct log_model *model_of(struct queue_verifier *v, const struct queue_l
     return m;
 }
 
-static bool belongs_to_lease_clients(const struct host_tap *h, const struct queue_log *log)
+static bool is_ignored(const struct host_tap *h, const struct queue_log *log)
 {
     const struct metadata *m = cluster_metadata(h->node->node->cluster);
-    const struct queue_meta *q = metadata_queue(m, VHOST_DEFAULT, LEASE_QUEUE);
-    return q != NULL && log->partition < queue_partition_count(m, q) &&
-           queue_log_id(m, q, log->partition) == log->id;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, log->id, &partition);
+    const struct queue_meta *q = topic != NULL ? metadata_queue_by_id(m, topic->queue_id) : NULL;
+    return q != NULL && catalog_ignores(q->name);
 }
 
 static void tap_engine(void *data, struct hosted_engine *e)
@@ -380,7 +380,7 @@ static void tap_engine(void *data, struct hosted_engine *e)
     /* The other topics have no queues, and some have a single replica that a fault may wipe. */
     bool may_have_queues =
         strncmp(log->name, "topic", strlen("topic")) == 0 && log->name[strlen("topic")] != '-';
-    if (log->is_private ? belongs_to_lease_clients(h, log) : !may_have_queues)
+    if (log->is_private ? is_ignored(h, log) : !may_have_queues)
         return;
     struct log_tap *t = memory_alloc(sizeof(*t));
     *t = (struct log_tap){*log->ops,     h, model_of(h->verifier, log), log, e->engine, log->ops,

@@ -50,9 +50,9 @@ static void test_delayed_message_is_carried_once_and_stays_due_at_its_time(void 
     assert_int_equal(r->start_offset, SETTLED + 1);
     assert_counts(r, 0, 1, SETTLED);
     assert_received_after(r, (uint64_t)(due_ms - rig_now_ms(r) - 2), 1, "");
-    assert_received(r, 1, "401");
+    assert_received(r, 1, "0");
     assert_int_equal(rig_id_at(r, 401), 7);
-    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 401)->level, 2);
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->level, 2);
     rig_stop(r);
 }
 
@@ -109,7 +109,7 @@ static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(
         rig_elect(r, 1);
         r->holds_commits = false;
         rig_consume(r, 1, 10);
-        assert_received_after(r, 2 * HOUR_MS, 1, "0#2 403");
+        assert_received_after(r, 2 * HOUR_MS, 1, "0#2 1");
         assert_counts(r, 0, 0, SETTLED);
         rig_stop(r);
     }
@@ -257,6 +257,104 @@ static void test_carried_message_does_not_count_towards_the_length(void **state)
     rig_stop(r);
 }
 
+static void test_slow_browser_delays_no_carry_and_sees_each_message_once(void **state)
+{
+    (void)state;
+    enum { DELAYED = 4 };
+    struct rig *r = start("");
+    rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
+    for (int64_t i = 0, from = 0, end = 0; i <= DELAYED; i++) {
+        add_settled(r);
+        int64_t settled_end = r->end_offset;
+        const Flotilla__QueueResult *page =
+            rig_scan(r, SCAN(LIST, .from_offset = from, .end_offset = end, .max_messages = 1));
+        assert_int_equal(page->count, i < DELAYED);
+        from = page->next_offset;
+        end = page->end_offset;
+        rig_run(r, 5000);
+        assert_int_equal(r->start_offset, settled_end);
+    }
+    assert_int_equal(rig_scan(r, SCAN(DISCARD, .from_offset = 1, .end_offset = 2))->count, 1);
+    assert_int_equal(rig_describe(r)->delayed, DELAYED - 1);
+    assert_received_after(r, HOUR_MS, 1, "0 2-3");
+    rig_stop(r);
+}
+
+static void test_scans_delay_new_offsets_for_a_limited_time(void **state)
+{
+    (void)state;
+    enum { KEPT = 4096, DELAYED = KEPT + 10 };
+    struct rig *r = start("");
+    rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
+    for (int i = 0; i < 12; i++)
+        add_settled(r);
+    for (int elapsed_ms = 0; elapsed_ms < 35000; elapsed_ms += 5000) {
+        assert_true(r->start_offset <= KEPT);
+        rig_scan(r, SCAN(LIST, .max_messages = 1));
+        rig_run(r, 5000);
+    }
+    assert_true(r->start_offset > DELAYED + SETTLED);
+    assert_counts(r, 0, DELAYED, 12 * SETTLED);
+    rig_run(r, HOUR_MS);
+    assert_int_equal(r->deliveries.size / sizeof(struct rig_delivery), DELAYED);
+    rig_stop(r);
+}
+
+static void test_carried_and_other_delayed_messages_stay_in_due_order(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 300000));
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 100000));
+    add_settled(r);
+    rig_cancel(r, 1);
+    rig_run(r, CARRY_MS);
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 200000));
+    rig_run(r, 300000);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "1 404 0");
+    rig_stop(r);
+}
+
+/* Returns false if the leader has asked for the batch to be sent again. */
+static bool append_in_transaction(struct rig *r, int64_t producer)
+{
+    struct batch_header header;
+    rig_stage(r, MESSAGE(0));
+    struct slice batch = rig_take_staged(r);
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    header.attributes |= BATCH_TRANSACTIONAL;
+    header.producer_id = producer;
+    batch_seal(batch.data, &header);
+    Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
+    rig_send(r, 0, &FRAME(APPEND, append, &append), &batch);
+    slice_unref(&batch);
+    return rig_await(r)->error != ERR_QUEUE_LOADING;
+}
+
+static void test_overlapping_transactions_delay_a_carry_for_a_limited_time(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    add_backed_off(r, MESSAGE(0));
+    add_settled(r);
+    unsigned held_back = 0;
+    bool is_open = false;
+    for (int64_t turn = 1; turn <= 60; turn++) {
+        bool has_opened = append_in_transaction(r, turn % 2);
+        if (is_open) {
+            assert_true(append_in_transaction(r, (turn - 1) % 2));
+            rig_end_transaction(r, (turn - 1) % 2, false);
+        }
+        is_open = has_opened;
+        held_back += !has_opened;
+        rig_run(r, 100);
+    }
+    assert_true(r->start_offset > SETTLED);
+    assert_int_equal(held_back, 1);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -267,6 +365,10 @@ int main(void)
         cmocka_unit_test(test_rejected_carry_changes_nothing_and_is_repeated),
         cmocka_unit_test(test_carry_of_many_messages_takes_several_steps),
         cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried),
+        cmocka_unit_test(test_slow_browser_delays_no_carry_and_sees_each_message_once),
+        cmocka_unit_test(test_scans_delay_new_offsets_for_a_limited_time),
+        cmocka_unit_test(test_carried_and_other_delayed_messages_stay_in_due_order),
+        cmocka_unit_test(test_overlapping_transactions_delay_a_carry_for_a_limited_time),
         cmocka_unit_test(test_shared_log_is_not_carried),
         cmocka_unit_test(test_leased_messages_free_the_log_and_keep_their_leases),
         cmocka_unit_test(test_carried_message_stays_ahead_of_a_follower_of_its_key),

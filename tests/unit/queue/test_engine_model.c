@@ -90,7 +90,7 @@ static void on_delivery(struct rig *r, const struct rig_delivery *d)
     check(m, rig_fate_at(r, d->offset) == RIG_VISIBLE, "an aborted or undecided record is delivered");
     struct message *message = &m->messages[id];
     message->offset = d->offset;
-    m->carried += d->offset != id;
+    m->carried += d->offset != id || d->offset < r->start_offset;
     check(m, !message->is_excluded, "the filter excludes the message");
     check(m, !message->is_ended, "a settled message is delivered");
     check(m, message->holder == 0, "a message has two leases");

@@ -290,6 +290,19 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
         json_object_set_new(item, "hot_key", value_of_text(s->hot_key));
 }
 
+static void set_obstacles(json_t *item, const struct session *session, const struct queue_obstacles *o)
+{
+    char text[OBSTACLE_TEXT_SIZE];
+    if (o->move != OBSTACLE_NONE) {
+        const struct queue_meta *target = view_queue(session, o->target_queue_id);
+        queue_obstacle_text(o->move, target != NULL ? target->name : NULL, text);
+        json_object_set_new(item, "move_blocked", value_of_text(text));
+    }
+    if (o->transaction != OBSTACLE_NONE)
+        json_object_set_new(item, "transaction_stuck",
+                            json_string(queue_obstacle_text(o->transaction, NULL, text)));
+}
+
 static void release_queues(struct queue_measurement *m)
 {
     if (--m->pending == 0)
@@ -306,6 +319,7 @@ static void on_described(struct inspect_req *req, int status)
         row_set_integer(d->item, "dead_letters", (int64_t)count_unsettled(&req->stats));
     } else if (status == 0) {
         set_queue_figures(d->item, req);
+        set_obstacles(d->item, m->call->session, &req->stats.obstacles);
         if (m->add_details != NULL)
             m->add_details(m->call, d->queue_id, d->item, req);
     }

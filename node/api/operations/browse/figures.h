@@ -61,6 +61,8 @@ extern const struct field queue_removed_fields[];
         INTEGER("lost", OPTIONAL, "The part of removed for retention and unreadable."),                      \
         BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."),      \
         BOOLEAN("awaits_bucket", OPTIONAL, "True while it waits for records in the bucket."),                \
+        STRING("move_blocked", OPTIONAL, "Why messages cannot move to another queue, and the remedy."),      \
+        STRING("transaction_stuck", OPTIONAL, "The limit at which a transaction waits, and the remedy."),    \
         STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."),      \
         INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
 /* Adds members to a queue's item from the result of queue_describe. */

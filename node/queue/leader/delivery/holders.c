@@ -216,6 +216,7 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
     list_remove(&h->paused);
     h->suspects.count = 0;
     h->credit = (struct credit){0};
+    h->transaction_pause = FLOTILLA__TRANSACTION_PAUSE__PAUSE_NONE;
     holder_update(q, h);
     if (!h->is_consumer)
         return;
@@ -627,6 +628,8 @@ static void on_credit(struct served_queue *q, struct holder *h, const Flotilla__
 {
     h->credit.messages = add_credit(h->credit.messages, credit->messages);
     h->credit.bytes = add_credit(h->credit.bytes, credit->bytes);
+    h->transaction_pause = credit->pause;
+    q->holders->had_transaction_pause |= credit->pause != FLOTILLA__TRANSACTION_PAUSE__PAUSE_NONE;
     holder_update(q, h);
 }
 

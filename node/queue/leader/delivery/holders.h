@@ -38,6 +38,7 @@ struct holder {
     uint64_t grace_until_ns; /* Only while the holder is not attached. */
 
     struct credit credit;
+    Flotilla__TransactionPause transaction_pause;
     struct {
         bool is_pending, notify, is_prefetch;
         struct credit credit;
@@ -79,6 +80,7 @@ struct holders {
     double tokens; /* The rate limit's token bucket. */
     uint64_t refilled_ns;
     struct breaker breaker;
+    bool had_transaction_pause; /* Spares the other queues the visit of all holders. */
 };
 
 /* Starts the grace period of the holders that have leases. */

@@ -9,6 +9,7 @@
  * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
 #include "node/base/assert.h"
 #include "node/service/queues/router/receiver_internal.h"
+#include "node/service/queues/router/transactions/pauses.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -131,6 +132,7 @@ void credit_delivered(struct receiver *r, uint32_t count)
     if (r->options.settles_on_delivery)
         return;
     r->unsettled += count;
+    pauses_note_progress(r);
     if (r->pool != NULL)
         r->pool->unsettled += count;
 }
@@ -138,6 +140,7 @@ void credit_delivered(struct receiver *r, uint32_t count)
 void credit_settled(struct receiver *r, uint32_t count)
 {
     r->unsettled -= count;
+    pauses_note_progress(r);
     if (r->pool != NULL) {
         r->pool->unsettled -= count;
         set_reserved(r, r->pool_reserved);

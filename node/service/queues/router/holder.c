@@ -557,6 +557,15 @@ void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
     log_client_send(&h->client, &frame, NULL);
 }
 
+void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause)
+{
+    Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
+    credit.pause = pause;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CREDIT);
+    frame.credit = &credit;
+    log_client_send(&h->client, &frame, NULL);
+}
+
 static void on_polled(struct log_request *req, const Flotilla__QueueResult *result,
                       const struct slice *payload)
 {

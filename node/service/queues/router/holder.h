@@ -99,6 +99,7 @@ void holder_reattach(struct holder *h);
 
 /* These three need an attachment. Only one poll may be pending. */
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
+void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause);
 void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
 /* Removes the standing credit with a poll, whose result follows the last message that the credit leased. */
 void holder_withdraw_credit(struct holder *h);

@@ -215,6 +215,12 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->awaits_bucket |= part->awaits_bucket != 0;
     if (sum->hot_key[0] == '\0')
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
+    if (sum->obstacles.move == OBSTACLE_NONE && part->move_obstacle < QUEUE_OBSTACLES) {
+        sum->obstacles.move = part->move_obstacle;
+        sum->obstacles.target_queue_id = part->move_target_queue_id;
+    }
+    if (sum->obstacles.transaction == OBSTACLE_NONE && part->transaction_obstacle < QUEUE_OBSTACLES)
+        sum->obstacles.transaction = part->transaction_obstacle;
 }
 
 static void store_partition(struct inspect_op *op, struct queue_log_ref log, const Flotilla__QueueStats *part)

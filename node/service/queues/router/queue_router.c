@@ -181,6 +181,7 @@ void queue_router_stop(struct queue_router *r)
     env_task_cancel(r->env, &r->definitions_task);
     appenders_stop(r);
     commits_stop(r);
+    env_timer_stop(r->env, &r->transactions.pause_check);
     publishers_stop(r);
     receivers_stop(r);
     lease_clients_stop(r);

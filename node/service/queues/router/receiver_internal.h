@@ -47,6 +47,11 @@ struct receiver {
     int leave_status;   /* Not 0 if settlements may have been dropped. */
 
     size_t planned; /* The deliveries that open transactions settle. */
+    struct {
+        uint64_t checks, last_checks; /* The lengths of the current pause, and of the latest one. */
+        uint64_t patience_checks;
+        bool has_committed, is_reported;
+    } pause; /* Belongs to transactions/pauses.c. */
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;

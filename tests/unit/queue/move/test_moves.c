@@ -579,6 +579,102 @@ static void test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings(
     assert_int_equal(stats_of(w, "q")->dropped, 0);
 }
 
+/* Creates the queues "a", "b" and so on, each of which dead-letters into the next, and the last into
+ * `last_target`. Each then has a rejected message, and is full with another of the same key. */
+static void fill_chain(struct world *w, char count, const char *last_target, const char *settings)
+{
+    char name[2] = "", all[200];
+    for (name[0] = 'a'; name[0] < 'a' + count; name[0]++) {
+        const char next[] = {(char)(name[0] + 1), '\0'};
+        snprintf(all, sizeof(all), "max-length=1;%s=%s", settings,
+                 next[0] < 'a' + count ? next : last_target);
+        world_create_queue(w, name, all);
+        world_log(w, name, 0)->has_no_leader = true;
+    }
+    for (name[0] = 'a'; name[0] < 'a' + count; name[0]++) {
+        world_publish(w, name, 7, 1, true);
+        world_reject(w, name, "");
+        world_publish(w, name, 7, 1, true);
+    }
+    for (name[0] = 'a'; name[0] < 'a' + count; name[0]++)
+        world_log(w, name, 0)->has_no_leader = false;
+}
+
+/* Receives and acknowledges in all queues of the chain for some seconds. Returns the number of messages. */
+static unsigned drain_chain(struct world *w, char count)
+{
+    unsigned received = 0;
+    for (char name[] = "a"; name[0] < 'a' + count; name[0]++)
+        rig_consume(world_rig(w, name), 2, 100);
+    for (unsigned round = 0; round < 50; round++) {
+        world_run(w, 100);
+        for (char name[] = "a"; name[0] < 'a' + count; name[0]++) {
+            struct rig *r = world_rig(w, name);
+            for (size_t at = 0; at < r->deliveries.size; at += sizeof(struct rig_delivery), received++)
+                rig_settle(r, 2, OUTCOME_DONE,
+                           ((const struct rig_delivery *)(r->deliveries.data + at))->offset, 1, 1);
+            bytes_clear(&r->deliveries);
+        }
+    }
+    return received;
+}
+
+#define ORDERED "order=key;overflow=reject-publish;"
+
+static void test_cycle_of_full_ordered_queues_drains(void **state)
+{
+    (void)state;
+    for (char count = 1; count <= 5; count++) {
+        struct world *w = world_start(1);
+        fill_chain(w, count, "a",
+                   count == 2 ? ORDERED "dead-letter-queue"
+                              : ORDERED "dead-letter-exchange=;dead-letter-routing-key");
+        assert_int_equal(drain_chain(w, count), 2 * count);
+        world_stop(w);
+    }
+}
+
+static void test_cycle_that_consumers_can_drain_keeps_its_limits(void **state)
+{
+    fill_chain(*state, 2, "a", "overflow=reject-publish;dead-letter-queue");
+    world_run(*state, 2000);
+    assert_int_equal(world_moving(*state, "a") + world_moving(*state, "b"), 2);
+    assert_int_equal(drain_chain(*state, 2), 4);
+}
+
+static void test_cycle_does_not_grow_by_rejected_publishes(void **state)
+{
+    struct world *w = *state;
+    fill_chain(w, 2, "a", "order=key;overflow=reject-publish-dlx;dead-letter-queue");
+    for (unsigned i = 0; i < 40; i++) {
+        world_publish(w, i % 2 == 0 ? "a" : "b", i, 1, true);
+        world_run(w, 100);
+    }
+    assert_true(world_rig(w, "a")->end_offset + world_rig(w, "b")->end_offset < 20);
+}
+
+static void assert_obstacle(struct world *w, const char *queue, enum queue_obstacle obstacle,
+                            const char *target)
+{
+    const Flotilla__QueueStats *s = rig_describe(world_rig(w, queue));
+    assert_int_equal(s->move_obstacle, obstacle);
+    assert_int_equal(s->move_target_queue_id, target != NULL ? world_queue_id(w, target) : 0);
+}
+
+static void test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle(void **state)
+{
+    struct world *w = *state;
+    fill_chain(w, 4, "missing", ORDERED "dead-letter-queue");
+    world_log(w, "d", 0)->has_no_leader = true;
+    world_run(w, 5000);
+    assert_obstacle(w, "a", OBSTACLE_NONE, NULL);
+    world_run(w, 6000);
+    assert_obstacle(w, "a", OBSTACLE_TARGET_FULL, "b");
+    assert_obstacle(w, "b", OBSTACLE_TARGET_FULL, "c");
+    assert_obstacle(w, "c", OBSTACLE_TARGET_UNAVAILABLE, "d");
+    assert_obstacle(w, "d", OBSTACLE_TARGET_MISSING, NULL);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -603,6 +699,10 @@ int main(void)
         TEST(test_link_reset_repeats_the_frame),
         TEST(test_settings_changed_after_routing_do_not_change_the_letter),
         TEST(test_target_full_keeps_messages_moving_until_it_has_capacity),
+        TEST(test_cycle_of_full_ordered_queues_drains),
+        TEST(test_cycle_that_consumers_can_drain_keeps_its_limits),
+        TEST(test_cycle_does_not_grow_by_rejected_publishes),
+        TEST(test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle),
         TEST(test_target_absent_blocks_no_other_target_and_keeps_order),
         TEST(test_target_deleted_routes_again_only_for_that_target),
         TEST(test_source_queue_dropped_leaves_no_gap),

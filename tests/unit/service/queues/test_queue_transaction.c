@@ -1,6 +1,7 @@
 /* Tests that the sends and acknowledgements of a queue transaction take effect together or not at all. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/partition/producers/own_id.h"
+#include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_transaction.h"
 #include "node/service/transactions/transactions.h"
 #include "node/transaction/coordinator.h"
@@ -555,23 +556,72 @@ static bool has_logged(const char *text)
     return is_found;
 }
 
-static void test_idle_transaction_at_a_chosen_limit_is_logged(void **state)
+struct wanted_alert {
+    const char *code, *queue, *message;
+    bool is_found;
+};
+
+static void match_alert(void *data, const struct alert *a)
+{
+    struct wanted_alert *w = data;
+    w->is_found |= strcmp(a->rule->code, w->code) == 0 && strcmp(a->name, w->queue) == 0 &&
+                   strcmp(a->message, w->message) == 0;
+}
+
+static bool has_alert(const char *code, const char *queue, enum queue_obstacle obstacle, const char *target)
+{
+    char text[OBSTACLE_TEXT_SIZE];
+    struct wanted_alert w = {code, queue, .message = queue_obstacle_text(obstacle, target, text)};
+    assert_int_equal(monitor_each_alert(&client->session, match_alert, &w), 0);
+    return w.is_found;
+}
+
+static void test_transaction_at_a_limit_is_reported_until_its_commit(void **state)
 {
     (void)state;
-    static const char *const limits[] = {NULL, "limit=prefetch", "limit=max-in-flight"};
-    for (unsigned i = 0; i < 3; i++) {
+    static const struct {
+        const char *settings;
+        unsigned prefetch, received;
+        enum queue_obstacle obstacle;
+        const char *logged;
+    } cases[] = {{"lease=1h", 10, 3, OBSTACLE_NONE, ""},
+                 {"lease=1h", 1, 1, OBSTACLE_PREFETCH, "limit=prefetch"},
+                 {"lease=1h max-in-flight=1", 10, 1, OBSTACLE_MAX_IN_FLIGHT, "limit=max-in-flight"},
+                 {"lease=1h order=key", 10, 1, OBSTACLE_KEY_ORDER, ""}};
+    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char name[] = {(char)('a' + i), '\0'};
-        uint64_t id = visitor_declare(client, name, i == 2 ? "max-in-flight=2 lease=1h" : "lease=1h");
-        test_publish(p, name, 2);
-        test_consume(r, client, id, i == 1 ? 2 : 10);
-        test_receiver_expect(r, 2);
+        uint64_t id = visitor_declare(client, name, cases[i].settings);
+        for (unsigned k = 0; k < 3; k++)
+            test_publish_one(p, (struct publication){
+                                    "", name, .record = {.key = (const unsigned char *)"k", .key_size = 1}});
+        test_consume(r, client, id, cases[i].prefetch);
+        test_receiver_expect(r, cases[i].received);
+        router_fixture_run(&f, 13000);
+        assert_int_equal(visitor_describe(client, id).obstacles.transaction, cases[i].obstacle);
+        assert_true(i == 0 ? !has_logged("idle transaction") : has_logged(cases[i].logged));
+        AWAIT(i == 0 || has_alert("transaction_stuck", name, cases[i].obstacle, NULL));
         acknowledge(0);
-        acknowledge(1);
-        router_fixture_run(&f, 21000);
-        assert_true(i == 0 ? !has_logged("idle transaction") : has_logged(limits[i]));
         assert_int_equal(commit(), 0);
+        /* The client has shown that its jobs take this long. */
+        router_fixture_run(&f, i == 1 ? 13000 : 0);
+        assert_int_equal(visitor_describe(client, id).obstacles.transaction, OBSTACLE_NONE);
         test_receiver_close(r);
     }
+}
+
+static void test_blocked_move_raises_an_alert_and_another_channel_does_not(void **state)
+{
+    (void)state;
+    visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
+    uint64_t id = visitor_declare(client, "a", "lease=1h dead-letter-queue=full");
+    test_publish(p, "a", 3);
+    test_receiver_open(r, client,
+                       (struct receiver_options){id, .is_consumer = true, .prefetch = 1, .channel = r});
+    test_receiver_expect(r, 1);
+    test_settle(r, 1, OUTCOME_DEAD);
+    router_fixture_run(&f, 13000);
+    AWAIT(has_alert("move_blocked", "a", OBSTACLE_TARGET_FULL, "full"));
+    assert_int_equal(visitor_describe(client, id).obstacles.transaction, OBSTACLE_NONE);
 }
 
 static void count_commit(void *data, int status, const char *message)
@@ -706,7 +756,8 @@ int main(void)
         TEST(test_obsolete_marker_settles),
         cmocka_unit_test(test_killed_node_leaves_all_or_nothing),
         TEST(test_abort_that_follows_the_consumers_end_spares_the_last_attempt),
-        TEST(test_idle_transaction_at_a_chosen_limit_is_logged),
+        TEST(test_transaction_at_a_limit_is_reported_until_its_commit),
+        TEST(test_blocked_move_raises_an_alert_and_another_channel_does_not),
         TEST(test_small_commits_wait_for_the_nodes_memory),
         cmocka_unit_test(test_frozen_node_holds_up_its_queues_briefly),
     };

@@ -7,8 +7,8 @@
 #include "node/service/queues/router/receiver_internal.h"
 #include "node/service/queues/router/topics/diversion.h"
 #include "node/service/queues/router/transactions/commit.h"
+#include "node/service/queues/router/transactions/pauses.h"
 #include "proto/util/memory.h"
-#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +18,6 @@ enum {
     STEP_MESSAGES = 1024,
     OUTCOMES_MAX = 4 * (PREFETCH_MAX + 1),
     OUTCOME_BYTES = 256, /* An estimate that includes the frontend's record. */
-    IDLE_CHECK_MS = 10000,
 };
 
 struct planned_message {
@@ -52,9 +51,8 @@ struct queue_transaction {
     struct planned_leases *planned;
     size_t bytes; /* Of the messages. */
     struct fair_hold memory;
-    struct env_timer idle_check;
-    uint64_t checked_memory; /* The amount of `memory` when that timer was started. */
-    int status;              /* The first error, which fails the commit. */
+    struct transaction_scope *scope;
+    int status; /* The first error, which fails the commit. */
     char message[320];
 
     struct commit *commit; /* NULL unless a commit is pending. */
@@ -123,7 +121,6 @@ static void clear(struct queue_transaction *t)
         free(p);
     }
     fair_hold_close(&t->memory);
-    env_timer_stop(t->router->env, &t->idle_check);
     t->earlier_sent += t->sent;
     t->bytes = t->sent = t->routed = 0;
     t->status = 0;
@@ -153,57 +150,11 @@ static void apply_outcomes(struct queue_transaction *t)
     const struct planned_outcome *o = (const struct planned_outcome *)t->outcomes.data;
     for (size_t left = t->outcomes.size / sizeof *o; left > 0; left--, o++) {
         const struct holder *h = find_holder(t, o->holder_id);
-        if (h != NULL)
-            (void)receiver_settle(receiver_of(h), o->ref, o->outcome, -1, NULL);
-    }
-}
-
-/* Returns the name of a limit that the user has chosen and that may keep messages from the receiver, or NULL.
- * Other consumers count against max-in-flight too, so only the leader knows whether it is reached. */
-static const char *chosen_limit(const struct receiver *r, const struct queue_meta *q)
-{
-    if (!r->options.has_credit && !credit_allows_delivery(r))
-        return "prefetch";
-    return q->settings.max_in_flight != QUEUE_NO_LIMIT ? "max-in-flight" : NULL;
-}
-
-static void warn_of_limits(const struct queue_transaction *t)
-{
-    struct queue_router *router = t->router;
-    for (const struct planned_leases *p = t->planned; p != NULL; p = p->hh.next) {
-        const struct holder *h = find_holder(t, p->holder_id);
-        const struct queue_meta *q =
-            h != NULL ? metadata_queue_by_id(router_metadata(router), h->owner->queue_id) : NULL;
-        const char *limit = q != NULL ? chosen_limit(receiver_of(h), q) : NULL;
-        char vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
-        if (limit == NULL)
+        if (h == NULL)
             continue;
-        LOG_LIMITED(
-            &router->transactions.log, env_now_ms(router->env), t->session->peer, router->service->logger,
-            LOG_WARN,
-            "an idle transaction holds messages that count against a limit; commit more often or raise it",
-            "peer=%s vhost=%s queue=%s limit=%s messages=%zu", t->session->peer,
-            logger_quote(vhost, sizeof vhost, q->vhost), logger_quote(name, sizeof name, q->name), limit,
-            receiver_of(h)->planned);
-        return;
+        pauses_note_commit(receiver_of(h));
+        (void)receiver_settle(receiver_of(h), o->ref, o->outcome, -1, NULL);
     }
-}
-
-static void on_idle_check(struct env_timer *timer);
-
-static void start_idle_check(struct queue_transaction *t)
-{
-    t->checked_memory = t->memory.amount;
-    env_timer_start(t->router->env, &t->idle_check, IDLE_CHECK_MS * NS_PER_MS, on_idle_check);
-}
-
-static void on_idle_check(struct env_timer *timer)
-{
-    struct queue_transaction *t = container_of(timer, struct queue_transaction, idle_check);
-    if (t->memory.amount != t->checked_memory)
-        start_idle_check(t);
-    else if (t->commit == NULL)
-        warn_of_limits(t);
 }
 
 const char *queue_transaction_limit_text(int status)
@@ -243,8 +194,7 @@ static int plan_outcome(struct queue_transaction *t, struct receiver *r, struct 
         return ERR_TOO_LARGE;
     if (!charge(t, OUTCOME_BYTES))
         return ERR_OVERLOADED;
-    if (!env_timer_running(&t->idle_check))
-        start_idle_check(t);
+    pauses_note_progress(r);
     r->planned++;
     if (p == NULL) {
         p = memory_zalloc(sizeof *p);
@@ -420,6 +370,7 @@ struct queue_transaction *queue_transaction_create(const struct session *session
     t->router = session->service->queue_router;
     t->session = session;
     t->options = *options;
+    t->scope = pauses_enter(session, options->channel);
     t->vhost = memory_strdup(options->vhost);
     return t;
 }
@@ -434,6 +385,7 @@ void queue_transaction_destroy(struct queue_transaction *t)
         commit_abandon(t->commit);
     env_task_cancel(t->router->env, &t->task);
     clear(t);
+    pauses_leave(t->router, t->scope);
     free(t->vhost);
     free(t);
 }

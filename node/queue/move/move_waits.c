@@ -1,0 +1,132 @@
+/* Explains what a move waits for, and finds the cycles of full queues.
+ *
+ * A moving message can keep its queue from delivering: it blocks its key, and counts as open. Full queues
+ * that move messages to each other can therefore deadlock. Definitions do not show that, because routes
+ * depend on the messages and on redrives, so the movers detect it by path pushing (Obermarck, "Distributed
+ * Deadlock Detection Algorithm", 1982). A full target responds with the path of logs that it waits for. A log
+ * that finds itself in such a path accepts the letters of its predecessor beyond its limits. It takes the
+ * excess itself, because it could otherwise go on filling its target, which might never notice the cycle.
+ *
+ * A log follows only one of its full targets, for as long as that stays full. That suffices, because in a
+ * deadlock every path leads into a cycle. Nothing is replicated: the probes of full targets renew the paths.
+ */
+#include "node/queue/move/mover_internal.h"
+
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+
+enum {
+    PATH_LOGS_MAX = 256,   /* A longer path counts as a cycle. */
+    CYCLE_VALID_MS = 2000, /* Several probes of a full target. */
+    SILENT_MS = 5000,      /* A target that has confirmed nothing for this long is not merely busy. */
+};
+
+/* ---- cycles ---- */
+
+static uint64_t *path_of(const struct mover *m)
+{
+    return (uint64_t *)(void *)m->awaited_logs.data;
+}
+
+/* Returns true if this log still waits for the first one of its path. */
+static bool has_path(const struct mover *m)
+{
+    const struct move_target *t =
+        m->awaited_logs.size > 0 ? move_table_target(&m->ahead, path_of(m)[0]) : NULL;
+    return t != NULL && t->unconfirmed_count > 0 && t->progress.error == ERR_QUEUE_FULL;
+}
+
+void move_waits_report(const struct mover *m, Flotilla__QueueMoved *moved)
+{
+    if (moved->error != ERR_QUEUE_FULL || !has_path(m) || !m->engine.awaits_moves(m->engine.data))
+        return;
+    moved->awaited_logs = path_of(m);
+    moved->n_awaited_logs = m->awaited_logs.size / sizeof(uint64_t);
+}
+
+/* A target that waits for no other log cannot be part of a cycle, so it must not hide one that may be. */
+static bool should_follow(const struct mover *m, const Flotilla__QueueMoved *moved)
+{
+    return !has_path(m) || path_of(m)[0] == moved->target_log_id ||
+           (m->awaited_logs.size == sizeof(uint64_t) && moved->n_awaited_logs > 0);
+}
+
+void move_waits_note_response(struct mover *m, const Flotilla__QueueMoved *moved)
+{
+    if (moved->target_log_id == m->cycle.target_id)
+        m->cycle.until_ms = 0;
+    if (moved->error != ERR_QUEUE_FULL)
+        return;
+    size_t others = 0;
+    while (others < moved->n_awaited_logs && others + 1 < PATH_LOGS_MAX &&
+           moved->awaited_logs[others] != m->log->id)
+        others++;
+    if (should_follow(m, moved)) {
+        bytes_clear(&m->awaited_logs);
+        bytes_append(&m->awaited_logs, &moved->target_log_id, sizeof(uint64_t));
+        if (others > 0)
+            bytes_append(&m->awaited_logs, moved->awaited_logs, others * sizeof(uint64_t));
+    }
+    if (others < moved->n_awaited_logs && mover_now_ms(m) >= m->cycle.until_ms) {
+        uint64_t last = others > 0 ? moved->awaited_logs[others - 1] : moved->target_log_id;
+        m->cycle =
+            (struct wait_cycle){moved->target_log_id, moved->awaited_logs[others] == m->log->id ? last : 0,
+                                mover_now_ms(m) + CYCLE_VALID_MS};
+    }
+}
+
+bool move_waits_for_source(const struct mover *m, uint64_t source_log_id)
+{
+    return mover_now_ms(m) < m->cycle.until_ms &&
+           (m->cycle.source_id == source_log_id || m->cycle.source_id == 0) &&
+           m->engine.awaits_moves(m->engine.data) && !env_sabotaged(m->log->env, SABOTAGE_CYCLE_UNBROKEN);
+}
+
+/* ---- obstacles ---- */
+
+/* Returns 0 if the log belongs to a topic that is not a stream. */
+static uint64_t queue_of_log(const struct metadata *metadata, uint64_t log_id)
+{
+    if (log_id & QUEUE_LOG_TRANSIENT)
+        return log_id & ~QUEUE_LOG_TRANSIENT;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(metadata, log_id, &partition);
+    if (topic == NULL)
+        return 0;
+    const struct queue_meta *stream = metadata_stream_of_topic(metadata, topic->id);
+    return stream != NULL ? stream->id : topic->queue_id;
+}
+
+enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move_target *target,
+                                        uint64_t *target_queue_id)
+{
+    *target_queue_id = queue_of_log(mover_metadata(m), target->log_id);
+    if (m->host->leader(m->host->data, target->log_id).node_id == 0)
+        return OBSTACLE_TARGET_UNAVAILABLE;
+    switch (target->progress.error) {
+    case ERR_QUEUE_FULL:
+        return OBSTACLE_TARGET_FULL;
+    case ERR_OVERLOADED:
+        return OBSTACLE_TARGET_OVERLOADED;
+    case ERR_READ_ONLY:
+        return OBSTACLE_TARGET_DISK_FULL;
+    case ERR_STORAGE_QUOTA_EXCEEDED:
+        return OBSTACLE_TARGET_OVER_QUOTA;
+    default:
+        return mover_now_ms(m) - target->progress.progress_ms >= SILENT_MS ? OBSTACLE_TARGET_UNAVAILABLE
+                                                                           : OBSTACLE_NONE;
+    }
+}
+
+enum queue_obstacle mover_obstacle(const struct mover *m, uint64_t queue_id, int64_t offset,
+                                   uint64_t *target_queue_id)
+{
+    const struct move *move = move_table_move(&m->ahead, (struct move_key){queue_id, offset});
+    if (move == NULL || move->needs_route)
+        return move_route_obstacle(m, queue_id, target_queue_id);
+    enum queue_obstacle found = OBSTACLE_NONE;
+    for (const struct leg *leg = move->legs; leg != NULL && found == OBSTACLE_NONE; leg = leg->next)
+        if (!list_empty(&leg->node))
+            found = move_waits_obstacle(m, leg->target, target_queue_id);
+    return found;
+}

@@ -1,0 +1,56 @@
+/* The reasons for which a queue's messages wait until a user acts. Alerts and descriptions of a queue take
+ * their texts from this table. */
+#ifndef PROTO_QUEUE_OBSTACLE_H
+#define PROTO_QUEUE_OBSTACLE_H
+
+#include <stdint.h>
+
+/* X(NAME, cause, remedy). Nodes exchange the position of a row. */
+#define MOVE_OBSTACLE_TABLE(X)                                                                               \
+    X(TARGET_FULL, "the target is full",                                                                     \
+      "consume or purge its messages, or raise its max-length or max-bytes")                                 \
+    X(TARGET_OVERLOADED, "the target is overloaded, or is a stream at its limits",                           \
+      "consume its messages, or raise its limits")                                                           \
+    X(TARGET_DISK_FULL, "the target's disks are full", "free disk space on its nodes")                       \
+    X(TARGET_OVER_QUOTA, "the target's owner has reached the storage quota",                                 \
+      "consume that user's messages, or raise the limit with flotilla quota set")                            \
+    X(TARGET_UNAVAILABLE, "the target has no leader or accepts no writes",                                   \
+      "run flotilla cluster status, and start the missing nodes")                                            \
+    X(TARGET_MISSING, "the cluster cannot create the dead-letter queue or the target's inbox",               \
+      "check the limits on queues and replicas, or choose another target")                                   \
+    X(TARGET_NEEDS_KEY, "the target is a compacted stream, and a message has no key",                        \
+      "choose another target")                                                                               \
+    X(TARGET_TOO_SMALL, "a message exceeds the target's retention.bytes", "raise that setting")              \
+    X(TARGET_DENIES, "the target does not allow this source", "change its Policy or RedriveAllowPolicy")     \
+    X(SOURCE_DENIES, "this queue's Policy denies reading", "change that Policy")                             \
+    X(ROUTE_TOO_COSTLY, "routing a message takes too long",                                                  \
+      "simplify the bindings of the dead-letter exchange")                                                   \
+    X(ROUTE_TO_SNS, "the dead-letter exchange leads to an SNS topic",                                        \
+      "remove that binding, or choose another exchange")                                                     \
+    X(NOT_ROUTED, "the leader cannot read or route them yet",                                                \
+      "run flotilla cluster status, and resolve the other alerts")
+
+#define TRANSACTION_OBSTACLE_TABLE(X)                                                                        \
+    X(PREFETCH, "its consumer's prefetch limit", "commit more often, or raise the prefetch")                 \
+    X(MAX_IN_FLIGHT, "the queue's max-in-flight", "commit more often, or raise max-in-flight")               \
+    X(OPEN_MESSAGES, "the limit on open messages", "commit more often")                                      \
+    X(KEY_ORDER, "the limit of one message for each key", "commit before waiting for the key's next message")
+
+#define X(name, cause, remedy) OBSTACLE_##name,
+enum queue_obstacle { OBSTACLE_NONE, MOVE_OBSTACLE_TABLE(X) TRANSACTION_OBSTACLE_TABLE(X) QUEUE_OBSTACLES };
+#undef X
+
+struct queue_obstacles {
+    enum queue_obstacle move;
+    uint64_t target_queue_id; /* Of that move, or 0 if it is not known. */
+    enum queue_obstacle transaction;
+};
+
+enum { OBSTACLE_TEXT_SIZE = 400 };
+
+/* Writes the cause and the remedy, and returns `text`. The obstacle must be a row of a table. `target` is the
+ * name of a move's target, or NULL. */
+const char *queue_obstacle_text(enum queue_obstacle obstacle, const char *target,
+                                char text[OBSTACLE_TEXT_SIZE]);
+
+#endif
