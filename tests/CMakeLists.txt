@@ -518,6 +518,7 @@ test(style/globals COMMAND style/test_globals.sh)
 test(style/console COMMAND style/test_console.sh)
 test(style/links COMMAND style/test_links.py)
 test(style/log_lines COMMAND style/test_log_lines.py)
+test(style/removals COMMAND style/test_removals.py)
 test(style/man NEEDS ${PROGRAMS} COMMAND style/test_man.sh ${BUILD})
 test(runner/resume COMMAND runner/test_resume.sh)
 

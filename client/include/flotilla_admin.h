@@ -111,6 +111,8 @@ int flotilla_topic_describe(struct flotilla_client *client, const char *topic, i
 int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint32_t partitions,
                          const char *const *config, size_t config_count, const char *const *reset,
                          size_t reset_count, int timeout_ms, char *error, size_t error_size);
+/* Also deletes the topic's queues. Fails with FLOTILLA_ERR_QUEUE_NOT_EMPTY if one of them holds messages; to
+ * lose those, use flotilla_call with "deleteTopic" and `discard_messages`. */
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,
                           size_t error_size);
 /* Deletes a partition's records below `offset`, which may be FLOTILLA_OFFSET_END. `log_start_offset`

@@ -7,6 +7,7 @@
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/queues/removal.h"
 #include "node/service/session.h"
 #include "node/service/storage/storage_quota.h"
 #include "node/service/subjects/audiences.h"
@@ -167,6 +168,13 @@ void node_on_queues_changed(void *data)
 void node_on_exclusive_queue_lost(void *data, uint64_t session_id)
 {
     queues_report_lost(&((struct node *)data)->service, session_id);
+}
+
+void node_on_queue_unused(void *data, uint64_t queue_id, uint64_t cause_version)
+{
+    struct node *n = data;
+    if (n->serves_queues)
+        removal_note_unused(&n->service, queue_id, cause_version);
 }
 
 void node_describe_space(void *data, char *text, size_t size)

@@ -17,6 +17,8 @@ struct cluster_op {
      * nothing. */
     bool only_check;
     bool if_unused; /* For the deletion of a topic: fail with ERR_IN_USE if a queue is attached. */
+    /* For the deletion of topics and queues (metadata/queues/removals.h). It is copied, and may be NULL. */
+    Flotilla__Removal *removal;
     /* For create and alter: the nodes of each new partition, which is then pinned to them. Without any, the
      * controller chooses. The lists are copied when the operation starts. */
     const struct replica_list *assignment;

@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/removals.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
@@ -96,7 +97,15 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op))
 {
-    queue_batches_add(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cb);
+    Flotilla__QueueChange *change = CHANGE(DELETE_QUEUE, delete_queue, queue_id);
+    change->removal = op->removal;
+    queue_batches_add(c, op, change, cb);
+}
+
+void cluster_lift_fences(struct cluster *c, struct cluster_op *op, Flotilla__Removal *removal,
+                         void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(LIFT_FENCES, lift_fences, removal), cb);
 }
 
 static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__QueueChange *change,
@@ -106,6 +115,7 @@ static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__Queu
     cleanup.cause_version = cause_version;
     cleanup.time_ms = cluster_time_ms(c);
     change->cleanup = &cleanup;
+    change->removal = op->removal;
     queue_batches_add(c, op, change, cb);
     change->cleanup = NULL;
 }
@@ -181,7 +191,11 @@ static void end_if_gone(void *data, const struct queue_owner *process)
     if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
         return;
     c->queues.is_cleaning = true;
+    Flotilla__Removal removal = FLOTILLA__REMOVAL__INIT;
+    removal.cause = REMOVAL_NODE_ENDED; /* Only that process could have counted the messages. */
+    c->queues.cleanup.removal = &removal;
     end_owner(c, &c->queues.cleanup, process, 0, on_process_ended);
+    c->queues.cleanup.removal = NULL;
 }
 
 static void on_refresh_due(struct env_timer *timer)
@@ -201,6 +215,7 @@ static void refresh_policies(struct cluster *c)
 
 void queue_changes_step(struct cluster *c)
 {
+    c->metadata_log.logs_removals = cluster_access_ready(c) && core_of_node(c->self.id) == 0;
     refresh_policies(c);
     uint64_t version = metadata_queues_version(c->metadata_log.metadata);
     if (version != c->queues.reported_version) {

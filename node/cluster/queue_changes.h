@@ -43,6 +43,9 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
  * that has been renewed since stays. */
 void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                             uint64_t cause_version, void (*cb)(struct cluster_op *op));
+/* Lifts the fences that `removal` lists; see metadata/queues/removals.h. */
+void cluster_lift_fences(struct cluster *c, struct cluster_op *op, Flotilla__Removal *removal,
+                         void (*cb)(struct cluster_op *op));
 /* Changes the stored settings of a share group. */
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,

@@ -149,6 +149,9 @@
     X(ADVISORY_UNSTORED, "a new leader drops the messages whose advisories are not stored yet")              \
     X(TRANSIENT_OVERFLOW_DROPPED, "a transient queue rejects messages when its memory is used up")           \
     X(CLEANUP_UNFENCED, "a declaration accepts an object whose automatic deletion is under way")             \
+    X(REMOVAL_UNFENCED, "a conditional deletion checks its condition without a fence")                       \
+    X(REMOVAL_ASKS_ONE_LOG, "the first partition decides a conditional deletion alone")                      \
+    X(REMOVAL_IGNORES_LEASES, "a queue whose messages are all in flight counts as empty")                    \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \

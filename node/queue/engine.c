@@ -6,6 +6,7 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/dedup/dedup.h"
 #include "node/queue/engine_probe.h"
+#include "node/queue/leader/fence.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
@@ -13,6 +14,7 @@
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 /* A router's append, from its arrival to the log's callback. */
@@ -343,7 +345,8 @@ static void stop_leader(struct queue_engine *e)
 void queue_engine_definitions_changed(struct queue_engine *e)
 {
     if (e->leads && e->leader == NULL &&
-        (e->replica.log->retention == TOPIC_RETAIN_INTEREST || has_queues(&e->replica)))
+        (e->replica.log->retention == TOPIC_RETAIN_INTEREST || e->replica.committed.topic_fence.number != 0 ||
+         has_queues(&e->replica)))
         start_leader(e);
     if (e->leader != NULL)
         leader_read_definitions(e->leader);
@@ -515,6 +518,11 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
 {
     struct queue_engine *e = data;
     e->screened = NULL;
+    if (e->leader != NULL && fence_stops_appends(e->leader)) {
+        snprintf(req->message, sizeof req->message,
+                 "a conditional deletion is checking the partition; try again");
+        return ERR_OVERLOADED; /* The service waits after this error, and keeps the order of the batches. */
+    }
     if (req->data != e) /* Only a router's append is screened. */
         return 0;
     struct append *a = container_of(req, struct append, req);
@@ -680,19 +688,32 @@ static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
     return has_started ? 0 : ERR_QUEUE_LOADING;
 }
 
+/* Starts the leader of a log that may have no queue. */
+static struct leader *require_leader(struct queue_engine *e)
+{
+    if (e->leader == NULL) {
+        start_leader(e);
+        leader_read_definitions(e->leader);
+    }
+    return e->leader;
+}
+
 static void receive_move(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
                          const struct slice *batch)
 {
     /* A topic receives the letters for its stream, and needs no queue for that. */
     bool is_topic = !e->replica.log->is_private;
-    if (is_topic && e->leads && e->leader == NULL) {
-        start_leader(e);
-        leader_read_definitions(e->leader);
-    }
+    if (is_topic && e->leads)
+        require_leader(e);
     if (e->leader != NULL && (is_topic || leader_has_queues(e->leader)))
         mover_receive(e->replica.mover, from, frame, batch);
     else
         reject(e, from, frame, e->leads ? ERR_QUEUE_LOADING : ERR_NOT_LEADER);
+}
+
+static bool checks_topic(const Flotilla__QueueFrame *frame)
+{
+    return frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_CHECK && frame->queue_id == 0;
 }
 
 /* Returns 0 if this engine can execute the router's frame. */
@@ -702,7 +723,7 @@ static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *fra
         return ERR_NOT_LEADER;
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
         return check_queues_started(e, frame->queue_id);
-    if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
+    if (checks_topic(frame) || queue_engine_serves(e, frame->queue_id))
         return 0;
     if (is_deleted(&e->replica, frame->queue_id))
         return ERR_UNKNOWN_QUEUE;
@@ -787,6 +808,8 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
         append(e, &sender, frame->append, payload);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE && frame->settle->prepare != NULL)
         prepare(e, from, frame);
+    else if (checks_topic(frame))
+        fence_check_topic(require_leader(e), &sender, frame->check);
     else
         leader_receive(e->leader, from, frame);
 }

@@ -21,6 +21,8 @@
 
 /* Time for which the leases of a holder outlive an election or the loss of its connection. */
 enum { HOLDER_GRACE_MS = 5000 };
+/* Time after which a leader has the fence of a conditional deletion lifted. */
+enum { FENCE_MS = 3000 };
 
 struct queue_engine;
 struct record_budget;
@@ -67,7 +69,10 @@ struct queue_engine_host {
     void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
     void (*create_inbox)(void *data, uint64_t queue_id);
     void (*trip_breaker)(void *data, uint64_t queue_id);
-    /* Reports that `auto-delete` or `expires` has come into effect. See cluster_clean_up_queue. */
+    void (*lift_fence)(void *data, uint64_t log_id, uint64_t queue_id,
+                       uint64_t number); /* See struct fence. */
+    /* Reports, repeatedly, that `auto-delete` or `expires` has come into effect in this log. See
+     * cluster_clean_up_queue. */
     void (*delete_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
     /* Returns true if the queue is transient, and its owner is ending it. */
     bool (*is_ending)(void *data, uint64_t queue_id);

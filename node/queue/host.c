@@ -184,7 +184,7 @@ void queue_host_definitions_changed(struct queue_host *host)
     HASH_ITER (hh, host->queues, k, next) {
         if (k->generation == host->generation)
             continue;
-        uint64_t surprised_session = k->is_ending ? 0 : k->session_id;
+        uint64_t surprised_session = k->is_ending || k->expects_deletion ? 0 : k->session_id;
         notify_engines(host, k, NULL);
         remove_queue(host, k);
         if (surprised_session != 0)
@@ -205,6 +205,22 @@ void queue_host_end_session(struct queue_host *host, uint64_t session_id)
 {
     for (struct known_queue *k = host->queues; k != NULL; k = k->hh.next)
         k->is_ending |= k->session_id == session_id;
+}
+
+void queue_host_expect_deletion(struct queue_host *host, uint64_t queue_id, bool is_expected)
+{
+    struct known_queue *k = host_find_queue(host, queue_id);
+    if (k != NULL)
+        k->expects_deletion = is_expected;
+}
+
+void queue_host_each_of_session(const struct queue_host *host, uint64_t session_id,
+                                void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                                void *data)
+{
+    for (const struct known_queue *k = host->queues; k != NULL; k = k->hh.next)
+        if (k->session_id == session_id)
+            queue_engine_each_stats(host_find_engine(host, QUEUE_LOG_TRANSIENT | k->id)->engine, each, data);
 }
 
 void queue_host_drain(struct queue_host *host)
@@ -338,12 +354,9 @@ static bool is_ending(void *data, uint64_t queue_id)
 
 static void delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
 {
-    struct known_queue *k = host_find_queue(data, queue_id);
-    if (k == NULL)
-        return;
-    k->is_ending = true;
-    k->cause_version = cause_version;
-    host_request(data, REQUEST_DELETION, queue_id);
+    struct queue_host *host = data;
+    queue_host_end_queue(host, queue_id); /* An exclusive queue has one log, so its end is certain. */
+    host->options.queue_unused(host->options.data, queue_id, cause_version);
 }
 
 /* ---- frames and peers ---- */
@@ -419,6 +432,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                    .create_dead_letter_queue = create_dead_letter_queue,
                                    .create_inbox = create_inbox,
                                    .trip_breaker = trip_breaker,
+                                   .lift_fence = host_lift_fence,
                                    .delete_unused = delete_unused,
                                    .is_ending = is_ending,
                                    .removed = host_report_removed};

@@ -37,6 +37,8 @@ struct queue_host_options {
     /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
      */
     void (*exclusive_queue_lost)(void *data, uint64_t session_id);
+    /* Works like `delete_unused` of struct queue_engine_host. */
+    void (*queue_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
     void *data;
 };
 
@@ -65,6 +67,12 @@ void queue_host_definitions_changed(struct queue_host *host);
 void queue_host_end_queue(struct queue_host *host, uint64_t queue_id);
 void queue_host_end_session(struct queue_host *host, uint64_t session_id);
 void queue_host_drain(struct queue_host *host);
+/* Sets whether this process has submitted the queue's deletion, which `exclusive_queue_lost` then omits. */
+void queue_host_expect_deletion(struct queue_host *host, uint64_t queue_id, bool is_expected);
+/* Calls `each` with the counts of the session's exclusive queues. `session_id` must not be 0. */
+void queue_host_each_of_session(const struct queue_host *host, uint64_t session_id,
+                                void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                                void *data);
 
 /* Visits some of the queues that have dropped a message within the last `window_ms`, at `max-attempts` or for
  * lack of a route. `cause` completes "messages that". */

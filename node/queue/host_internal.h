@@ -35,7 +35,7 @@ struct known_queue {
     bool holds_dead_letters; /* True if it is the dead-letter queue of another queue. */
     bool is_ending;          /* This process has asked for its deletion. */
     uint64_t session_id;     /* Not 0 if it is exclusive to a session of this process. */
-    uint64_t cause_version;  /* For the request to delete it. */
+    bool expects_deletion;   /* This process has submitted a deletion, which may fail. */
     UT_hash_handle hh;
 };
 
@@ -46,7 +46,13 @@ struct recent_drop {
     char vhost[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1]; /* The report outlasts the queue. */
 };
 
-enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_INBOX, REQUEST_BREAKER, REQUEST_DELETION };
+enum host_request_kind {
+    REQUEST_DEAD_LETTER_QUEUE,
+    REQUEST_INBOX,
+    REQUEST_BREAKER,
+    REQUEST_QUEUE_FENCE,
+    REQUEST_TOPIC_FENCE
+};
 
 struct host_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */
@@ -102,6 +108,8 @@ struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queu
 
 /* Starts the request in the next loop iteration, unless the same one is pending. */
 void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id);
+/* Implements `lift_fence` of struct queue_engine_host. */
+void host_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
 void host_requests_stop(struct queue_host *host);
 

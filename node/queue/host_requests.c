@@ -1,5 +1,5 @@
 /* Carries out the changes of definitions that engines request: creating a dead-letter queue or an inbox,
- * pausing a queue whose breaker has tripped, and deleting an unused queue.
+ * pausing a queue whose breaker has tripped, and lifting an overdue fence.
  *
  * A failed request is retried only while its reason still holds on this node. */
 #include "node/queue/host_internal.h"
@@ -14,8 +14,8 @@
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
 
 struct request_key {
-    uint64_t queue_id;
-    uint64_t kind; /* An enum host_request_kind. It is this wide so that the key has no padding. */
+    uint64_t queue_id; /* For the fence of a topic, the id of the log. */
+    uint64_t kind;     /* An enum host_request_kind. It is this wide so that the key has no padding. */
 };
 
 struct host_request {
@@ -24,6 +24,7 @@ struct host_request {
     struct env_timer timer; /* Runs unless `op` is pending. */
     struct cluster_op op;
     unsigned failures;
+    uint64_t fence;
     UT_hash_handle hh;
 };
 
@@ -46,7 +47,7 @@ static void on_done(struct cluster_op *op)
         return;
     }
     if (r->failures++ % ATTEMPTS_PER_WARNING == 0)
-        LOG(r->host->options.logger, LOG_WARN, "cannot create, pause or delete a queue; retrying",
+        LOG(r->host->options.logger, LOG_WARN, "cannot create or pause a queue; retrying",
             "queue_id=%" PRIu64 " error=%s reason=%s", r->key.queue_id, error_name(op->status),
             logger_quote(quoted, sizeof quoted, op->message));
     env_timer_start(r->host->options.env, &r->timer, RETRY_MS * NS_PER_MS, on_timer);
@@ -81,14 +82,33 @@ static void pause_queue(struct host_request *r, const struct queue_meta *q)
     cluster_alter_queue(r->host->cluster, &r->op, q->id, &paused, 1, on_done);
 }
 
+static void on_lifted(struct cluster_op *op)
+{
+    destroy(container_of(op, struct host_request, op)); /* The leader asks again while it has the fence. */
+}
+
+static void lift_fence(struct host_request *r)
+{
+    Flotilla__Removal removal = FLOTILLA__REMOVAL__INIT;
+    Flotilla__RemovedObject object = FLOTILLA__REMOVED_OBJECT__INIT, *objects[] = {&object};
+    const struct partition_meta *partition;
+    const struct topic_meta *topic;
+    if (r->key.kind == REQUEST_QUEUE_FENCE)
+        object.queue_id = r->key.queue_id;
+    else if ((topic = metadata_topic_by_group(host_metadata(r->host), r->key.queue_id, &partition)) != NULL)
+        removal.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
+    object.fence = r->fence;
+    removal.objects = objects;
+    removal.n_objects = 1;
+    cluster_lift_fences(r->host->cluster, &r->op, &removal, on_lifted);
+}
+
 /* ---- checking that a request is still wanted ---- */
 
 static bool is_wanted(const struct host_request *r, const struct queue_meta *q)
 {
     if (r->key.kind == REQUEST_INBOX) /* The mover repeats its request for as long as it waits. */
         return q->inbox == NULL && r->failures < ATTEMPTS_PER_WARNING;
-    if (r->key.kind == REQUEST_DELETION)
-        return host_find_queue(r->host, q->id) != NULL;
     if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
         return false;
     const struct known_queue *k = host_find_queue(r->host, q->id);
@@ -105,22 +125,20 @@ static void on_timer(struct env_timer *timer)
     struct host_request *r = container_of(timer, struct host_request, timer);
     const struct queue_meta *q = metadata_queue_by_id(host_metadata(r->host), r->key.queue_id);
     r->op = (struct cluster_op){0};
-    if (q == NULL || !is_wanted(r, q))
+    if (r->fence != 0)
+        lift_fence(r);
+    else if (q == NULL || !is_wanted(r, q))
         destroy(r);
     else if (r->key.kind == REQUEST_DEAD_LETTER_QUEUE)
         create_dead_letter_queue(r, q);
     else if (r->key.kind == REQUEST_INBOX)
         cluster_add_inbox(r->host->cluster, &r->op, q, on_done);
-    else if (r->key.kind == REQUEST_BREAKER)
-        pause_queue(r, q);
     else
-        cluster_clean_up_queue(r->host->cluster, &r->op, q->id,
-                               host_find_queue(r->host, q->id)->cause_version, on_done);
+        pause_queue(r, q);
 }
 
-void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id)
+static void add_request(struct queue_host *host, struct request_key key, uint64_t fence)
 {
-    const struct request_key key = {queue_id, kind};
     struct host_request *r;
     HASH_FIND(hh, host->requests, &key, sizeof key, r);
     if (r != NULL || host->cluster == NULL)
@@ -128,8 +146,22 @@ void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t
     r = memory_zalloc(sizeof *r);
     r->key = key;
     r->host = host;
+    r->fence = fence;
     HASH_ADD(hh, host->requests, key, sizeof r->key, r);
     env_timer_start(host->options.env, &r->timer, 0, on_timer);
+}
+
+void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id)
+{
+    add_request(host, (struct request_key){queue_id, kind}, 0);
+}
+
+void host_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number)
+{
+    if (queue_id != 0)
+        add_request(data, (struct request_key){queue_id, REQUEST_QUEUE_FENCE}, number);
+    else
+        add_request(data, (struct request_key){log_id, REQUEST_TOPIC_FENCE}, number);
 }
 
 void host_requests_stop(struct queue_host *host)

@@ -138,7 +138,8 @@ expect 1 'queue g@t belongs to this group' typing n 'flotilla group delete g'
 and_not invoicing
 flotilla produce t record >/dev/null
 expect 1 'queue invoicing reads this topic, and loses' typing n 'flotilla topic trim t --before end'
-expect 0 'deleted t' typing y 'flotilla topic delete t'
+expect 1 'holds messages.*--discard-messages' flotilla topic delete t --yes
+expect 0 'deleted t' typing y 'flotilla topic delete t --discard-messages'
 expect 0 'deleted q' typing n 'flotilla queue delete q --yes'
 and_not Continue
 

@@ -476,7 +476,7 @@ def check_holder_is_found_and_closed(c, tab, api):
     tab.click("Consumers")
     tab.shows("No consumers")
     api("DELETE", "/groups/couriers")
-    api("DELETE", "/topics/parcels")
+    api("DELETE", "/topics/parcels?discard_messages=true")
 
 
 def check_selectors_and_subscriptions(c, tab, api):

@@ -136,7 +136,7 @@ def test_restore_of_an_earlier_moment_into_one_node():
     with site(3, "--archive", s3.url("earlier")) as lost, busy_shop(lost) as shop:
         at_ms = status(lost, "backup", "status")["newest_ms"] + 1
         shop.await_until(lambda: status(lost, "backup", "status")["newest_ms"] > at_ms + 2000)
-        lost.tool("topic", "delete", "stock", "--yes")
+        lost.tool("topic", "delete", "stock", "--yes", "--discard-messages")
         destroy(lost)
     with site(1) as c:
         at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(at_ms // 1000 + 1))

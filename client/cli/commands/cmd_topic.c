@@ -508,19 +508,24 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct deletion d = {
         .kind = "topic", .effect = " and all its records", .missing = FLOTILLA_ERR_UNKNOWN_TOPIC};
-    struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
+    bool discards = false;
+    struct cli_option options[] = {{"discard-messages", 0, CLI_FLAG, &discards, NULL,
+                                    "delete the topic even if its queues hold messages", 0, 0},
+                                   DELETION_OPTIONS(d),
+                                   CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0 && deletion_asks(d.yes)) {
         status = deletion_name_queues(
             self, &s,
-            &(struct affected_queues){s.rest[0],
-                                      .effect = "reads this topic, and is deleted with its messages"});
+            &(struct affected_queues){
+                s.rest[0], .effect = discards ? "reads this topic, and is deleted with its messages"
+                                              : "reads this topic, and is deleted if it is empty"});
     }
     if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;
     }
-    return deletion_end(self, &s, &d,
-                        flotilla_topic_delete(s.client, s.rest[0], (int)s.target.timeout_ms, CLI_ERROR(s)));
+    json_t *arguments = json_pack("{ss sb}", "topic", s.rest[0], "discard_messages", discards);
+    return deletion_end(self, &s, &d, cli_call(&s, "deleteTopic", arguments, NULL));
 }
 
 const struct cli_command topic_commands[] = {

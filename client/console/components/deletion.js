@@ -28,13 +28,14 @@ export async function nameQueues(effect, isSelected) {
   return names.length ? ` ${effect}: ${names.join(', ')}.` : '';
 }
 
-export function askToDelete(kind, url, text) {
+/** The values of `fields` become parameters of the request. */
+export function askToDelete(kind, url, text, fields = []) {
   const { section, name } = route;
   ask({
-    title: `Delete the ${kind} ${name}?`, text, action: 'Delete', danger: true,
+    title: `Delete the ${kind} ${name}?`, text, fields, action: 'Delete', danger: true,
     retype: /^[!-~]{1,64}$/.test(name) ? name : 'delete',
-    async submit() {
-      await request('DELETE', url);
+    async submit(values) {
+      await request('DELETE', fields.length ? withQuery(url, values) : url);
       go(section);
       return `Deleted ${name}.`;
     },

@@ -144,7 +144,9 @@ export const Topic = component(({ name }) => {
 
   async function remove() {
     const queues = await nameQueues('So are these queues', queue => queue.topic === name);
-    askToDelete('topic', url, `All its records are deleted permanently.${queues}`);
+    const options = { false: 'Keep the topic', true: 'Discard the messages' };
+    askToDelete('topic', url, `All its records are deleted permanently.${queues}`,
+      [{ name: 'discard_messages', label: 'If a queue of the topic holds messages', options }]);
   }
 
   function currentTab({ settings, overridden, internal }) {

@@ -23,7 +23,15 @@ static size_t count_steps(const struct apply_job *job)
     return job->plan.count;
 }
 
-/* ---- contents. `counted` gets what a deletion would destroy, or NULL; or the reason of an error. ---- */
+/* ---- contents ---- */
+
+/* `text` is what a deletion would destroy, or NULL; or the reason of an error. */
+static void end_count(struct apply_task *task, int error, const char *text)
+{
+    if (error == 0 && text != NULL)
+        step_of(task)->contents = definitions_format(&task->job->current, "%s", text);
+    apply_task_end(task, error, text);
+}
 
 /* A count that is unknown, or negative, is not nothing. */
 static void report_count(struct apply_task *task, int64_t count, const char *verb, const char *noun)
@@ -33,7 +41,7 @@ static void report_count(struct apply_task *task, int64_t count, const char *ver
         snprintf(text, sizeof(text), "may hold %ss", noun);
     else
         snprintf(text, sizeof(text), "%s %" PRId64 " %s%s", verb, count, noun, count == 1 ? "" : "s");
-    task->counted(task, 0, count != 0 ? text : NULL);
+    end_count(task, 0, count != 0 ? text : NULL);
 }
 
 static void count_records(struct apply_task *task);
@@ -42,8 +50,8 @@ static void on_offsets(struct apply_task *task, int error, json_t *page)
 {
     const json_t *rows = json_object_get(page, "items"), *row;
     if (error != 0) {
-        task->counted(task, error != ERR_UNKNOWN_TOPIC ? error : 0,
-                      error != ERR_UNKNOWN_TOPIC ? member_text(page, "detail") : NULL);
+        end_count(task, error != ERR_UNKNOWN_TOPIC ? error : 0,
+                  error != ERR_UNKNOWN_TOPIC ? member_text(page, "detail") : NULL);
         return;
     }
     for (size_t i = 0; (row = json_array_get(rows, i)) != NULL; i++)
@@ -80,17 +88,9 @@ static void on_described(struct inspect_req *req, int status)
         report_count(req->data, s->consumers, "has", "consumer");
 }
 
-static void on_counted_for_plan(struct apply_task *task, int error, const char *text)
-{
-    if (error == 0 && text != NULL)
-        step_of(task)->contents = definitions_format(&task->job->current, "%s", text);
-    apply_task_end(task, error, text);
-}
-
 static void count_contents(struct apply_task *task)
 {
     const struct definition *d = step_of(task)->definition;
-    task->counted = on_counted_for_plan;
     if (d->kind == KIND_TOPIC)
         count_records(task);
     else
@@ -424,26 +424,12 @@ static void delete_schema(struct apply_task *task, const struct definition *d)
     apply_task_call(task, "deleteSchema", json_pack("{ss}", "subject", d->name), on_deleted);
 }
 
-static void on_counted_for_deletion(struct apply_task *task, int error, const char *text)
-{
-    if (error != 0)
-        end_step(task, error, text);
-    else if (text != NULL)
-        end_step(task, ERR_IN_USE, definitions_format(&task->job->current, "it now %s", text));
-    else
-        apply_task_call(task, "deleteTopic",
-                        json_pack("{ss sb}", "topic", step_of(task)->definition->name, "if_unused", true),
-                        on_deleted);
-}
-
 static void delete_topic(struct apply_task *task, const struct definition *d)
 {
-    (void)d;
-    task->counted = on_counted_for_deletion;
-    if (task->job->deletes_data)
-        on_counted_for_deletion(task, 0, NULL);
-    else
-        count_records(task);
+    apply_task_call(
+        task, "deleteTopic",
+        json_pack("{ss sb sb}", "topic", d->name, "if_unused", true, "if_empty", !task->job->deletes_data),
+        on_deleted);
 }
 
 /* The controller rejects this unless the virtual host is empty. */

@@ -77,7 +77,6 @@ struct apply_task {
     struct inspect_req inspect;
     struct arena arena;
     int64_t count, position;
-    void (*counted)(struct apply_task *task, int error, const char *text);
 
     /* Private. */
     struct list node;

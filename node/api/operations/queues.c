@@ -562,26 +562,23 @@ static void on_deleted(struct inspect_req *req, int status)
 static void on_found_for_delete(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
+    unsigned conditions = (api_boolean(call, "if_unused") ? IF_UNUSED : 0u) |
+                          (api_boolean(call, "if_empty") ? IF_EMPTY : 0u) | IF_QUEUES_EMPTY;
     if (!api_definition_failed(req, status))
-        queue_delete_if(call->session, api_cancelable_inspect_req(call), req->queue_id,
-                        api_boolean(call, "if_unused"), api_boolean(call, "if_empty"), on_deleted);
+        queue_delete_under(call->session, api_cancelable_inspect_req(call), req->queue_id, conditions,
+                           on_deleted);
 }
 
-/* Only a condition needs the queue's leaders, so a queue that has none can still be deleted. */
 static void delete_queue(struct api_call *call)
 {
-    if (api_boolean(call, "if_unused") || api_boolean(call, "if_empty"))
-        api_find_queue(call, ACL_DELETE, on_found_for_delete);
-    else
-        queue_delete(call->session, api_definition_req(call), api_vhost(call),
-                     api_string(call, "queue", NULL), api_finish_definition);
+    api_find_queue(call, ACL_DELETE, on_found_for_delete);
 }
 
 static const struct field delete_parameters[] = {
     QUEUE_PARAMETER,
     VHOST_PARAMETER,
-    BOOLEAN("if_unused", OPTIONAL, "Fail if the queue has consumers."),
-    BOOLEAN("if_empty", OPTIONAL, "Fail if the queue has messages."),
+    BOOLEAN("if_unused", OPTIONAL, "Fail if the queue has consumers, or messages that a receive has leased."),
+    BOOLEAN("if_empty", OPTIONAL, "Fail if the queue has messages in any state."),
     {0},
 };
 

@@ -398,7 +398,9 @@ static void alter_topic(struct api_call *call)
 static void delete_topic(struct api_call *call)
 {
     struct admin_req *req = api_admin_req(call);
-    req->if_unused = api_boolean(call, "if_unused");
+    req->conditions = (api_boolean(call, "if_unused") ? IF_UNUSED : 0u) |
+                      (api_boolean(call, "if_empty") ? IF_EMPTY : 0u) |
+                      (api_boolean(call, "discard_messages") ? 0u : IF_QUEUES_EMPTY);
     admin_delete_topic(call->session, req, api_string(call, "topic", NULL), api_finish_admin);
 }
 
@@ -406,6 +408,9 @@ static const struct field topic_parameter[] = {TOPIC_PARAMETER, {0}};
 static const struct field delete_parameters[] = {
     TOPIC_PARAMETER,
     BOOLEAN("if_unused", OPTIONAL, "Fail if a queue is attached, instead of deleting it too."),
+    BOOLEAN("if_empty", OPTIONAL, "Fail if the topic has records."),
+    BOOLEAN("discard_messages", OPTIONAL,
+            "Delete the topic even if its queues hold messages, or cannot count them."),
     {0}};
 static const struct field list_parameters[] = {
     SEARCH_PARAMETER,

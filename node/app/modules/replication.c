@@ -208,6 +208,7 @@ static int create_queue_host(struct module_start *s)
                                                .republish = js_republish,
                                                .republish_data = &n->service,
                                                .exclusive_queue_lost = node_on_exclusive_queue_lost,
+                                               .queue_unused = node_on_queue_unused,
                                                .data = n};
     n->service.queue_host = queue_host_create(&options);
     return 0;

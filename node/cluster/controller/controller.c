@@ -311,6 +311,7 @@ static void serve_delete(struct controller_request *r)
     body.id = (ProtobufCBinaryData){sizeof id, id};
     /* Applying the command decides, because the creation of a queue may be in flight before it. */
     body.if_unused = r->request->if_unused;
+    body.removal = r->request->removal;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC;
     command.delete_topic = &body;
     (void)controller_propose(r, &command);

@@ -492,6 +492,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC;
     request.delete_topic = (char *)name;
     request.if_unused = op->if_unused;
+    request.removal = op->removal;
     /* Include the topic id: the request may be delayed, and the name may belong to a new topic by then. */
     const struct topic_meta *topic = metadata_topic(c->metadata_log.metadata, name);
     if (topic != NULL) {

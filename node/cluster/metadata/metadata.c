@@ -367,6 +367,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     topic->meta.queue_id = record->queue_id;
     topic->meta.owner = record->owner[0] != '\0' ? memory_strdup(record->owner) : NULL;
     topic->meta.wanted_replicas = record->wanted_replicas;
+    topic->meta.lifted_fence = record->lifted_fence;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {

@@ -115,6 +115,7 @@ struct topic_meta {
     /* If not 0, the cluster was too small for this replication factor, at the topic's creation or after a
      * decommission. The topic grows to it as nodes join. */
     uint32_t wanted_replicas;
+    uint64_t lifted_fence; /* See queues/removals.h. */
     struct topic_config config;
     struct settings settings; /* The settings that were set for this topic, and its labels. */
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients

@@ -1,6 +1,7 @@
 /* Applies the commands of the metadata log. Each function validates the whole command before it changes
  * anything, so an invalid command leaves the metadata unchanged and returns the same error on every node. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/removals.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <string.h>
@@ -98,9 +99,6 @@ static int apply_create_topic(struct metadata *m, const Flotilla__MetadataComman
 
 void tables_delete_topic(struct metadata *m, struct topic_entry *topic)
 {
-    while (topic->queues.count > 0) {
-        tables_remove_queue(m, topic->queues.items[topic->queues.count - 1], NULL);
-    }
     m->queues.version++; /* Routers also publish to topics without queues. */
     remember_deletion(&m->deleted_topics, topic->meta.name, m->next_producer_id);
     tables_remove_topic(m, topic);
@@ -117,8 +115,7 @@ static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataComman
     if (command->if_unused && topic->queues.count > 0) {
         return ERR_IN_USE;
     }
-    tables_delete_topic(m, topic);
-    return 0;
+    return removals_delete_topic(m, topic, command->removal);
 }
 
 /* Changes the topic's settings. Returns 0, or ERR_INVALID_CONFIG with nothing changed. */

@@ -45,6 +45,7 @@ struct metadata_log {
     /* True if this node is the leader and has applied all entries of earlier terms. Read-only. */
     bool is_ready;
     struct metadata_space space;
+    bool logs_removals; /* The owner sets it once the entries from before this process are applied. */
 
     /* The remaining fields are private. */
     struct list proposals;

@@ -68,6 +68,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.internal = topic->internal;
     pack->record.queue_id = topic->queue_id;
     pack->record.wanted_replicas = topic->wanted_replicas;
+    pack->record.lifted_fence = topic->lifted_fence;
     if (topic->owner != NULL) {
         pack->record.owner = topic->owner;
     }

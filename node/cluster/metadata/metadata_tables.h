@@ -67,8 +67,9 @@ struct metadata {
     uint64_t version;
     uint64_t version_without_queues;
     uint32_t feature_level;
-    uint32_t max_feature_level; /* The highest that this node supports. It is not replicated. */
-    bool ignores_hosts;         /* See metadata_ignore_hosts. */
+    uint32_t max_feature_level;    /* The highest that this node supports. It is not replicated. */
+    bool ignores_hosts;            /* See metadata_ignore_hosts. */
+    struct logger *removal_logger; /* NULL unless the command that is being applied is new to this host. */
     /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;
     uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */
@@ -112,7 +113,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 /* Returns the inherited_producer_ids of a new topic with this name. */
 int64_t tables_inherited_producer_ids(const struct metadata *m, const char *name);
-/* Deletes a public topic with its queues. */
+/* Deletes a public topic that has no queues. */
 void tables_delete_topic(struct metadata *m, struct topic_entry *topic);
 /* No queue may read the topic. */
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic);

@@ -127,7 +127,7 @@ static void on_completed(void *data, const struct publish_result *result)
         amqp_publish_send_return(ch, result->returned);
     if (result->status == 0 || result->status == ERR_NO_ROUTE) {
         ch->publishing->completed += ch->mode == AMQP_MODE_CONFIRM;
-    } else if (error_class_of(result->status) != ERROR_BAD_ARGUMENT) {
+    } else if (error_class_of(result->status) != ERROR_BAD_ARGUMENT || result->status == ERR_UNKNOWN_QUEUE) {
         report_not_stored(ch);
     } else {
         if (result->status == ERR_NOT_PRIMARY) /* The connection closes without another flush. */

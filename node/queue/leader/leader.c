@@ -10,6 +10,7 @@
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
+#include "node/queue/leader/fence.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -263,6 +264,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         inspect_queues(l);
     } else if (status == 0) {
         plan_queues(l, only);
+        fences_plan(l);
         retention_plan(l, records_per_step(l));
         plan_checkpoint(&l->plan);
         mover_plan(l->replica->mover);
@@ -346,6 +348,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     for (size_t i = 0; i < table->queues.count; i++)
         l->has_prepared |= prepared_exist(table->queues.items[i]);
     l->fresh_end = l->end;
+    l->may_have_fences = true;
     retention_inherit(l);
     plan_init(&l->plan, l->log, table);
     l->plan.observer = on_operation;
@@ -443,8 +446,15 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
     struct served_queue *q = leader_find_queue(l, frame->queue_id);
     struct recipient sender = recipient_of(from, frame);
     read_clock(l);
+    int status = fence_admit(q, frame);
+    if (status != 0) {
+        outputs_push_result(&l->outputs, &sender, status, NULL);
+        leader_wake(l);
+        return;
+    }
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
+    case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
     case FLOTILLA__QUEUE_FRAME__BODY_PURGE:
     case FLOTILLA__QUEUE_FRAME__BODY_SEEK:
     case FLOTILLA__QUEUE_FRAME__BODY_SCAN:
@@ -625,5 +635,7 @@ bool leader_awaits_moves(const struct leader *l)
 
 int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)
 {
+    if (fence_stops_appends(l))
+        return ERR_QUEUE_LOADING;
     return leader_propose_tied(l, &(struct state_entry){true, NULL, 0, operations, size}, batch);
 }

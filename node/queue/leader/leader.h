@@ -53,6 +53,8 @@ struct leader {
         int64_t first_id;
         uint64_t until_ns;
     } orphans; /* Private to delivery/prepared.c. */
+    bool may_have_fences;
+    uint64_t fence_overdue_ns; /* Of the topic's fence. Private to fence.c. */
     bool is_planning;
     bool is_tying; /* The batch that is being proposed is the leader's own. */
 };

@@ -4,6 +4,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/unused.h"
+#include "node/queue/leader/fence.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
@@ -24,7 +25,9 @@ struct request {
     Flotilla__QueueFrame__BodyCase kind;
     uint64_t after_append;
     uint64_t received_ns;
+    int64_t log_end; /* When it was received. */
     struct scan *scan;
+    Flotilla__QueueCheck check;
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
     bool includes_detached;    /* Of a purge. */
@@ -72,6 +75,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                           .kind = frame->body_case,
                           .after_append = l->replica->appends_received,
                           .received_ns = env_now_ns(l->log->env),
+                          .log_end = leader_log_end(l),
                           .scan = scan};
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
         r->seek_offset = frame->seek->offset;
@@ -82,6 +86,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
         r->includes_detached = frame->purge->includes_detached;
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)
         r->lists_holders = frame->describe->lists_holders;
+    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_CHECK)
+        r->check = *frame->check;
     list_push(&q->requests, &r->node);
     q->request_count++;
 }
@@ -103,12 +109,14 @@ static bool waits_for_counts(struct served_queue *q, const struct request *r)
     return true;
 }
 
-static void restart_backlog(struct served_queue *q, enum operation_type type, int64_t offset,
-                            struct message_count removed)
+/* Returns the findings for the result. */
+static unsigned restart_backlog(struct served_queue *q, enum operation_type type, int64_t offset,
+                                struct message_count removed)
 {
     if (removed.is_estimate)
         totals_note_estimate(q);
     PLAN(q, type, .restart = {offset, (int64_t)removed.messages});
+    return removed.is_estimate ? FLOTILLA__CHECK_FINDING__FINDING_ESTIMATE : 0;
 }
 
 /* The functions that execute a request return its result, or NULL if it must wait. */
@@ -117,20 +125,30 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
 {
     struct queue_stats stats;
     stats_collect(q, &stats);
-    if (is_unsettled || q->is_waiting) {
+    /* Confirmed messages can be behind a queue transaction, which normally ends within milliseconds. */
+    bool is_held_back = q->leader->log->is_private && served_queue_end(q) < r->log_end;
+    if (is_unsettled || q->is_waiting || is_held_back) {
         if (waits_for_counts(q, r))
             return NULL;
+        uint64_t held_back = is_held_back ? served_queue_undecided(q) : 0;
+        stats.ready += held_back;
+        stats.published += held_back;
         stats.is_estimate = true;
     }
     stats_count_attempts(q, &stats);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof(stats));
-    o->result.count = (q->state->flags & QUEUE_UNSUBSCRIBED) != 0;
     if (r->lists_holders) {
         list_holders(&q->state->open, RANGES_BY_HOLDER, o);
         list_holders(&q->state->open, RANGES_MOVING, o);
     }
     return o;
+}
+
+static struct output *check(struct served_queue *q, const struct request *r, bool is_unsettled)
+{
+    bool waits = waits_for_counts(q, r);
+    return waits && is_unsettled ? NULL : fence_check_queue(q, &r->from, &r->check, waits);
 }
 
 static void purge_detached_leases(struct served_queue *q)
@@ -150,12 +168,13 @@ static struct output *purge(struct served_queue *q, const struct request *r)
     if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
         return NULL;
     const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE], before = *total;
-    restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
+    unsigned findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
     if (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES))
         purge_detached_leases(q);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.count = *total - before;
+    o->result.findings = findings;
     return o;
 }
 
@@ -173,6 +192,8 @@ static int check_seek(const struct served_queue *q)
 {
     if (q->leader->log->is_private)
         return ERR_INVALID_ARGUMENT;
+    if (q->state->fence.number != 0) /* The request has arrived before the fence. */
+        return ERR_QUEUE_LOADING;
     if (is_in_use(q))
         return ERR_IN_USE;
     /* The router retries. A request that waited here could take effect long after its caller has timed out.
@@ -194,7 +215,9 @@ static struct output *seek(struct served_queue *q, const struct request *r)
     int64_t offset = o->result.next_offset = leader_limit_offset(q->leader, &q->settings, r->seek_offset);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_SEEK_ONLY_FORWARD))
         offset = queue_state_next_unsettled(q->state, offset);
-    restart_backlog(q, OPERATION_SEEK, offset, totals_backlog_below(q, offset));
+    const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_SEEK], before = *total;
+    o->result.findings = restart_backlog(q, OPERATION_SEEK, offset, totals_backlog_below(q, offset));
+    o->result.count = *total - before;
     served_queue_reset_position(q);
     leader_wake_in(q->leader, 0);
     return o;
@@ -221,6 +244,8 @@ static struct output *execute(struct served_queue *q, const struct request *r, b
     switch (r->kind) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
         return describe(q, r, is_unsettled);
+    case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
+        return check(q, r, is_unsettled);
     case FLOTILLA__QUEUE_FRAME__BODY_PURGE:
         return purge(q, r);
     case FLOTILLA__QUEUE_FRAME__BODY_SEEK:

@@ -97,8 +97,8 @@ struct served_queue {
         uint64_t declared_ns;   /* Of a declaration that no new consumer has followed, or 0. */
         uint64_t cause_version; /* As in cluster_clean_up_queue. */
         uint64_t doomed_entry;
-        bool is_reported;
-    } unused; /* Private to delivery/unused.c. */
+        uint64_t since_ns, next_report_ns; /* Both are 0 while the queue is in use. */
+    } unused;                              /* Private to delivery/unused.c. */
     struct {
         bool is_active;
         int64_t end;          /* The queue's end at the start. */
@@ -112,7 +112,8 @@ struct served_queue {
     struct {
         unsigned rules; /* A bit for each rule that is not reported again before this time. */
         uint64_t until_ns;
-    } reports; /* Private to totals.c. */
+    } reports;                 /* Private to totals.c. */
+    uint64_t fence_overdue_ns; /* Private to fence.c. */
     struct carry carry;
     struct carry_waits carry_waits;
     struct holders *holders;
@@ -136,6 +137,12 @@ static inline int64_t served_queue_end(const struct served_queue *q)
 {
     return max_i64(q->settings.reads_uncommitted ? leader_end_for(q->leader, &q->settings) : q->leader->end,
                    q->min_end);
+}
+
+/* Returns the number of offsets beyond that end. They are in an open transaction or behind one. */
+static inline uint64_t served_queue_undecided(const struct served_queue *q)
+{
+    return (uint64_t)max_i64(0, leader_log_end(q->leader) - served_queue_end(q));
 }
 
 /* Saturates. The duration must not be negative. */

@@ -27,6 +27,7 @@ enum operation_type {
     OPERATION_REWIND,   /* Moves the only cursor back over records that the filter has excluded. */
     OPERATION_ASSIGN,   /* Adds or replaces an entry of the queue's `assignments`. */
     OPERATION_UNASSIGN, /* Removes one. */
+    OPERATION_FENCE,    /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
     OPERATION_TYPES,
 };
 
@@ -36,6 +37,12 @@ struct queue_marks {
     int64_t delivered_end; /* The offset after the highest message that was ever leased. */
     int64_t polled_end;    /* The last end of the log at which a take has found no further message. */
     int64_t subjects_hash; /* Of the `subjects` under which the cursor moves; 0 without any. */
+};
+
+/* See leader/fence.h. */
+struct fence {
+    int64_t number;        /* 0 if there is no fence. */
+    int64_t stops_appends; /* A boolean. */
 };
 
 /* No number is negative, except that those of an owner are unsigned. */
@@ -78,6 +85,7 @@ struct operation {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
         struct queue_marks marks;
+        struct fence fence;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT, SKIP and ASSIGN. */

@@ -28,6 +28,7 @@ void queue_table_clear(struct queue_table *t)
 {
     sorted_set_clear(&t->queues, destroy_queue);
     t->highest_dropped = t->size_bytes = 0;
+    t->topic_fence = (struct fence){0};
 }
 
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id)
@@ -377,6 +378,9 @@ static int change(struct queue_state *q, const struct operation *op)
         return purge(q, op->restart.offset, (uint64_t)op->restart.count);
     case OPERATION_SEEK:
         return seek(q, op->restart.offset, (uint64_t)op->restart.count);
+    case OPERATION_FENCE:
+        q->fence = op->fence;
+        return 0;
     case OPERATION_MARK:
         q->marks = op->marks;
         return 0;
@@ -400,6 +404,10 @@ static int change(struct queue_state *q, const struct operation *op)
 
 int queue_table_execute(struct queue_table *t, const struct operation *op)
 {
+    if (op->type == OPERATION_FENCE && op->queue_id == 0) {
+        t->topic_fence = op->fence;
+        return 0;
+    }
     struct queue_state *q = sorted_set_find(&t->queues, &op->queue_id, compare_id);
     if (q == NULL)
         return op->type == OPERATION_CREATE ? create(t, op) : ERR_CORRUPT;
@@ -457,6 +465,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
     OFFSET_SET_FOR_EACH (run, &q->retained, 0, INT64_MAX)
         ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
+    if (q->fence.number != 0)
+        ENCODE(OPERATION_FENCE, .fence = q->fence);
     if (q->marks.delivered_end > 0 || q->marks.polled_end > 0 || q->marks.subjects_hash > 0)
         ENCODE(OPERATION_MARK, .marks = q->marks);
 #undef ENCODE
@@ -470,6 +480,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
 
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
 {
+    if (t->topic_fence.number != 0)
+        operation_encode(&(struct operation){OPERATION_FENCE, .fence = t->topic_fence}, out);
     if (t->highest_dropped != 0) {
         operation_encode(&(struct operation){OPERATION_CREATE, t->highest_dropped, .create = {1, 0}}, out);
         operation_encode(&(struct operation){.type = OPERATION_DROP, .queue_id = t->highest_dropped}, out);

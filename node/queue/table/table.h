@@ -71,6 +71,7 @@ struct queue_state {
     uint64_t totals[QUEUE_TOTALS];
     struct offset_set retained; /* Settled messages that stay in the topic (leader/retention.h). */
     struct queue_marks marks;
+    struct fence fence;
 
     struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
@@ -84,6 +85,7 @@ struct queue_state {
 struct queue_table {
     struct sorted_set queues; /* Read-only: struct queue_state, by id. */
     uint64_t highest_dropped; /* Read-only: a queue id, or 0. */
+    struct fence topic_fence; /* Read-only. */
     uint64_t size_bytes;      /* Private. A pass may ask for it once per message. */
 };
 

@@ -18,6 +18,7 @@
 #include "node/service/admin/control.h"
 #include "node/service/creators.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/removal.h"
 #include "node/service/router.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
@@ -41,14 +42,13 @@ uint64_t admin_timeout_ms(uint64_t requested_ms)
 
 void admin_req_reset(struct admin_req *req, admin_cb cb)
 {
-    *req = (struct admin_req){
-        .data = req->data,
-        .timeout_ms = req->timeout_ms,
-        .validate_only = req->validate_only,
-        .if_unused = req->if_unused,
-        .message = req->op.message,
-        .cb = cb,
-        .op = {.data = req, .only_check = req->validate_only, .if_unused = req->if_unused}};
+    *req = (struct admin_req){.data = req->data,
+                              .timeout_ms = req->timeout_ms,
+                              .validate_only = req->validate_only,
+                              .conditions = req->conditions,
+                              .message = req->op.message,
+                              .cb = cb,
+                              .op = {.data = req, .only_check = req->validate_only}};
 }
 
 static void on_done(struct cluster_op *op)
@@ -283,11 +283,13 @@ void admin_delete_topic(const struct session *session, struct admin_req *req, co
     const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
     if (topic != NULL)
         memcpy(req->topic_id, topic->id, TOPIC_ID_SIZE);
-    cluster_delete_topic(s->cluster, &req->op, name, admin_timeout_ms(req->timeout_ms), on_done);
+    const struct removal_spec spec = {REMOVE_TOPIC, .topic = name, .conditions = req->conditions,
+                                      .session = session, .timeout_ms = admin_timeout_ms(req->timeout_ms)};
+    removal_start(s, &req->op, &spec, on_done);
 }
 
 static int check_deletion(const struct session *session, const struct topic_meta *topic,
-                          struct topic_access *access, struct record_deletion *d)
+                          struct topic_access *access, struct record_deletion *d, uint64_t *offsets)
 {
     if (topic == NULL)
         return view_missing_error(session->service, ERR_UNKNOWN_TOPIC);
@@ -308,6 +310,7 @@ static int check_deletion(const struct session *session, const struct topic_meta
     if (offset < 0 || offset > end)
         return ERR_OFFSET_OUT_OF_RANGE;
     d->start_offset = offset > start ? offset : start;
+    *offsets += (uint64_t)(d->start_offset - start);
     return 0;
 }
 
@@ -321,6 +324,22 @@ static void audit_starts(const struct session *session, struct admin_req *req, c
     audit_change(session, req, "delete-records", "topic", name, detail);
 }
 
+struct trim {
+    struct session session;
+    const char *topic;
+    uint64_t offsets; /* They include markers and compacted records. */
+    struct cluster_partition_start starts[];
+};
+
+static void on_trimmed(struct cluster_op *op)
+{
+    const struct trim *trim = ((struct admin_req *)op->data)->scratch;
+    if (trim->offsets > 0 && (op->status == 0 || op->status == ERR_TIMED_OUT))
+        removal_log_messages(&trim->session, "trim", NULL, trim->topic, trim->offsets,
+                             op->status == 0 ? COUNT_ESTIMATED : COUNT_UNKNOWN);
+    on_done(op);
+}
+
 void admin_delete_records(const struct session *session, struct admin_req *req, const char *name,
                           struct record_deletion *deletions, size_t count, admin_cb cb)
 {
@@ -329,11 +348,13 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
         return;
     struct topic_access access = {.operation = ACL_DELETE};
     const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
-    struct cluster_partition_start *starts = req->scratch = memory_alloc((count + 1) * sizeof(*starts));
+    struct trim *trim = req->scratch = memory_alloc(sizeof(*trim) + count * sizeof(trim->starts[0]));
+    *trim = (struct trim){*session, name, 0};
+    struct cluster_partition_start *starts = trim->starts;
     size_t start_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct record_deletion *d = &deletions[i];
-        d->status = check_deletion(session, topic, &access, d);
+        d->status = check_deletion(session, topic, &access, d, &trim->offsets);
         if (d->status == 0)
             starts[start_count++] = (struct cluster_partition_start){(uint32_t)d->partition, d->start_offset};
     }
@@ -343,7 +364,7 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
     }
     audit_starts(session, req, name, starts, start_count);
     cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
-                           admin_timeout_ms(req->timeout_ms), on_done);
+                           admin_timeout_ms(req->timeout_ms), on_trimmed);
 }
 
 /* ---- replicas ---- */

@@ -15,6 +15,7 @@
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
 #include "node/cluster/recovery/report.h"
+#include "node/service/queues/conditions.h"
 #include "node/service/service.h"
 #include "proto/security/acl.h"
 
@@ -28,7 +29,7 @@ struct admin_req {
     uint64_t timeout_ms; /* See admin_timeout_ms. */
     /* If true, create, alter and upgrade calls report their outcome but change nothing. */
     bool validate_only;
-    bool if_unused; /* If true, admin_delete_topic fails with ERR_IN_USE while a queue is attached. */
+    unsigned conditions; /* For admin_delete_topic: bits of enum deletion_condition. */
 
     /* Results. */
     /* Reason for a failure, or a remark on success. May be empty. Points into `op`. */

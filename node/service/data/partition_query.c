@@ -7,6 +7,7 @@
 #include "node/service/data/stream_execution.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
+#include "node/service/queues/removal.h"
 #include "node/service/relay.h"
 #include "node/service/router.h"
 #include "proto/error.h"
@@ -90,10 +91,25 @@ void partition_query_cancel(struct partition_query *query)
         free(p);
 }
 
+/* Logs a change of a stream that has taken effect, or may have. */
+static void log_change(const struct pending_query *p, int status)
+{
+    bool is_purge = p->stream.action == STREAM_PURGE;
+    if ((!is_purge && p->stream.action != STREAM_DELETE) ||
+        (status != 0 && !(is_purge && status == ERR_TIMED_OUT)))
+        return;
+    const struct topic_meta *topic = metadata_topic_by_id(view_metadata(p->session->service), p->topic_id);
+    if (topic != NULL)
+        removal_log_messages(p->session, is_purge ? "purge" : "discard", NULL, topic->name,
+                             is_purge ? p->query->count : 1,
+                             is_purge && (status != 0 || p->may_have_run) ? COUNT_UNKNOWN : COUNT_EXACT);
+}
+
 static void finish(struct pending_query *p, int status)
 {
     struct partition_query *query = p->query;
     partition_query_cb cb = p->cb;
+    log_change(p, status);
     partition_query_cancel(query);
     cb(query, status);
 }

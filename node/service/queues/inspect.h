@@ -8,6 +8,7 @@
 #ifndef SERVICE_QUEUES_INSPECT_H
 #define SERVICE_QUEUES_INSPECT_H
 
+#include "node/service/queues/conditions.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 #include "proto/queue/stats.h"
@@ -37,7 +38,7 @@ struct queue_hold {
 
 struct inspect_req {
     void *data;
-    uint64_t timeout_ms; /* 0 means no limit. */
+    uint64_t timeout_ms; /* 0 means no limit, or 30 seconds for a purge or a deletion. */
 
     /* Results. */
     struct queue_stats stats;  /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
@@ -97,15 +98,16 @@ void queue_seek(const struct session *session, struct inspect_req *req, uint64_t
 void queue_seek_evicting(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                          uint32_t partition, int64_t offset, inspect_cb cb);
 /* Ends those receivers too, skips the backlog, and marks the partition until its next consumer. A marked
- * partition does not suspend retention. queue_describe sets `count` to the marked partitions. Needs the right
- * to delete the queue. */
+ * partition does not suspend retention. Needs the right to delete the queue. */
 void queue_unsubscribe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                        uint32_t partition, inspect_cb cb);
 /* Works like queue_seek on a marked partition, and removes the mark. Has no effect on any other. */
 void queue_resubscribe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                        uint32_t partition, int64_t offset, inspect_cb cb);
-/* Deletes the queue and sets `count` to its ready messages. Fails with ERR_IN_USE or ERR_QUEUE_NOT_EMPTY if a
- * condition does not hold. The check and the deletion are not atomic. */
+/* Deletes the queue if the bits of enum deletion_condition hold, and sets `count` to its ready messages. */
+void queue_delete_under(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                        unsigned conditions, inspect_cb cb);
+/* Does the same with IF_UNUSED and IF_EMPTY. */
 void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                      bool if_unused, bool if_empty, inspect_cb cb);
 

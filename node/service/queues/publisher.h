@@ -53,6 +53,7 @@ struct publish_result {
     uint64_t sequence; /* Counts the publisher's messages from 1. */
     /* 0 once every queue has committed the message, or:
      *   ERR_NO_ROUTE          `returned` is the message
+     *   ERR_UNKNOWN_QUEUE     the message is mandatory, and all of its queues were deleted while it waited
      *   ERR_QUEUE_FULL        at least one queue, or the topic, rejected it
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic

@@ -1,8 +1,8 @@
 #include "node/service/sns/topics.h"
-#include "node/queue/host.h"
 #include "node/service/access/policy_access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/removal.h"
 #include "node/service/sns/delivery_policy.h"
 #include "node/service/sns/fifo_claim.h"
 #include "proto/error.h"
@@ -173,8 +173,8 @@ int op_delete_subscription_queue(struct definition_op *op, const char *name)
         return 0;
     acl_scoped_name(op->vhost, search.found->name, scoped);
     op->audit = access_change_begin(op->session, "delete-queue", "queue", scoped, "");
-    queue_host_end_queue(op->service->queue_host, search.found->id);
-    cluster_delete_queue(op->service->cluster, &op->change, search.found->id, on_removed);
+    removal_start(op->service, &op->change,
+                  &(struct removal_spec){REMOVE_QUEUE, search.found->id, .session = op->session}, on_removed);
     return OP_PENDING;
 }
 
@@ -187,8 +187,8 @@ static bool start_deleting_originals(struct definition_op *op, void (*cb)(struct
     const struct queue_meta *q = metadata_queue(op_metadata(op), op->vhost, name);
     if (q == NULL)
         return false;
-    queue_host_end_queue(op->service->queue_host, q->id);
-    cluster_delete_queue(op->service->cluster, &op->change, q->id, cb);
+    removal_start(op->service, &op->change,
+                  &(struct removal_spec){REMOVE_QUEUE, q->id, .cause = REMOVAL_SNS_TOPIC_DELETED}, cb);
     return true;
 }
 

@@ -72,7 +72,7 @@ class Generator:
         if method == "declare_exchange":
             return dict(exchange=exchange, **(self.draw_exchange() if self.chance(0.1) else self.exchanges[exchange]))
         if method == "delete_queue":
-            return dict(queue=queue, **({} if self.has_quorum else dict(if_unused=self.chance(0.3), if_empty=self.chance(0.3))))
+            return dict(queue=queue, **({} if self.has_quorum else dict(if_unused=self.chance(0.3), if_empty=self.chance(0.3) and not is_held)))
         if method == "delete_exchange":
             return dict(exchange=exchange, if_unused=self.chance(0.5))
         if method in ("bind", "unbind"):

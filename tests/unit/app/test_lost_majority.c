@@ -443,20 +443,6 @@ static void test_partition_elects_no_leader_when_two_nodes_lose_its_directory(vo
     assert_records("kept", topic_id, 0, "kept");
 }
 
-static bool has_logged(unsigned node, const char *text)
-{
-    char line[2048];
-    bool found = false;
-    FILE *file = tmpfile();
-    assert_non_null(file);
-    logger_dump_recent(node_logger(cluster.nodes[node]), fileno(file));
-    rewind(file);
-    while (!found && fgets(line, sizeof line, file) != NULL)
-        found = strstr(line, text) != NULL;
-    fclose(file);
-    return found;
-}
-
 static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **state)
 {
     const char *loss = "the only replica of this partition was on the lost disk";
@@ -465,12 +451,12 @@ static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **st
     create(0, "single", NODES, 1, single);
     restart(0);
     await_all_ready();
-    assert_false(has_logged(0, loss));
+    assert_false(local_nodes_has_logged(&cluster, 0, loss));
     local_nodes_kill_node(&cluster, 0);
     wipe(0);
     start(0);
     await_all_ready();
-    assert_true(has_logged(0, loss));
+    assert_true(local_nodes_has_logged(&cluster, 0, loss));
 }
 
 /* This test uses the real event loop, where no other activity would wake a command that waits forever. */

@@ -161,7 +161,7 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     write_records("t", 30, 60);
     json_t *expected = read_topic("t"), *result;
     int64_t last_ms = await_moment();
-    RUN("deleteTopic", "{'topic': 't'}");
+    RUN("deleteTopic", "{'topic': 't', 'discard_messages': true}");
     for (unsigned i = 0; i < 5; i++) {
         RUN("createTopic", "{'name': 'other%u', 'partitions': 1}", i);
         await_moment();
@@ -465,7 +465,7 @@ static void test_attached_and_dead_letter_queues_are_restored(void **state)
     int64_t at_ms = await_moment();
     test_receiver_close(&receiver);
     publisher_destroy(publisher.publisher);
-    RUN("deleteTopic", "{'topic': 't'}");
+    RUN("deleteTopic", "{'topic': 't', 'discard_messages': true}");
 
     assert_int_equal(start(VHOST_DEFAULT, "transient", "copy", at_ms), ERR_INVALID_ARGUMENT);
     restore(VHOST_DEFAULT, "q", "copy", at_ms);

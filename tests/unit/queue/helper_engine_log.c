@@ -431,7 +431,7 @@ static bool host_may_be_cut_off(void *data)
 static void host_delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
 {
     (void)queue_id, (void)cause_version;
-    ((struct rig *)data)->deletions++;
+    ((struct rig *)data)->deletions = 1; /* The host ignores repetitions. */
 }
 
 static bool host_is_ending(void *data, uint64_t queue_id)

@@ -187,6 +187,20 @@ struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index)
     return cluster->sim != NULL ? sim_host_env(cluster->hosts[index]) : cluster->env;
 }
 
+bool local_nodes_has_logged(const struct local_nodes *cluster, unsigned index, const char *text)
+{
+    char line[2048];
+    bool found = false;
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    logger_dump_recent(node_logger(cluster->nodes[index]), fileno(file));
+    rewind(file);
+    while (!found && fgets(line, sizeof line, file) != NULL)
+        found = strstr(line, text) != NULL;
+    fclose(file);
+    return found;
+}
+
 double local_nodes_metric(const struct local_nodes *cluster, unsigned index, const char *name)
 {
     struct metrics_printer printer;

@@ -80,6 +80,8 @@ void local_nodes_connect_core(const struct local_nodes *cluster, unsigned index,
 void local_nodes_await_cores(struct local_nodes *cluster);
 void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
+/* Returns true if one of the recent log lines of node `index` + 1 contains the text. */
+bool local_nodes_has_logged(const struct local_nodes *cluster, unsigned index, const char *text);
 /* Returns the value of the unlabeled metric `name` on node `index` + 1. */
 double local_nodes_metric(const struct local_nodes *cluster, unsigned index, const char *name);
 

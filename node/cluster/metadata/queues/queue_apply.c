@@ -7,7 +7,7 @@
 #include "node/cluster/metadata/move_tasks.h"
 #include "node/cluster/metadata/queues/bookmarks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
-#include "node/cluster/metadata/queues/streams.h"
+#include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "proto/error.h"
 #include "proto/label.h"
@@ -161,6 +161,7 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     record.settings = set.items;
     record.n_settings = set.count;
     record.changed_ms = change->time_ms;
+    record.lifted_fence++; /* A pending deletion has checked its condition under the former settings. */
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
     size_t extra = sets_label ? 0 : DEFINITIONS_BYTES_MAX / 16;
     if (t->bytes + definition_size(&record.base) >
@@ -204,19 +205,14 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
     return tables_update_queue(m, q, &record);
 }
 
-static int delete_queue(struct metadata *m, uint64_t id, const Flotilla__Cleanup *cleanup)
+static int delete_queue(struct metadata *m, const Flotilla__QueueChange *change)
 {
-    struct queue_entry *q = tables_queue_by_id(&m->queues, id);
-    if (q == NULL)
-        return ERR_UNKNOWN_QUEUE;
-    if (stream_owns_topic(&q->meta))
-        tables_delete_topic(m, tables_topic_by_id(m, q->meta.topic_id, TOPIC_ID_SIZE));
-    else
-        tables_remove_queue(m, q, cleanup);
-    return 0;
+    struct queue_entry *q = tables_queue_by_id(&m->queues, change->delete_queue);
+    return q != NULL ? removals_delete_queue(m, q, change->removal, change->cleanup) : ERR_UNKNOWN_QUEUE;
 }
 
-static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const Flotilla__Cleanup *cleanup)
+static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const Flotilla__Removal *removal,
+                     const Flotilla__Cleanup *cleanup)
 {
     const struct queue_owner last = {change->node_id, change->boot,
                                      change->session_id != 0 ? change->session_id : UINT64_MAX};
@@ -227,7 +223,7 @@ static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const
             owner->session_id < change->session_id)
             break;
         if (change->last_queue_id == 0 || q->meta.id <= change->last_queue_id)
-            tables_remove_queue(m, q, cleanup);
+            (void)removals_delete_queue(m, q, removal, cleanup);
     }
     return 0;
 }
@@ -418,9 +414,11 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
         return alter_queue(m, change->alter_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
-        return delete_queue(m, change->delete_queue, change->cleanup);
+        return delete_queue(m, change);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_LIFT_FENCES:
+        return removals_lift_fences(m, change->lift_fences);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:
-        return end_owner(m, change->end_owner, change->cleanup);
+        return end_owner(m, change->end_owner, change->removal, change->cleanup);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
         return create_exchange(m, change->create_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_RENEW_EXCHANGE:

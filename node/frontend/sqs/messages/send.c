@@ -121,7 +121,8 @@ static void on_published(void *data, const struct publish_result *result)
 {
     struct send *s = data;
     struct sqs_entry *entry = s->sent[result->sequence - 1];
-    if (result->status == ERR_NO_ROUTE || (result->status == 0 && result->offset < 0))
+    if (result->status == ERR_NO_ROUTE || result->status == ERR_UNKNOWN_QUEUE ||
+        (result->status == 0 && result->offset < 0))
         sqs_error_from_status(&entry->error, ERR_UNKNOWN_QUEUE, NULL);
     else if (result->status != 0)
         sqs_error_from_status(&entry->error, result->status, result->message);

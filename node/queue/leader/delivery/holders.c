@@ -551,8 +551,6 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
     const struct holders *hs = q->holders;
     if (!lease_ranges_are_valid(attach->held, attach->n_held) || attach->affinity > KEY_AFFINITY_BALANCED)
         return ERR_INVALID_ARGUMENT;
-    if (attach->is_consumer && (q->state->flags & QUEUE_DOOMED) != 0 && unused_is_doomed(q))
-        return ERR_UNKNOWN_QUEUE;
     /* A seek may have evicted it, and its acknowledgements would then settle later deliveries. */
     if (h == NULL && attach->is_evictable && claims_unsettled(q, attach)) {
         *reason = "the consumer has lost its messages while it was unreachable; subscribe again";

@@ -1,6 +1,7 @@
-/* Decides when `auto-delete` or `expires` ends a queue (decision 112). The leader first commits the flag
- * QUEUE_DOOMED, and only then asks for the deletion. No leader can thus confirm a consumer or a declaration
- * that this deletion would remove. */
+/* Reports a queue for which `auto-delete` or `expires` has come into effect in this log. The deletion then
+ * checks all logs under a fence (leader/fence.h). The leader of a queue's only log sees the whole queue, and
+ * first commits QUEUE_DOOMED, a fence that is never lifted. No leader can thus confirm a consumer or a
+ * declaration that the deletion would remove. */
 #ifndef QUEUE_LEADER_DELIVERY_UNUSED_H
 #define QUEUE_LEADER_DELIVERY_UNUSED_H
 
@@ -22,6 +23,10 @@ void unused_note_declaration(struct served_queue *q);
 bool unused_is_doomed(const struct served_queue *q);
 /* Returns true if its last consumer has left, and only the leader's outdated settings keep the queue. */
 bool unused_is_undecided(const struct served_queue *q);
+/* Returns true for a moment after its last consumer has left this log, so that no use overtakes the fence. */
+bool unused_awaits_decision(const struct served_queue *q);
+/* Returns the bits of CheckFinding that concern the two settings and the absent consumers. */
+unsigned unused_findings(struct served_queue *q);
 /* Runs at the end of each pass. */
 void unused_check(struct served_queue *q);
 /* Gives the consumers time to return after the cluster has become active. */

@@ -3,6 +3,7 @@
  */
 #include "node/env/sabotage.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/removal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
@@ -18,6 +19,17 @@ static void on_queue_deleted(struct cluster_op *change)
     op_on_step(change);
 }
 
+/* The queue's leader has reported that its end is certain. */
+static void delete_ended(struct definition_op *op, const struct queue_meta *q)
+{
+    struct removal_spec spec = {REMOVE_QUEUE, q->id, .cause = REMOVAL_NODE_ENDED};
+    if (q->owner.session_id != 0)
+        spec.cause = REMOVAL_CONNECTION_ENDED;
+    else if (q->storage != QUEUE_TRANSIENT)
+        spec.cause = q->settings.auto_delete ? REMOVAL_AUTO_DELETE : REMOVAL_EXPIRES;
+    removal_start(op->service, &op->change, &spec, on_queue_deleted);
+}
+
 static void on_probed(struct inspect_req *req, int status)
 {
     struct definition_op *op = container_of(req, struct definition_op, probe.req);
@@ -29,7 +41,7 @@ static void on_probed(struct inspect_req *req, int status)
     else if (metadata_queue_by_id(op_metadata(op), op->probe.queue_id) == NULL)
         op_evaluate_again(op);
     else
-        cluster_clean_up_queue(op->service->cluster, &op->change, op->probe.queue_id, 0, on_queue_deleted);
+        delete_ended(op, metadata_queue_by_id(op_metadata(op), op->probe.queue_id));
 }
 
 /* The owner of an exclusive queue is asked twice. After a stall, it may read the first request before the end

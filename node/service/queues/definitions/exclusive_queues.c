@@ -5,6 +5,7 @@
 #include "node/queue/host.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/removal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -68,7 +69,7 @@ void exclusive_queues_note_owner(const struct session *session)
 
 /* ---- deleting ---- */
 
-static void delete_queues(struct env_timer *timer);
+static void on_retry(struct env_timer *timer);
 
 static void on_deleted(struct cluster_op *deletion)
 {
@@ -77,16 +78,23 @@ static void on_deleted(struct cluster_op *deletion)
     if (deletion->status == 0 || deletion->status == ERR_SHUTTING_DOWN)
         owner_destroy(sorted_set_remove(&s->queue_definitions->owners, &owner->session_id, compare_owner));
     else
-        env_timer_start(s->env, &owner->retry, retry_pause_ns, delete_queues);
+        env_timer_start(s->env, &owner->retry, retry_pause_ns, on_retry);
 }
 
-static void delete_queues(struct env_timer *timer)
+static void delete_queues(struct owner *owner)
+{
+    const struct removal_spec spec = {REMOVE_SESSION_QUEUES, owner->session_id,
+                                      .cause = REMOVAL_CONNECTION_ENDED,
+                                      .cause_version = owner->cause_version};
+    removal_start(owner->service, &owner->deletion, &spec, on_deleted);
+}
+
+static void on_retry(struct env_timer *timer)
 {
     struct owner *owner = container_of(timer, struct owner, retry);
     /* The cluster of a stopping node may be closed. The queues are then deleted with the process. */
     if (!owner->service->draining)
-        cluster_delete_session_queues(owner->service->cluster, &owner->deletion, owner->session_id,
-                                      owner->cause_version, on_deleted);
+        delete_queues(owner);
 }
 
 void queues_end_session(const struct session *session)
@@ -99,8 +107,7 @@ void queues_end_session(const struct session *session)
     owner->cause_version = session->is_lost ? 0 : metadata_version(cluster_metadata(owner->service->cluster));
     queue_host_end_session(owner->service->queue_host, session->id);
     /* The clients of a stopping node reconnect to another one, and may declare the same names there. */
-    cluster_delete_session_queues(owner->service->cluster, &owner->deletion, owner->session_id,
-                                  owner->cause_version, on_deleted);
+    delete_queues(owner);
 }
 
 static void close_connection(struct env_timer *timer)

@@ -3,9 +3,9 @@
 #include "node/cluster/secrets/secrets.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
-#include "node/queue/host.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/removal.h"
 #include "proto/error.h"
 #include "proto/queue/subscription_label.h"
 #include <stdio.h>
@@ -603,8 +603,8 @@ static int evaluate_delete(struct definition_op *op)
     if (rc != 0)
         return rc;
     op_begin_change(op, "delete-queue", "");
-    queue_host_end_queue(op->service->queue_host, q->id);
-    cluster_delete_queue(op->service->cluster, &op->change, q->id, op_on_changed);
+    removal_start(op->service, &op->change,
+                  &(struct removal_spec){REMOVE_QUEUE, q->id, .session = op->session}, op_on_changed);
     return OP_PENDING;
 }
 

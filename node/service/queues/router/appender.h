@@ -64,7 +64,7 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
                      size_t size, struct append_req *req);
 void appender_close(struct appender *a, int status);
 
-/* Frees the appenders of deleted logs. Their messages succeed, as if the deletion had followed them. */
+/* Frees the appenders of deleted logs. Their messages complete with `is_log_deleted`. */
 void appenders_check_logs(struct queue_router *r);
 /* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */
 void appenders_stop(struct queue_router *r);

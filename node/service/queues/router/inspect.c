@@ -3,8 +3,8 @@
 
 #include "node/cluster/routing_lease.h"
 #include "node/service/data/partition_query.h"
-#include "node/service/queues/definitions.h"
 #include "node/service/queues/queue_access.h"
+#include "node/service/queues/removal.h"
 #include "node/service/queues/router/log_client.h"
 #include "node/service/queues/router/queue_logs.h"
 #include "node/service/queues/router/redrive_check.h"
@@ -15,13 +15,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* An unconditional deletion waits this long for the count of messages. A queue without a leader must still be
- * deletable. */
-enum { DELETE_COUNT_TIMEOUT_MS = 2000 };
 enum { HOLDS_MAX = 20000 }; /* Limits the time that one call takes on the event loop. */
 #define NS_PER_MS UINT64_C(1000000)
 
-enum inspect_kind { INSPECT_DESCRIBE, INSPECT_PURGE, INSPECT_DELETE, INSPECT_SCAN, INSPECT_SEEK };
+enum inspect_kind { INSPECT_DESCRIBE, INSPECT_REMOVE, INSPECT_SCAN, INSPECT_SEEK };
 
 struct part {
     struct inspect_op *op;
@@ -41,7 +38,7 @@ struct inspect_op {
     uint64_t queue_id;
     enum acl_operation right;
     struct access_decision access;
-    bool counts_as_use, is_declaration, if_unused, if_empty, includes_detached, evicts, unsubscribes;
+    bool counts_as_use, is_declaration, evicts, unsubscribes;
     void (*each_hold)(struct inspect_req *req, const struct queue_hold *hold); /* May be NULL. */
     size_t holds; /* The holders that were reported, or in a scan those of the result that were passed. */
     struct scan scan;
@@ -59,9 +56,11 @@ struct inspect_op {
     struct routing_wait lease_wait;
     struct env_timer timeout;
     struct env_task complete;
-    struct definition_req deletion;
-    char *vhost, *name; /* The arguments of `deletion`. */
-    bool is_deleting, is_finished;
+    struct removal_spec spec;
+    struct removal *removal; /* NULL unless it is pending. */
+    struct cluster_op removed;
+    struct audited_change *audit;
+    bool is_finished;
     int status;
 };
 
@@ -82,8 +81,6 @@ static void on_complete(struct env_task *task)
     }
     list_remove(&op->node);
     free(op->parts);
-    free(op->vhost);
-    free(op->name);
     free(op);
     req->op = NULL;
     cb(req, status);
@@ -101,11 +98,11 @@ static void stop_waiting(struct inspect_op *op)
         log_client_close(&op->parts[i].client);
 }
 
-/* Has no effect on a call that is finished, or that waits for its deletion. */
+/* Has no effect on a call that is finished, or that waits for its removal. */
 __attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, int status,
                                                          const char *format, ...)
 {
-    if (op->is_finished || op->is_deleting)
+    if (op->is_finished || op->removal != NULL)
         return;
     va_list arguments;
     va_start(arguments, format);
@@ -147,38 +144,41 @@ static const struct queue_meta *access_queue(struct inspect_op *op)
     return op->is_finished ? NULL : q;
 }
 
-/* ---- deleting ---- */
+/* ---- deleting and purging ---- */
 
-static void on_deleted(struct definition_req *deletion, int status)
+static void on_removed(struct cluster_op *removed)
 {
-    struct inspect_op *op = container_of(deletion, struct inspect_op, deletion);
-    op->is_deleting = false;
-    finish(op, status, "%s", deletion->message);
+    struct inspect_op *op = container_of(removed, struct inspect_op, removed);
+    op->removal = NULL;
+    access_change_end(op->audit, removed->status);
+    finish(op, removed->status, "%s", removed->message);
 }
 
-static void delete_queue(struct inspect_op *op)
+static void start_removal(struct inspect_op *op, const struct queue_meta *q)
 {
-    const struct queue_meta *q = find_queue(op, op->queue_id);
-    if (q == NULL)
-        return;
-    const struct queue_stats *stats = &op->req->stats;
-    if (op->if_unused && stats->consumers > 0) {
-        finish(op, ERR_IN_USE, "queue '%s' in vhost '%s' in use", q->name, q->vhost);
-    } else if (op->if_empty && stats->ready + stats->delayed + stats->moving > 0) {
-        finish(op, ERR_QUEUE_NOT_EMPTY, "queue '%s' in vhost '%s' not empty", q->name, q->vhost);
-    } else {
-        stop_waiting(op);
-        op->req->count = stats->ready;
-        op->is_deleting = true;
-        op->vhost = memory_strdup(q->vhost);
-        op->name = memory_strdup(q->name);
-        queue_delete(op->session, &op->deletion, op->vhost, op->name, on_deleted);
-    }
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    stop_waiting(op);
+    acl_scoped_name(q->vhost, q->name, scoped);
+    if (op->spec.action == REMOVE_QUEUE)
+        op->audit = access_change_begin(op->session, "delete-queue", "queue", scoped, "");
+    op->spec.id = q->id;
+    op->spec.session = op->session;
+    op->spec.timeout_ms = op->req->timeout_ms;
+    op->spec.count = &op->req->count;
+    op->removal = removal_start(op->router->service, &op->removed, &op->spec, on_removed);
 }
 
-static bool deletes_unconditionally(const struct inspect_op *op)
+/* Logs the messages that a scan has discarded, or that a seek has skipped. */
+static void log_removed(const struct inspect_op *op, const Flotilla__QueueResult *result)
 {
-    return op->kind == INSPECT_DELETE && !op->if_unused && !op->if_empty;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
+    const char *action = op->kind == INSPECT_SCAN ? "discard" : op->unsubscribes ? "unsubscribe" : "seek";
+    bool is_repeated = op->req->changes_sent > 1;
+    if (q != NULL && (result->count > 0 || is_repeated))
+        removal_log_messages(op->session, action, q->vhost, q->name, result->count,
+                             is_repeated             ? COUNT_UNKNOWN
+                             : result->findings != 0 ? COUNT_ESTIMATED
+                                                     : COUNT_EXACT);
 }
 
 /* ---- results ---- */
@@ -426,12 +426,12 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         report_holds(op, part->log, result);
     if (op->kind == INSPECT_SEEK)
         op->req->cursor = (struct scan_cursor){part->log.partition, .offset = result->next_offset};
+    if (op->kind == INSPECT_SEEK || op->scan.action == SCAN_DISCARD)
+        log_removed(op, result);
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
         on_scanned(op, result, payload);
-    else if (op->kind == INSPECT_DELETE)
-        delete_queue(op);
     else
         succeed(op);
 }
@@ -463,7 +463,6 @@ static void on_connected(struct log_client *c)
     struct part *part = container_of(c, struct part, client);
     const struct inspect_op *op = part->op;
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
-    Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
     Flotilla__QueueSeek seek = FLOTILLA__QUEUE_SEEK__INIT;
     Flotilla__QueueScan scan = encode_scan(&op->scan, part->log.first_offset);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -478,10 +477,6 @@ static void on_connected(struct log_client *c)
         op->req->changes_sent += scan.action >= FLOTILLA__SCAN_ACTION__SCAN_DISCARD;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
         frame.scan = &scan;
-    } else if (op->kind == INSPECT_PURGE) {
-        purge.includes_detached = op->includes_detached;
-        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
-        frame.purge = &purge;
     } else if (op->kind == INSPECT_SEEK) {
         seek.offset = op->target.offset;
         seek.evicts = op->evicts;
@@ -505,9 +500,7 @@ static void on_timeout(struct env_timer *timer)
     op->req->stats.awaits_bucket = false;
     for (uint32_t i = 0; i < op->part_count; i++)
         op->req->stats.awaits_bucket |= op->parts[i].awaits_bucket;
-    if (deletes_unconditionally(op))
-        delete_queue(op);
-    else if (op->req->stats.awaits_bucket)
+    if (op->req->stats.awaits_bucket)
         finish(op, ERR_TIMED_OUT, "the queue waits for records in the bucket; check the cluster's health");
     else
         finish(op, ERR_TIMED_OUT, "the queue's leader did not respond in time; check the cluster's health");
@@ -515,7 +508,7 @@ static void on_timeout(struct env_timer *timer)
 
 static void restart_timeout(struct inspect_op *op)
 {
-    uint64_t timeout_ms = deletes_unconditionally(op) ? DELETE_COUNT_TIMEOUT_MS : op->req->timeout_ms;
+    uint64_t timeout_ms = op->req->timeout_ms;
     if (timeout_ms > 0)
         env_timer_start(op->router->env, &op->timeout, timeout_ms * NS_PER_MS, on_timeout);
 }
@@ -627,10 +620,6 @@ static void on_stream_measured(struct partition_query *query, int status)
     op->req->stats = (struct queue_stats){.ready = (uint64_t)(end - start),
                                           .is_estimate = topic_config_compacts(&topic->config),
                                           .position = {start, end, end}};
-    if (op->kind == INSPECT_DELETE) {
-        delete_queue(op);
-        return;
-    }
     op->partitions = memory_dup(&op->req->stats, sizeof op->req->stats);
     op->partition_count = 1;
     succeed(op);
@@ -647,16 +636,18 @@ static void measure_stream(struct inspect_op *op, const struct queue_meta *q)
 
 static void inspect_stream(struct inspect_op *op, const struct queue_meta *q)
 {
-    if (op->kind == INSPECT_PURGE) {
+    if (op->kind == INSPECT_REMOVE && op->spec.action != REMOVE_QUEUE) {
         finish(op, ERR_UNSUPPORTED,
                "queue '%s' in vhost '%s' is a stream, which cannot be purged; delete records of its topic",
                q->name, q->vhost);
-    } else if (op->kind != INSPECT_DESCRIBE && op->kind != INSPECT_DELETE) {
+    } else if (op->kind != INSPECT_DESCRIBE && op->kind != INSPECT_REMOVE) {
         finish(op, ERR_UNSUPPORTED, "queue '%s' in vhost '%s' is a stream; " STREAM_ADVICE, q->name,
                q->vhost);
-    } else if (op->if_unused) {
+    } else if (op->spec.conditions & IF_UNUSED) {
         finish(op, ERR_INVALID_ARGUMENT,
                "stream '%s' does not count its readers; delete it without if-unused", q->name);
+    } else if (op->kind == INSPECT_REMOVE) {
+        start_removal(op, q);
     } else {
         restart_timeout(op);
         measure_stream(op, q);
@@ -670,6 +661,8 @@ static void dispatch(struct inspect_op *op, const struct queue_meta *q)
     uint32_t partitions = queue_partition_count(router_metadata(op->router), q);
     if (q->storage == QUEUE_STREAM)
         inspect_stream(op, q);
+    else if (op->kind == INSPECT_REMOVE)
+        start_removal(op, q);
     else if (op->kind == INSPECT_SCAN)
         start_scan(op, q, partitions);
     else if (op->kind == INSPECT_SEEK)
@@ -738,14 +731,14 @@ void queue_redeclare(const struct session *session, struct inspect_req *req, uin
 
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
 {
-    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
+    struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_WAITING};
     start(session, req, queue_id, &op, cb);
 }
 
 void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                              inspect_cb cb)
 {
-    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE, .includes_detached = true};
+    struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_UNHELD};
     start(session, req, queue_id, &op, cb);
 }
 
@@ -785,12 +778,18 @@ void queue_resubscribe(const struct session *session, struct inspect_req *req, u
     start(session, req, queue_id, &op, cb);
 }
 
+void queue_delete_under(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                        unsigned conditions, inspect_cb cb)
+{
+    struct inspect_op op = {
+        .kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec = {REMOVE_QUEUE, .conditions = conditions}};
+    start(session, req, queue_id, &op, cb);
+}
+
 void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                      bool if_unused, bool if_empty, inspect_cb cb)
 {
-    struct inspect_op op = {
-        .kind = INSPECT_DELETE, .right = ACL_DELETE, .if_unused = if_unused, .if_empty = if_empty};
-    start(session, req, queue_id, &op, cb);
+    queue_delete_under(session, req, queue_id, (if_unused ? IF_UNUSED : 0u) | (if_empty ? IF_EMPTY : 0u), cb);
 }
 
 void queue_scan(const struct session *session, struct inspect_req *req, uint64_t queue_id,
@@ -806,8 +805,8 @@ void inspect_req_cancel(struct inspect_req *req)
     struct inspect_op *op = req->op;
     if (op == NULL)
         return;
-    if (op->is_deleting)
-        definition_req_cancel(&op->deletion);
+    if (op->removal != NULL)
+        removal_cancel(op->removal);
     finish(op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
 }
 

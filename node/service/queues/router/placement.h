@@ -30,6 +30,7 @@ struct placement {
     size_t envelope_bytes; /* What the envelopes of SNS add to all copies together. */
     uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
     bool is_reply, is_fanned_out;
+    bool is_mandatory;                   /* The publisher copies it from the publication. */
     const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
     size_t target_count;
     const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */

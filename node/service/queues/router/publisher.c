@@ -56,6 +56,8 @@ struct message {
     uint32_t partition;
     bool has_one_log;
     bool is_for_topic;
+    bool is_mandatory;
+    bool has_live_log; /* One of its logs has responded, and was not just deleted. */
     bool is_duplicate;
     bool is_blocked;
     bool is_in_check;         /* True while a check reads `copy`. */
@@ -245,8 +247,13 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         m->offset = outcome->offset >= 0 ? m->first_offset + outcome->offset : -1;
     m->rejection = outcome->rejection;
     m->is_duplicate |= outcome->is_duplicate;
+    m->has_live_log |= !outcome->is_log_deleted;
     if (--m->open_appends > 0)
         return;
+    /* The message may have waited at the fence of a queue that was then deleted as empty. */
+    if (!m->has_live_log)
+        set_error(m, m->is_mandatory ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
+                  "the queue was deleted before it confirmed the message");
     if (m->publisher != NULL)
         report_soon(m->publisher);
     else
@@ -403,6 +410,7 @@ static void store(struct message *m, const struct publication *pub, const struct
         return;
     }
     m->is_for_topic = pub->topic.name != NULL;
+    m->is_mandatory = pub->is_mandatory;
     m->has_one_log = placement->target_count == 1;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
@@ -493,6 +501,7 @@ static int find_placement(struct publisher *p, const struct message *m, const st
 {
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub,
                               m->is_claimed ? &m->recipients : NULL, placement);
+    placement->is_mandatory = pub->is_mandatory;
     uint64_t cost = placement->routing_cost + placement->envelope_bytes / 2 +
                     placement->target_count * (TARGET_COST + placement->size / 2);
     if (cost > ORDINARY_COST + placement->size / 2)

@@ -61,6 +61,7 @@ static void check_definitions(struct env_task *task)
     lease_clients_check_queues(r);
     takers_check_queues(r->takers, router_metadata(r));
     inspections_check_queues(r);
+    removals_check_targets(r);
     stream_readers_check(r);
 }
 
@@ -163,6 +164,7 @@ struct queue_router *queue_router_create(struct service *s)
     list_init(&r->transactions.waiting);
     list_init(&r->transactions.idle_producers);
     list_init(&r->inspections);
+    list_init(&r->removals);
     list_init(&r->stream_readers);
     session_init_internal(&r->own_session, s);
     queue_link_set_receiver(r->link, QUEUE_LINK_ROUTER, &r->link_receiver);
@@ -186,6 +188,7 @@ void queue_router_stop(struct queue_router *r)
     receivers_stop(r);
     lease_clients_stop(r);
     inspections_stop(r);
+    removals_stop(r);
     stream_readers_check(r);
 }
 
@@ -198,7 +201,8 @@ void queue_router_destroy(struct queue_router *r)
     replies_destroy(r);
     placer_destroy(r->placer);
     takers_destroy(r->takers);
-    ASSERT(r->logs == NULL && list_empty(&r->inspections) && list_empty(&r->stream_readers));
+    ASSERT(r->logs == NULL && list_empty(&r->inspections) && list_empty(&r->removals) &&
+           list_empty(&r->stream_readers));
     for (size_t i = 0; i < ROUTER_METRICS; i++)
         metrics_remove(&r->metrics[i]);
     free(r);

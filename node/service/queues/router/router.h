@@ -5,6 +5,7 @@
  *      transactions/ -----------------------------+
  *      leases/ -----------------------------------+
  *      inspect.c ---------------------------------+
+ *      removal/ ----------------------------------+
  *      streams/reader.c -> streams/pages.c -> node/service/data/partition_query.h
  */
 #ifndef SERVICE_QUEUES_ROUTER_ROUTER_H
@@ -67,6 +68,8 @@ struct queue_router {
     } transactions;
 
     struct list inspections;
+    struct list removals;
+    struct unused_queue *unused_queues; /* Those with a pending removal, by id. */
 
     struct session
         own_session; /* Reads the topics of streams, whose clients need only rights on the streams. */
@@ -114,6 +117,9 @@ void stream_readers_check(struct queue_router *r);
 
 void inspections_check_queues(struct queue_router *r);
 void inspections_stop(struct queue_router *r);
+
+void removals_check_targets(struct queue_router *r);
+void removals_stop(struct queue_router *r);
 
 /* Sends a reply to the connection with this address, or drops it. */
 void replies_send(struct queue_router *r, const char *address, const struct record *record);

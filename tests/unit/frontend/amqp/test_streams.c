@@ -103,7 +103,7 @@ static void test_stream_and_topic_have_the_same_records(void **state)
     amqp_client_delivery(other, "m-3");
     assert_int_equal(offset_of(other), 3);
 
-    assert_int_equal(client_run(&native, NULL, "deleteTopic", "{'topic': 's'}"), 0);
+    assert_int_equal(client_run(&native, NULL, "deleteTopic", "{'topic': 's', 'discard_messages': true}"), 0);
     amqp_client_expect(other, AMQP_BASIC_CANCEL);
 }
 

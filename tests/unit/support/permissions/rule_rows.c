@@ -310,7 +310,8 @@ static void trial_init(struct trial *t)
 
 static void trial_close(struct trial *t)
 {
-    (void)client_run(&t->node->admin, NULL, "deleteTopic", "{'topic': '%s'}", t->names.topic);
+    (void)client_run(&t->node->admin, NULL, "deleteTopic", "{'topic': '%s', 'discard_messages': true}",
+                     t->names.topic);
     if (is_about_queues(t)) {
         (void)change_as_admin(t, "deleteQueue {" THE_QUEUE "}");
         (void)change_as_admin(t, "deleteExchange {" THE_EXCHANGE "}");

@@ -167,20 +167,17 @@ static void on_unsubscribed(struct inspect_req *req, int status)
              req->message);
 }
 
-static void on_unsubscriptions_counted(struct inspect_req *req, int status)
+/* The queue stays while another partition is subscribed. */
+static void on_deletion_tried(struct inspect_req *req, int status)
 {
-    const struct topic_consumer *c = container_of(req, struct call, inspection)->consumer;
-    if (status == 0 && req->count >= req->partition_count)
-        queue_delete_if(&c->session, req, c->queue_id, false, false, on_unsubscribed);
-    else
-        on_unsubscribed(req, status);
+    on_unsubscribed(req, status == ERR_IN_USE ? 0 : status);
 }
 
 static void on_partition_unsubscribed(struct inspect_req *req, int status)
 {
     const struct topic_consumer *c = container_of(req, struct call, inspection)->consumer;
     if (status == 0)
-        queue_describe(&c->session, req, c->queue_id, false, on_unsubscriptions_counted);
+        queue_delete_under(&c->session, req, c->queue_id, IF_UNSUBSCRIBED, on_deletion_tried);
     else
         on_unsubscribed(req, status);
 }

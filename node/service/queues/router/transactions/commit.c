@@ -37,6 +37,7 @@ struct copy {
     struct list node;
     struct append_target target;
     const char *reply_address; /* NULL unless it is a reply. */
+    bool is_required;          /* It is the only copy of a mandatory message. */
     struct record record;
     size_t size;
     _Alignas(struct record_header) unsigned char memory[];
@@ -78,7 +79,7 @@ struct commit {
     } reservation;
     struct acknowledgements *acknowledgements;
     struct writer *writers;
-    struct append_req append; /* Shared by all copies. */
+    struct append_req append, required_append; /* Each copy uses one of them. */
     size_t pending_appends, pending_acknowledgements;
 
     enum stage stage;
@@ -186,7 +187,7 @@ static bool is_transient(uint64_t log_id)
 }
 
 static void add_copy(struct commit *c, const struct append_target *target, const char *reply_address,
-                     const struct record *record, size_t size)
+                     const struct record *record, size_t size, bool is_required)
 {
     size_t record_size = record_copy_size(record);
     size_t address_size = reply_address != NULL ? strlen(reply_address) + 1 : 0;
@@ -196,6 +197,7 @@ static void add_copy(struct commit *c, const struct append_target *target, const
     if (reply_address != NULL)
         copy->reply_address = memcpy(copy->memory + record_size, reply_address, address_size);
     bool follows = reply_address != NULL || is_transient(target->log_id);
+    copy->is_required = is_required && !follows;
     list_push(follows ? &c->followers : &c->copies, &copy->node);
     c->copy_count += !follows;
     c->bytes += sizeof *copy + size;
@@ -215,7 +217,7 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
     if (!may_grow(c, bytes))
         return ERR_OVERLOADED;
     if (placement->is_reply)
-        add_copy(c, &(struct append_target){0}, routing_key, &placement->record, placement->size);
+        add_copy(c, &(struct append_target){0}, routing_key, &placement->record, placement->size, false);
     for (size_t i = 0; !placement->is_reply && i < placement->target_count; i++) {
         const struct append_target *target = &placement->targets[i];
         *error =
@@ -225,7 +227,7 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
             return ERR_INVALID_ARGUMENT;
         size_t size;
         const struct record *record = placer_copy_for(r->placer, placement, target, &size);
-        add_copy(c, target, NULL, record, size);
+        add_copy(c, target, NULL, record, size, placement->is_mandatory && placement->target_count == 1);
     }
     if (!placement->is_reply)
         placer_count(r->placer, placement);
@@ -316,6 +318,20 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         wake(c);
 }
 
+/* The queue may have been deleted as empty, which cannot have followed the commit. */
+static void fail_for_deleted_queue(struct commit *c)
+{
+    fail(c, ERR_UNKNOWN_QUEUE, "the queue of a message was deleted during the commit");
+}
+
+static void on_required_appended(struct append_req *req, const struct append_outcome *outcome)
+{
+    struct commit *c = container_of(req, struct commit, required_append);
+    if (outcome->is_log_deleted)
+        fail_for_deleted_queue(c);
+    on_appended(&c->append, outcome);
+}
+
 static struct appender *appender_of(struct commit *c, uint64_t log_id)
 {
     struct writer *w;
@@ -349,12 +365,14 @@ static bool store(struct commit *c, struct list *copies)
         if (copy->reply_address != NULL) {
             replies_send(r, copy->reply_address, &copy->record);
         } else if (!metadata_queue_log_was_deleted(router_metadata(r), target->log_id)) {
+            struct append_req *req = copy->is_required ? &c->required_append : &c->append;
             c->pending_appends++;
             if (c->producer != NULL)
-                appender_add_to(appender_of(c, target->log_id), target, &copy->record, copy->size,
-                                &c->append);
+                appender_add_to(appender_of(c, target->log_id), target, &copy->record, copy->size, req);
             else
-                appender_add(r, target, &copy->record, copy->size, &c->append);
+                appender_add(r, target, &copy->record, copy->size, req);
+        } else if (copy->is_required) {
+            fail_for_deleted_queue(c);
         }
         free(copy);
     }
@@ -378,7 +396,7 @@ static void stop_writing(struct commit *c)
         log_client_close(&a->client);
 }
 
-/* The parts for a deleted queue succeed, as if the deletion had followed the commit. */
+/* The parts for a deleted queue succeed, except for required copies. */
 static void skip_deleted_logs(struct commit *c)
 {
     const struct metadata *m = router_metadata(c->router);
@@ -477,7 +495,7 @@ static void report(struct commit *c)
     env_timer_stop(c->router->env, &c->deadline);
     env_timer_stop(c->router->env, &c->retry);
     c->stage = REPORTED;
-    c->append.is_abandoned = true;
+    c->append.is_abandoned = c->required_append.is_abandoned = true;
     counters->unknown_commits += c->status == ERR_OUTCOME_UNKNOWN;
     wake(c);
     if (c->done != NULL)
@@ -674,6 +692,7 @@ struct commit *commit_create(struct queue_router *r)
     struct commit *c = memory_zalloc(sizeof *c);
     c->router = r;
     c->append.done = on_appended;
+    c->required_append.done = on_required_appended;
     list_init(&c->copies);
     list_init(&c->followers);
     list_init(&c->waiting_node);

@@ -1,0 +1,61 @@
+/* A survey lists the queues and the topic that a removal affects, sends one request to the leader of each of
+ * their logs, and judges the responses by the removal's conditions. */
+#ifndef SERVICE_QUEUES_ROUTER_REMOVAL_SURVEY_H
+#define SERVICE_QUEUES_ROUTER_REMOVAL_SURVEY_H
+
+#include "node/service/queues/removal.h"
+#include "node/service/queues/router/log_client.h"
+
+enum survey_round {
+    SURVEY_COUNT,
+    SURVEY_FENCE, /* Asks only the targets with conditions, and the others keep their results. */
+    SURVEY_PURGE,
+    SURVEY_PURGE_DETACHED,
+};
+
+/* A queue, or the topic. */
+struct survey_target {
+    Flotilla__RemovedObject object; /* Its precision is COUNT_UNKNOWN until all logs have responded. */
+    unsigned conditions;
+    uint32_t partitions, responses;
+    uint64_t ready;
+    unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
+};
+
+/* A zeroed survey with the first two fields set is empty. The others are read-only. */
+struct survey {
+    struct queue_router *router;
+    /* Ends a round, never from inside a call to this module. After an error, `target` has caused it.
+     * ERR_CONFLICT means that the list of targets is out of date. `text` is NULL for a failed condition. */
+    void (*done)(struct survey *s, int status, const struct survey_target *target, const char *text);
+
+    uint8_t topic_id[TOPIC_ID_SIZE];
+    struct survey_target *targets;
+    size_t target_count;
+    unsigned unanswered; /* The requests without a response that may have taken effect. */
+
+    enum survey_round round;
+    struct survey_probe *probes;
+    size_t probe_count, busy_probes, next_target;
+    uint32_t next_log;
+    struct env_task task;
+};
+
+void survey_add_queue(struct survey *s, const struct queue_meta *q, unsigned conditions);
+void survey_add_topic(struct survey *s, const struct topic_meta *topic, unsigned conditions);
+/* Adds a queue whose messages the caller has counted. */
+void survey_add_counted(struct survey *s, uint64_t queue_id, uint64_t messages);
+/* Starts a round. It has no timeout. */
+void survey_start(struct survey *s, enum survey_round round);
+/* Ends the round without a callback, if there is one. The second function also removes the targets. */
+void survey_stop(struct survey *s);
+void survey_clear(struct survey *s);
+
+/* Returns true if a round is pending, and one of its targets has been deleted. */
+bool survey_is_outdated(const struct survey *s);
+/* Returns true if all logs of the targets with conditions have responded. */
+bool survey_is_conclusive(const struct survey *s);
+/* Returns true if a target has a condition that could cease to hold. */
+bool survey_needs_fence(const struct survey *s);
+
+#endif

@@ -1,0 +1,50 @@
+#!/usr/bin/env python3
+"""Checks that no code removes a queue, a topic or their messages without node/service/queues/removal.h.
+
+Each rule names one link of the chain from a request to the change of the state, and the only files that may use it."""
+import pathlib
+import re
+import sys
+
+NODE = pathlib.Path(__file__).resolve().parents[2] / "node"
+ROUTER, METADATA = "service/queues/router/", "cluster/metadata/"
+
+RULES = {
+    r"cluster_(delete_(queue|topic|session_queues)|clean_up_queue)\b": [ROUTER + "removal/removal.c"],
+    r"CHANGE[(_](DELETE_QUEUE|END_OWNER)\b": ["cluster/queue_changes.c"],
+    r"REQUEST_DELETE_TOPIC\b": ["cluster/controller/operations.c"],
+    r"= \w+COMMAND_DELETE_TOPIC\b": ["cluster/controller/controller.c"],
+    r"tables_delete_topic\b": [METADATA + "queues/removals.c"],
+    # An archive has no messages of transient queues.
+    r"tables_remove_queue\b": [METADATA + "queues/removals.c", "cluster/recovery/restored_metadata.c"],
+    # A copy takes back only the topics that it has failed to add.
+    r"tables_remove_topic\b": [METADATA + "metadata_apply.c", METADATA + "queues/queue_tables.c", METADATA + "archive/copy_job.c"],
+    r"QUEUE_(PURGE|CHECK)__INIT": [ROUTER + "removal/survey.c"],
+    r"QUEUE_DOOMED, true": ["queue/leader/delivery/unused.c"],
+}
+# These remove selected messages without a condition, so their files need only log them.
+LOGGED = {
+    r"QUEUE_(SCAN|SEEK)__INIT": [ROUTER + "inspect.c"],
+    r"cluster_delete_records\b": ["service/admin/admin.c"],
+    r"query__stream_request__init|QUERY__STREAM_REQUEST__INIT": ["service/data/partition_query.c"],
+}
+
+
+def statements(path):
+    """Returns the code without comments, the first lines of definitions, and tests of a value."""
+    return re.sub(r"/\*.*?\*/|^\w[^\n]*|(case|[=!]=)\s+\w+|\[\w+\] =", "", path.read_text(), flags=re.S | re.M)
+
+
+def main():
+    sources = {str(path.relative_to(NODE)): statements(path) for path in NODE.rglob("*.[ch]")}
+    problems = []
+    for pattern, allowed in (RULES | LOGGED).items():
+        users = {name for name, text in sources.items() if re.search(pattern, text)}
+        problems += [f"node/{name} uses {pattern}; call removal_start instead" for name in users - set(allowed)]
+        problems += [f"node/{name} no longer uses {pattern}; update the rule" for name in set(allowed) - users]
+        if pattern in LOGGED:
+            problems += [f"node/{name} must call removal_log_messages" for name in users if "removal_log_messages(" not in sources[name]]
+    sys.exit("\n".join(sorted(problems)) or 0)
+
+
+main()

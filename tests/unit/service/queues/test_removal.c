@@ -1,0 +1,402 @@
+/* Tests conditional deletions, their fences and the log lines of removals, on three simulated nodes. */
+#include "tests/unit/support/router_fixture.h"
+#include "tests/unit/support/transaction_producer.h"
+
+#include "node/queue/engine_probe.h"
+#include "node/queue/host_internal.h"
+#include "node/service/admin/admin.h"
+#include "node/service/queues/leases.h"
+#include "node/service/queues/queue_transaction.h"
+#include "proto/util/units.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 31 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0];
+static struct call_outcome deletion;
+static struct inspect_req req = {.data = &deletion};
+
+static int set_up(void **state)
+{
+    struct client c;
+    uint8_t id[16];
+    router_fixture_open(&f, SEED, false);
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "t", 1, LOCAL_NODES_MAX, id);
+    client_close(&c);
+    *state = &f;
+    return 0;
+}
+
+static const struct metadata *metadata(void)
+{
+    return cluster_metadata(f.at[f.follower].session.service->cluster);
+}
+
+static const struct queue_meta *queue(void)
+{
+    return metadata_queue_by_id(metadata(), f.queue_id);
+}
+
+static void start_deletion(unsigned conditions)
+{
+    deletion.is_done = false;
+    queue_delete_under(&f.at[f.other_follower].session, &req, f.queue_id, conditions, on_inspected);
+}
+
+static int delete_queue(unsigned conditions)
+{
+    start_deletion(conditions);
+    return await_call(cluster, &deletion);
+}
+
+static void on_done(void *outcome, int status)
+{
+    *(struct call_outcome *)outcome = (struct call_outcome){true, status};
+}
+
+static void on_topic_deleted(struct admin_req *admin, int status)
+{
+    on_done(admin->data, status);
+}
+
+static void start_topic_deletion(unsigned conditions)
+{
+    static struct admin_req admin;
+    admin = (struct admin_req){&deletion, .conditions = conditions};
+    deletion.is_done = false;
+    admin_delete_topic(&f.at[f.other_follower].session, &admin, "t", on_topic_deleted);
+}
+
+static bool is_fenced(void *log_id)
+{
+    const struct hosted_engine *h =
+        host_find_engine(f.at[f.leader].session.service->queue_host, *(uint64_t *)log_id);
+    const struct queue_table *table = queue_engine_probe(h->engine).ahead;
+    const struct queue_state *q = queue_table_find(table, f.queue_id);
+    return table->topic_fence.number != 0 || (q != NULL && q->fence.number != 0);
+}
+
+/* Freezes the deleting node just before the response that permits the deletion. */
+static void freeze_at_fence(void)
+{
+    uint64_t log_id = queue() != NULL ? queue_log_id(metadata(), queue(), 0)
+                                      : metadata_topic(metadata(), "t")->partitions[0].raft_group_id;
+    assert_true(sim_run_until(cluster->sim, NS_PER_S, is_fenced, &log_id));
+    sim_host_freeze(cluster->hosts[f.other_follower]);
+}
+
+static int thaw(void)
+{
+    sim_host_thaw(cluster->hosts[f.other_follower]);
+    return await_call(cluster, &deletion);
+}
+
+static void fill(unsigned count)
+{
+    test_publish(p, "q", count);
+    test_publisher_confirm(p);
+}
+
+static void assert_logged(const char *text)
+{
+    router_fixture_run(&f, SETTLE_MS);
+    assert_true(local_nodes_has_logged(cluster, f.follower, text));
+}
+
+/* ---- conditions ---- */
+
+static bool on_leased(void *data, const struct delivery *delivery)
+{
+    (void)data, (void)delivery;
+    return true;
+}
+
+static void take_one(void)
+{
+    struct call_outcome outcome = {0};
+    struct lease_receive take = {
+        f.queue_id, 1, 1024, .lease_ms = 1000, .data = &outcome, .deliver = on_leased, .done = on_done};
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &take), 0);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void test_leased_message_is_content_and_use(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3");
+    fill(1);
+    take_one();
+    assert_int_equal(delete_queue(IF_EMPTY), ERR_QUEUE_NOT_EMPTY);
+    assert_int_equal(delete_queue(IF_UNUSED), ERR_IN_USE);
+}
+
+static void test_delayed_message_in_the_inbox_is_content(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    test_publish_one(p, (struct publication){"", "q", .delay_ms = 60000});
+    test_publisher_confirm(p);
+    assert_int_equal(delete_queue(IF_EMPTY), ERR_QUEUE_NOT_EMPTY);
+}
+
+static void test_open_transaction_is_content_until_it_aborts(void **state)
+{
+    (void)state;
+    struct test_producer producer;
+    router_fixture_declare(&f, "topic=t");
+    test_producer_open(&producer, cluster, "shop", TRANSACTION_V2);
+    assert_int_equal(test_producer_init(&producer, 600000), 0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+    assert_int_equal(delete_queue(IF_EMPTY), ERR_QUEUE_NOT_EMPTY);
+    assert_int_equal(test_producer_end(&producer, false), 0);
+    assert_int_equal(delete_queue(IF_EMPTY), 0);
+    test_publish_to_topic(p, "t", 1);
+    test_publisher_confirm(p);
+}
+
+static void on_committed(void *outcome, int status, const char *message)
+{
+    (void)message;
+    on_done(outcome, status);
+}
+
+static struct queue_transaction *send_in_transaction(struct call_outcome *outcome)
+{
+    struct queue_transaction *t = queue_transaction_create(
+        &f.at[f.follower].session,
+        &(struct queue_transaction_options){"/", .data = outcome, .committed = on_committed});
+    assert_int_equal(queue_transaction_send(t, &(struct publication){"", "q", .is_mandatory = true}), 0);
+    return t;
+}
+
+static void test_messages_behind_a_commit_are_counted(void **state)
+{
+    (void)state;
+    struct call_outcome commit = {0};
+    unsigned down = visitor_find_leader(&f.at[0], visitor_declare(&f.at[0], "single", "replicas=1"));
+    f.queue_id = visitor_declare(&f.at[0], "q", "");
+    f.follower = f.other_follower = (down + 1) % LOCAL_NODES_MAX;
+    test_publisher_open(p, &f.at[f.follower], (struct publisher_options){0});
+    local_nodes_stop_node(cluster, down, false);
+    struct queue_transaction *t = send_in_transaction(&commit);
+    assert_int_equal(queue_transaction_send(t, &(struct publication){"", .routing_key = "single"}), 0);
+    queue_transaction_commit(t);
+    AWAIT(visitor_describe(&f.at[f.follower], f.queue_id).is_estimate);
+    fill(5);
+    assert_true(visitor_describe(&f.at[f.follower], f.queue_id).ready >= 5);
+    assert_int_equal(delete_queue(IF_EMPTY), ERR_QUEUE_NOT_EMPTY);
+    assert_false(commit.is_done);
+    queue_transaction_destroy(t);
+}
+
+static void test_consumer_counts_before_it_returns_to_a_new_leader(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    local_nodes_stop_node(cluster, f.leader, false);
+    assert_int_equal(delete_queue(IF_UNUSED), ERR_IN_USE);
+}
+
+static void test_queue_expires_only_when_no_partition_is_used(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=8 expires=3s");
+    for (unsigned char key = 0; key < 80; key++)
+        test_publish_one(p, (struct publication){"", "q", .record = {.key = &key, .key_size = 1}});
+    test_publisher_confirm(p);
+    for (unsigned i = 0; i < 10; i++) {
+        take_one();
+        router_fixture_run(&f, 1000);
+    }
+    AWAIT(queue() == NULL);
+    assert_logged("queue=\"q\" messages=80 cause=expires");
+}
+
+static void test_auto_delete_waits_for_the_consumer_of_any_partition(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3 auto-delete=true");
+    for (uint32_t i = 0; i < 2; i++)
+        test_receiver_open(
+            &f.receivers[i], &f.at[f.follower],
+            (struct receiver_options){
+                .queue_id = f.queue_id, .is_consumer = true, .has_partition = true, .partition = i});
+    test_receiver_close(&f.receivers[0]);
+    router_fixture_run(&f, 5000);
+    assert_non_null(queue());
+    test_receiver_close(&f.receivers[1]);
+    AWAIT(queue() == NULL);
+    assert_logged("queue=\"q\" messages=0 cause=auto-delete");
+}
+
+/* ---- fences ---- */
+
+/* The message starts later in each round, until it finds no queue. */
+static void test_either_the_message_or_the_deletion_succeeds(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=2");
+    unsigned kept = 0;
+    for (int round = 0, status = 0; status != ERR_NO_ROUTE; round++) {
+        start_deletion(IF_EMPTY);
+        sim_run_for(cluster->sim, (uint64_t)(round * round) * NS_PER_MS / 20);
+        test_publish_one(p, (struct publication){"", "q", .is_mandatory = true});
+        status = test_publisher_await(p);
+        assert_int_equal(await_call(cluster, &deletion), status == 0 ? ERR_QUEUE_NOT_EMPTY : 0);
+        kept += status == 0 && delete_queue(0) == 0;
+        f.queue_id = visitor_declare(&f.at[0], "q", "partitions=2");
+    }
+    assert_true(kept > 0);
+}
+
+static void test_commit_that_waits_at_the_fence_fails(void **state)
+{
+    (void)state;
+    struct call_outcome commit = {0};
+    router_fixture_declare(&f, "");
+    start_deletion(IF_EMPTY);
+    freeze_at_fence();
+    struct queue_transaction *t = send_in_transaction(&commit);
+    queue_transaction_commit(t);
+    router_fixture_run(&f, SETTLE_MS);
+    assert_int_equal(thaw(), 0);
+    assert_int_not_equal(await_call(cluster, &commit), 0);
+    queue_transaction_destroy(t);
+}
+
+static void test_frozen_node_neither_keeps_its_fence_nor_deletes_later(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    start_deletion(IF_EMPTY);
+    freeze_at_fence();
+    fill(3);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 3);
+    assert_int_equal(thaw(), ERR_QUEUE_NOT_EMPTY);
+}
+
+static void test_topic_fence_outlasts_its_leader_and_is_lifted(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    assert_int_equal(delete_queue(0), 0);
+    start_topic_deletion(IF_EMPTY);
+    freeze_at_fence();
+    router_fixture_run(&f, SETTLE_MS);
+    local_nodes_stop_node(cluster, f.leader, false);
+    local_nodes_start_node(cluster, f.leader);
+    test_publish_to_topic(p, "t", 1);
+    test_publisher_confirm(p);
+    assert_int_equal(metadata_topic(metadata(), "t")->lifted_fence, 1);
+    assert_int_equal(thaw(), ERR_QUEUE_NOT_EMPTY);
+}
+
+static void on_changed(struct cluster_op *op)
+{
+    on_done(op->data, op->status);
+}
+
+/* Submits the deletion of "t" as a node would that has fenced `logs` logs of the queue. */
+static int submit_late(uint64_t fence, uint32_t logs)
+{
+    Flotilla__RemovedObject object = FLOTILLA__REMOVED_OBJECT__INIT, *objects[] = {&object};
+    Flotilla__Removal removal = FLOTILLA__REMOVAL__INIT;
+    object.queue_id = f.queue_id;
+    object.fence = fence;
+    object.logs = logs;
+    removal.objects = objects;
+    removal.n_objects = logs > 0;
+    removal.is_conditional = true;
+    struct cluster_op op = {&deletion, .removal = &removal};
+    cluster_delete_topic(f.at[0].session.service->cluster, &op, "t", 0, on_changed);
+    return await_call(cluster, &deletion);
+}
+
+static void test_metadata_rejects_a_lifted_fence_and_a_missed_log(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    start_deletion(IF_EMPTY);
+    freeze_at_fence();
+    fill(1); /* It creates the inbox. */
+    assert_int_equal(thaw(), ERR_QUEUE_NOT_EMPTY);
+    assert_int_equal(submit_late(1, 2), ERR_CONFLICT);
+    assert_int_equal(submit_late(2, 1), ERR_CONFLICT);
+    assert_int_equal(submit_late(2, 0), ERR_CONFLICT);
+    assert_int_equal(submit_late(2, 2), 0);
+}
+
+/* ---- traces ---- */
+
+static void test_partition_that_is_down_permits_only_an_unconditional_deletion(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3 replicas=1");
+    local_nodes_stop_node(cluster, f.leader, false);
+    req.timeout_ms = 3000;
+    assert_int_equal(delete_queue(IF_EMPTY), ERR_TIMED_OUT);
+    req.timeout_ms = 0;
+    assert_int_equal(delete_queue(0), 0);
+    assert_logged("queue=\"q\" messages=unknown cause=request");
+}
+
+static void test_topic_with_queued_messages_needs_its_own_option(void **state)
+{
+    (void)state;
+    struct client c;
+    router_fixture_declare(&f, "topic=t");
+    test_publish_to_topic(p, "t", 50);
+    fill(1);
+    local_nodes_connect(cluster, f.leader, &c);
+    assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 't'}"), ERR_QUEUE_NOT_EMPTY);
+    assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 't', 'discard_messages': true}"), 0);
+    client_close(&c);
+    assert_logged("topic=t queues=1 messages=50 cause=request user=");
+    assert_logged("queue=\"q\" messages=51 cause=request user=");
+}
+
+static void test_purge_and_end_of_connection_are_logged(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=2");
+    visitor_declare_exclusive(&f.at[f.leader], "own");
+    test_publish(p, "own", 2);
+    fill(5);
+    queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    assert_logged("queue=\"q\" action=purge messages=5 cause=request user=");
+    queues_end_session(&f.at[f.leader].session);
+    assert_logged("queue=\"own\" messages=2 cause=connection-ended");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_leased_message_is_content_and_use),
+        TEST(test_delayed_message_in_the_inbox_is_content),
+        TEST(test_open_transaction_is_content_until_it_aborts),
+        TEST(test_messages_behind_a_commit_are_counted),
+        TEST(test_consumer_counts_before_it_returns_to_a_new_leader),
+        TEST(test_queue_expires_only_when_no_partition_is_used),
+        TEST(test_auto_delete_waits_for_the_consumer_of_any_partition),
+        TEST(test_either_the_message_or_the_deletion_succeeds),
+        TEST(test_commit_that_waits_at_the_fence_fails),
+        TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later),
+        TEST(test_topic_fence_outlasts_its_leader_and_is_lifted),
+        TEST(test_metadata_rejects_a_lifted_fence_and_a_missed_log),
+        TEST(test_partition_that_is_down_permits_only_an_unconditional_deletion),
+        TEST(test_topic_with_queued_messages_needs_its_own_option),
+        TEST(test_purge_and_end_of_connection_are_logged),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
