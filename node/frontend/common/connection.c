@@ -610,6 +610,8 @@ static void pass_gate(struct connection *c)
     enum name_need need = c->protocol->needs_routing ? NAMES_PREFERRED : NAMES_PREFERRED_BRIEFLY;
     name_wait_cancel(&c->names);
     c->has_stale_names = names_await(c->server->service, &c->names, need, on_gate_passed) != 0;
+    if (name_wait_is_pending(&c->names) && c->protocol->input_delayed != NULL)
+        c->protocol->input_delayed(c);
 }
 
 static void on_read(void *data, ssize_t n)

@@ -43,7 +43,7 @@ static void on_keepalive(struct env_timer *timer);
 static void schedule_keepalive(struct native_connection *c)
 {
     bool is_held = quota_gate_holds_requests(&c->produce_gate) || quota_gate_holds_requests(&c->fetch_gate) ||
-                   c->pending_sends > 0;
+                   c->pending_sends > 0 || name_wait_is_pending(&c->base.names);
     if (!is_held || c->keepalive_ms == 0 || env_timer_running(&c->keepalive))
         return;
     uint64_t ms = c->keepalive_ms > NATIVE_KEEPALIVE_MIN_MS ? c->keepalive_ms : NATIVE_KEEPALIVE_MIN_MS;
@@ -60,6 +60,11 @@ static void on_keepalive(struct env_timer *timer)
     if (c->base.paused && c->base.unsent_bytes == 0 && !connection_is_leaving(&c->base))
         native_send(c, FRAME_PING, 0, 0, &ping.base, NULL, 0);
     schedule_keepalive(c);
+}
+
+static void input_delayed(struct connection *base)
+{
+    schedule_keepalive(native_connection_of(base));
 }
 
 /* Only a client that has asked for keepalives expects a PING. */
@@ -145,6 +150,7 @@ const struct connection_protocol native_protocol = {
     .send_login_result = native_send_login_result,
     .output_ready = output_ready,
     .announce_silent_node = announce_silent_node,
+    .input_delayed = input_delayed,
     .uses_queues = uses_queues,
     .end_streams = end_streams,
     .end_waits = end_waits,

@@ -7,6 +7,7 @@
 #include "node/service/service.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -124,9 +125,11 @@ static void on_tick(struct env_timer *timer)
 
 static int64_t limit_ms(const struct name_gate *gate, const struct name_wait *wait, enum name_need need)
 {
+    int64_t timeout_ms = wait->timeout_ms != 0 ? wait->timeout_ms : NAMES_REQUIRED_WAIT_MS;
     if (need == NAMES_REQUIRED)
-        return wait->timeout_ms != 0 ? wait->timeout_ms : NAMES_REQUIRED_WAIT_MS;
-    return (need == NAMES_PREFERRED ? NAMES_PREFERRED_WAIT_MS : NAMES_BRIEF_WAIT_MS) - gate->closed_ms;
+        return timeout_ms;
+    int64_t outage_ms = need == NAMES_PREFERRED ? NAMES_PREFERRED_WAIT_MS : NAMES_BRIEF_WAIT_MS;
+    return min_i64(outage_ms - gate->closed_ms, timeout_ms / 4); /* The request needs time to run. */
 }
 
 int names_await(struct service *s, struct name_wait *wait, enum name_need need, name_wait_cb cb)

@@ -3,6 +3,7 @@
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
+#include "node/frontend/native/native_connection.h"
 #include "proto/util/units.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/amqp_client.h"
@@ -287,6 +288,21 @@ static void test_partition_with_its_own_majority_pauses_once(void **state)
     assert_in_range(paused_ms, NAMES_BRIEF_WAIT_MS, NAMES_BRIEF_WAIT_MS + 100);
 }
 
+static void test_native_client_whose_ping_waits_gets_keepalives(void **state)
+{
+    (void)state;
+    const struct server *s = &cluster->nodes[0]->server;
+    struct connection *c = LIST_ITEM(list_first(&s->connections), struct connection, node);
+    native_connection_of(c)->keepalive_ms = NAMES_BRIEF_WAIT_MS / 5;
+    lose_majority();
+    run_loop_for(cluster->env, 2000);
+    uint64_t sent_bytes = c->entry.bytes_out;
+    const Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
+    client_send(&native, FRAME_PING, &ping.base, NULL, 0);
+    run_loop_for(cluster->env, NAMES_BRIEF_WAIT_MS / 2);
+    assert_true(name_wait_is_pending(&c->names) && c->entry.bytes_out > sent_bytes);
+}
+
 /* The second client finds the topic while the first one still waits for the lease of the late node. */
 static void test_repeated_creation_of_a_topic_waits_like_the_first(void **state)
 {
@@ -314,6 +330,7 @@ int main(void)
         TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
         TEST(test_each_operation_without_a_majority_obeys_its_gate),
         TEST(test_partition_with_its_own_majority_pauses_once),
+        TEST(test_native_client_whose_ping_waits_gets_keepalives),
         TEST(test_repeated_creation_of_a_topic_waits_like_the_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
