@@ -69,7 +69,7 @@ groups:
         expr: flotilla_clock_skewed > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "the clock of {{ $labels.instance }} disagrees with other nodes, or has stepped: retention by age is suspended"}
+        annotations: {summary: "the clock of {{ $labels.instance }} is more than 5 s from the cluster time"}
       - alert: FlotillaReplicaCapacity
         expr: flotilla_replica_capacity_used_ratio > 0.9
         for: 5m

@@ -182,7 +182,7 @@ static bool get_bytes(struct api_call *call, const json_t *text, const json_t *b
 
 const char *value_to_record(struct api_call *call, json_t *object, struct record *record)
 {
-    *record = (struct record){.timestamp_ms = env_wall_ms(call->service->env)};
+    *record = (struct record){.timestamp_ms = service_wall_ms(call->service)};
     record->headers = value_to_headers(call, json_object_get(object, "headers"), &record->header_count);
     if (!get_bytes(call, json_object_get(object, "key"), json_object_get(object, "key_base64"), &record->key,
                    &record->key_size))

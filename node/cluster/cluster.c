@@ -117,6 +117,7 @@ static struct cluster *create(const struct cluster_options *options,
                    PLACING_ATTEMPTS_MAX);
     catch_up_init(&c->catch_up);
     routing_lease_init(&c->lease);
+    clock_create(c, options);
     return c;
 }
 
@@ -132,6 +133,7 @@ static void destroy(struct cluster *c)
     free(c->self.rack);
     free(c->self.software);
     free(c->id);
+    free(c->clock);
     if (c->metadata_log.metadata != NULL) {
         metadata_log_release(&c->metadata_log);
     }
@@ -200,6 +202,7 @@ static void register_with_rpc(struct cluster *c)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_ROUTING_LEASE, routing_lease_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_METADATA_COPY, metadata_copy_handle_request, c);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CLOCK, clock_handle_request, c);
     rpc_set_join_handler(c->options.rpc, join_handle_request, c);
 }
 
@@ -243,6 +246,7 @@ static void on_closed(struct env_task *task)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_ROUTING_LEASE, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_METADATA_COPY, NULL, NULL);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CLOCK, NULL, NULL);
     rpc_set_join_handler(c->options.rpc, NULL, NULL);
     consensus_set_gate(c->options.consensus, NULL, NULL);
     destroy(c);

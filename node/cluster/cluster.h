@@ -71,6 +71,7 @@ struct cluster_options {
     /* The data directory's address book, which overrides `peers`. NULL if there is none, and empty if it is
      * corrupt. It is only used during cluster_start. */
     const struct address_book *addresses;
+    bool resets_time;             /* The time in `addresses` is ignored. */
     bool joins;                   /* This node must not found a cluster. An address book implies that. */
     bool accepts_plaintext_joins; /* A node may join without credentials if peer-security lets it connect. */
     uint32_t default_partitions;
@@ -205,26 +206,28 @@ uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_i
  * the current level. */
 uint32_t cluster_available_feature_level(const struct cluster *c);
 
-/* ---- wall-clock time ---- */
+/* ---- time (docs/decisions/0166-cluster-time.md) ---- */
 
-/* Returns the wall-clock time of the majority of nodes, in milliseconds since the epoch, or the best estimate
- * if no majority agrees. The time may jump. Use it instead of env_wall_ms to create stored timestamps, and to
- * compare with stored or client-supplied ones. */
+/* Returns the cluster time, in milliseconds since the epoch. Use it for every timestamp and deadline that is
+ * stored or reaches another node. Once cluster_clock_trusted is true, no step of any clock makes it step. */
 int64_t cluster_time_ms(const struct cluster *c);
-/* Returns how far cluster_time_ms may be ahead. It is 0 unless the node had to choose among several times. */
-int64_t cluster_time_doubt_ms(const struct cluster *c);
-/* Returns true if a majority of nodes confirms this node's wall clock. While it is false, nothing may be
- * deleted or expired because of its age, and no record may be rejected because of its timestamp. */
+/* Returns true once this node has learned the cluster time. Before that, cluster_time_ms is a guess, by which
+ * nothing may become due or expire. Loaded metadata, a routing lease and a served queue each imply it. */
 bool cluster_clock_trusted(const struct cluster *c);
-/* Returns true if a majority agrees on cluster_time_ms, even if this node's own clock does not. */
+/* Returns how far the cluster time is ahead of the majority's clocks. It is 0 unless those have stepped, or
+ * the length of an outage was in doubt. Adding it converts a client's time to the cluster time. */
+int64_t cluster_time_lead_ms(const struct cluster *c);
+/* Returns the time of the majority's clocks, which may step. Use it only to judge a client's own clock. */
+static inline int64_t cluster_wall_ms(const struct cluster *c)
+{
+    return cluster_time_ms(c) - cluster_time_lead_ms(c);
+}
+/* Returns true if a majority of the clocks currently confirms cluster_wall_ms. */
 bool cluster_time_is_agreed(const struct cluster *c);
-/* Returns true if this node's wall clock disagrees with other nodes or has jumped, which an operator must
- * fix. A clock that is merely unconfirmed (just after startup, or without a reachable majority) is neither
- * trusted nor skewed. */
-bool cluster_clock_skewed(const struct cluster *c);
-/* Returns how far this node's wall clock is ahead of the other nodes (negative: behind); 0 if unknown. If a
- * majority of the clocks has stepped together, returns the size of the step. */
+/* Returns how far this node's clock is ahead of the cluster time; 0 if unknown. */
 int64_t cluster_clock_offset_ms(const struct cluster *c);
+/* Returns true if that offset is so large that an operator must act. */
+bool cluster_clock_skewed(const struct cluster *c);
 
 /* Administrative operations.
  *

@@ -334,12 +334,12 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_disk_probe_seconds",
      "Duration of the latest test write and sync; 0 if it failed or the node has no peers",
      read_disk_latency},
-    {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",
+    {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the cluster time",
      read_clock_offset},
-    {"flotilla_clock_skewed", "1 when this node's wall clock disagrees with other nodes, or has stepped",
+    {"flotilla_clock_skewed", "1 when this node's wall clock is more than 5 s from the cluster time",
      read_clock_skewed},
-    {"flotilla_clock_trusted",
-     "1 when a majority confirms this node's wall clock; 0: nothing is deleted by age", read_clock_trusted},
+    {"flotilla_clock_trusted", "1 once this node has learned the cluster time; 0: it is not ready",
+     read_clock_trusted},
 };
 
 enum { GAUGES = sizeof gauges / sizeof gauges[0] };

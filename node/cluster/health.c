@@ -72,15 +72,6 @@ static void check_disk(const struct cluster *c, struct problem_list *list)
         c->options.describe_space(c->options.data, added->message, sizeof added->message);
 }
 
-static void check_clock(const struct cluster *c, struct problem_list *list)
-{
-    int64_t offset_ms = cluster_clock_offset_ms(c);
-    if (cluster_clock_skewed(c)) {
-        problem_add(list, PROBLEM_CLOCK_SKEWED, "the clock is %lld s %s the cluster's time",
-                    llabs(offset_ms / 1000), offset_ms < 0 ? "behind" : "ahead of");
-    }
-}
-
 static void check_links(const struct cluster *c, struct problem_list *list)
 {
     enum { NAMED_MAX = 4 };
@@ -203,7 +194,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);
     }
-    check_clock(c, list);
+    clock_check(c, list);
     check_links(c, list);
     role_check(c, list);
     if (c->membership.is_loaded) {

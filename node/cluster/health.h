@@ -45,7 +45,7 @@ enum problem_severity {
       "Check the disk and what else uses it. The node gets its leaderships back when the disk is fast "      \
       "again.")                                                                                              \
     X(CLOCK_SKEWED, "clock_skewed", UNHEALTHY,                                                               \
-      "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
+      "Correct the clock and check NTP. If the clocks are right, see the setting reset-cluster-time.")       \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
     X(ADDRESS_CONFLICT, "address_conflict", UNHEALTHY, "Give each node its own advertised host or port.")    \
     X(LINK_RELAYED, "link_relayed", WARNING,                                                                 \

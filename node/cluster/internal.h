@@ -8,7 +8,6 @@
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
-#include "node/cluster/clock/clock_check.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
@@ -224,13 +223,6 @@ struct outage {
     const char *cause;      /* NULL until that has lasted long enough to dismiss the clients. */
 };
 
-struct cluster_clock {
-    struct clock_check check;
-    struct node_set others; /* The nodes whose samples `check` has, in its order. */
-    struct env_timer timer;
-    enum clock_state logged;
-};
-
 struct slow_disk {
     struct disk_check check;
     uint64_t latency_us; /* Of this node's disk at the last check; 0 if unknown. */
@@ -318,7 +310,7 @@ struct cluster {
     struct readiness readiness;
     struct outage outage;
     struct metadata_copy copy;
-    struct cluster_clock clock;
+    struct cluster_clock *clock;
     struct slow_disk disk;
     struct id_range ids;
     struct prepared_level prepared;
@@ -419,10 +411,15 @@ void routing_lease_handle_request(void *data, struct rpc_call *call, const struc
 
 /* ---- clock.c ---- */
 
+/* Allocates `c->clock`, which the caller frees. */
+void clock_create(struct cluster *c, const struct cluster_options *options);
 void clock_start(struct cluster *c);
 void clock_stop(struct cluster *c);
-/* Implements the clock_sample callback of the RPC observer. `data` is the cluster. */
-void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms);
+/* Returns the time for an address book that is about to be written. */
+struct saved_time clock_save(struct cluster *c);
+void clock_check(const struct cluster *c, struct problem_list *list);
+/* Handles RPC_REQUEST_CLOCK. `data` is the cluster. */
+void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);
 
 /* ---- slow_disk.c ---- */
 

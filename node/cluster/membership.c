@@ -68,7 +68,8 @@ static bool awaits_registration(const struct cluster *c, const struct peer_state
 
 void membership_check_loaded(struct cluster *c)
 {
-    if (c->membership.is_loaded || !cluster_metadata_current(c) || !has_own_address(c)) {
+    if (c->membership.is_loaded || !cluster_metadata_current(c) || !has_own_address(c) ||
+        !cluster_clock_trusted(c)) {
         return;
     }
     for (unsigned i = 0; i < c->peer_count; i++) {

@@ -316,6 +316,10 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
         report_no_controller(c, list);
     } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
+    } else if (!cluster_clock_trusted(c)) {
+        problem_add(
+            list, PROBLEM_STARTING,
+            "the cluster time is not known yet; if this lasts, correct the clocks or start all nodes");
     } else if (!cluster_metadata_loaded(c)) {
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
     } else if (cores_are_awaited(c)) {

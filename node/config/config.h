@@ -147,6 +147,7 @@ struct node_config {
     uint64_t replica_refill_delay_ms; /* 0 disables the refill. */
     uint64_t voter_replace_delay_ms;
     uint64_t leader_return_delay_ms;
+    bool reset_cluster_time;
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
     uint64_t wal_bytes;

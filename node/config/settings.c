@@ -180,6 +180,10 @@ static const struct setting table[] = {
     {"disks-encrypted", SETTING_SWITCH, FIELD(disks_encrypted), 0, 1, "false", NULL,
      "Declares that this node's disks, and the bucket of the backup, are encrypted. SqsManagedSseEnabled "
      "needs it on every node."},
+    {"reset-cluster-time", SETTING_SWITCH, FIELD(reset_cluster_time), 0, 1, "false", NULL,
+     "Ignores the cluster time that this node has saved. If all nodes stop and then start with it, the "
+     "cluster time steps to their clocks, and delays and TTLs end early or late by that step. Use it for one "
+     "start only."},
     {"log-level", SETTING_LEVEL, FIELD(log_level), 0, 0, "info", NULL,
      "Minimum severity of the messages to log. It can also be changed at run time."},
     {"default-partitions", SETTING_NUMBER, FIELD(default_partitions), 1, 10000, "6", NULL,

@@ -109,7 +109,6 @@ void coordinator_expire(struct coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     int64_t now_ms = coordinator_time(c).wall_ms, retention_ms = (int64_t)o->offsets_retention_ms;
-    /* Check the clock after reading it, so a clock step in between is detected. */
     if (!partition_clock_trusted(c->state->partition) || groups_role_of(c->state).suspends_expiry)
         return;
     int64_t orphan_age_ms = retention_ms < ORPHAN_AGE_MS ? retention_ms : ORPHAN_AGE_MS;

@@ -42,6 +42,7 @@
     X(NO_BACK_PRESSURE, "requests are admitted beyond the limits")                                           \
     X(RETENTION_TOO_EARLY, "records are deleted before their retention expires")                             \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
+    X(TIME_SET_ALONE, "a starting node or core takes the cluster time from its own clock")                   \
     X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
     X(ACCESS_READY_EARLY, "a restarted node uses its users and ACLs before it has caught up")                \

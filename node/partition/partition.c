@@ -473,9 +473,10 @@ int64_t partition_time_ms(const struct partition *p)
     return cluster_time_ms(p->broker->cluster);
 }
 
-int64_t partition_time_doubt_ms(const struct partition *p)
+int64_t partition_age_margin_ms(const struct partition *p)
 {
-    return cluster_time_doubt_ms(p->broker->cluster);
+    int64_t lead_ms = cluster_time_lead_ms(p->broker->cluster);
+    return lead_ms > 0 && !p->config.log_append_time ? lead_ms : 0;
 }
 
 int64_t partition_paused_ms(const struct partition *p)

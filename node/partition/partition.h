@@ -86,10 +86,11 @@ const char *partition_topic(const struct partition *p);
 uint32_t partition_index(const struct partition *p);
 struct raft_group *partition_group(const struct partition *p);
 struct env *partition_env(const struct partition *p);
-/* These functions return cluster_time_ms, cluster_time_doubt_ms and cluster_clock_trusted for this node. */
+/* These functions return cluster_time_ms and cluster_clock_trusted for this node. */
 int64_t partition_time_ms(const struct partition *p);
-int64_t partition_time_doubt_ms(const struct partition *p);
 bool partition_clock_trusted(const struct partition *p);
+/* Returns by how much the cluster time may overstate a record's age, if a producer's clock has stamped it. */
+int64_t partition_age_margin_ms(const struct partition *p);
 void *partition_state(const struct partition *p); /* Returns the state machine's state, or NULL. */
 /* Returns true if the partition belongs to an internal topic, to which clients may not write. */
 bool partition_is_internal(const struct partition *p);

@@ -49,8 +49,7 @@ int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms)
 {
     if (limit_ms < 0)
         return -1;
-    /* Read the time before checking the clock, so that the check detects a step between the two calls. */
-    int64_t now_ms = partition_time_ms(p);
+    int64_t now_ms = partition_time_ms(p) - partition_age_margin_ms(p);
     if (!partition_clock_trusted(p))
         return -1;
     return now_ms > limit_ms ? now_ms - limit_ms : 0;

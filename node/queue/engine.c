@@ -679,6 +679,8 @@ static bool is_deleted(const struct queue_replica *r, uint64_t queue_id)
 static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
 {
     const struct queue_replica *r = &e->replica;
+    if (!r->log->ops->clock_trusted(r->log)) /* Append times start TTLs and the windows for duplicates. */
+        return ERR_QUEUE_LOADING;
     /* The queue of a private log may screen the records, so its settings must be known. */
     if (r->log->is_private)
         return e->leader != NULL && leader_has_queues(e->leader) ? 0 : ERR_QUEUE_LOADING;
@@ -705,7 +707,7 @@ static void receive_move(struct queue_engine *e, struct queue_peer from, const F
     bool is_topic = !e->replica.log->is_private;
     if (is_topic && e->leads)
         require_leader(e);
-    if (e->leader != NULL && (is_topic || leader_has_queues(e->leader)))
+    if (e->leader != NULL && check_queues_started(e, 0) == 0)
         mover_receive(e->replica.mover, from, frame, batch);
     else
         reject(e, from, frame, e->leads ? ERR_QUEUE_LOADING : ERR_NOT_LEADER);

@@ -65,11 +65,6 @@ static bool clock_trusted(void *data)
     return cluster_clock_trusted(((struct queue_host *)data)->cluster);
 }
 
-static int64_t time_doubt_ms(void *data)
-{
-    return cluster_time_doubt_ms(((struct queue_host *)data)->cluster);
-}
-
 static void open_transient_log(struct queue_host *host, const struct queue_meta *q)
 {
     char name[40];
@@ -80,7 +75,6 @@ static void open_transient_log(struct queue_host *host, const struct queue_meta 
                                                .budget = &host->transient_budget,
                                                .time_ms = time_ms,
                                                .clock_trusted = clock_trusted,
-                                               .time_doubt_ms = time_doubt_ms,
                                                .data = host};
     struct queue_log *log = memory_log_create(&options);
     add_engine(host, log);

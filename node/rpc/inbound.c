@@ -318,7 +318,6 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
         response.session = rpc->session;
         response.restore_id = rpc->restore.id;
         response.restore_version = rpc->restore.version;
-        response.wall_ms = env_wall_ms(rpc->options.env);
     }
     respond(in, frame, &response.base);
 }
@@ -426,7 +425,6 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     response.is_stopping = rpc->is_stopping;
     response.lineage = rpc->generation.lineage;
     response.generation = rpc->generation.count;
-    response.wall_ms = env_wall_ms(rpc->options.env);
     respond(in, frame, &response.base);
 }
 

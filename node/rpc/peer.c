@@ -297,14 +297,6 @@ static void await_tls(struct rpc_peer *p)
         free(wait); /* The read callback handles a broken stream. */
 }
 
-/* Passes the peer's wall clock to the observers, unless the sample is too old. If this process was frozen
- * while the response waited in the socket, the peer's clock would appear to be behind. */
-static void report_clock(const struct rpc_peer *p, int64_t wall_ms)
-{
-    if (env_clock_ns(env_of(p)) / NS_PER_MS - p->last_ping_ms <= PING_TIMEOUT_MS)
-        NOTIFY_OBSERVERS(p->rpc, clock_sample, p->id, wall_ms);
-}
-
 /* Returns true if the peer's feature levels overlap ours; otherwise fails the link. This node's range may
  * have shrunk since it sent its HELLO. */
 static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
@@ -356,7 +348,6 @@ static void start_link(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
         "peer=%u host=%s port=%u encrypted=%s relay=%u", p->id, peer_target(p)->host, peer_target(p)->port,
         p->credentials != NULL ? "yes" : "no", p->relay);
     route_link_up(p);
-    report_clock(p, r->wall_ms);
     if (was_up) {
         peer_resume_output(p);
         return;
@@ -484,7 +475,6 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     if (r == NULL)
         return;
     peer_learn_generation(p, (struct generation){r->lineage, r->generation});
-    report_clock(p, r->wall_ms);
 }
 
 /* ---- the stream ---- */

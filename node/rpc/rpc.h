@@ -139,9 +139,6 @@ struct rpc_observer {
     void (*peer_dead)(void *data, uint32_t node_id);
     /* Called when rpc_set_peer_silent marks the peer as silent. */
     void (*peer_silent)(void *data, uint32_t node_id);
-    /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
-     * 3 s old, and is not validated. */
-    void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
     /* Called when a peer is removed or retired, after its link went down. Its state can be freed. */
     void (*peer_removed)(void *data, uint32_t node_id);
     /* Called when a handshake has revealed a newer address of a peer, or has raised the version of this
@@ -239,6 +236,7 @@ enum rpc_request_type {
     RPC_REQUEST_REPLICA_SIZES = 10,     /* ReplicaSizesRequest, ReplicaSizesResponse */
     RPC_REQUEST_RECOVERY = 11,          /* recovery.PeerRequest, recovery.PeerResponse */
     RPC_REQUEST_RELAY = 12,             /* relay.Client, no response header */
+    RPC_REQUEST_CLOCK = 13,             /* no request header, ClockResponse */
     RPC_REQUEST_LOG_SIZES = 14,         /* only a payload; see service/storage/storage_quota.c */
     RPC_REQUEST_TRACE = 15,             /* like RPC_REQUEST_RELAY */
     RPC_REQUEST_REPORT = 16,            /* monitor.Report, no response header */

@@ -495,3 +495,13 @@ bool view_is_switching_over(const struct service *s)
 {
     return cluster_role(s->cluster) == ROLE_DEMOTED || cluster_role(s->cluster) == ROLE_RESUMING;
 }
+
+int64_t service_time_ms(const struct service *s)
+{
+    return cluster_time_ms(s->cluster);
+}
+
+int64_t service_wall_ms(const struct service *s)
+{
+    return cluster_wall_ms(s->cluster);
+}

@@ -139,4 +139,8 @@ void service_close(struct service *s);
 /* Returns the latest measurement of the data directory's disk, or zeros if it failed. It does not block. */
 struct env_disk_usage service_disk_usage(const struct service *s);
 
+/* These two return cluster_time_ms and cluster_wall_ms. */
+int64_t service_time_ms(const struct service *s);
+int64_t service_wall_ms(const struct service *s);
+
 #endif

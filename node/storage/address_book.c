@@ -49,6 +49,11 @@ static bool decode_line(const char *line, struct address_book *book)
     struct generation *g = &book->generation;
     if (sscanf(line, "lineage=%" SCNx64 " generation=%" SCNu64, &g->lineage, &g->count) == 2)
         return g->lineage != 0;
+    struct saved_time *t = &book->time;
+    if (sscanf(line, "time=%" SCNd64 " wall=%" SCNd64 " clock=%" SCNd64 " uptime=%" SCNd64, &t->time_ms,
+               &t->wall_ms, &t->clock_ms, &t->uptime_ms) == 4)
+        return saved_time_is_in_range(t->time_ms) && saved_time_is_in_range(t->wall_ms) &&
+               saved_time_is_in_range(t->clock_ms) && saved_time_is_in_range(t->uptime_ms);
     if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
         id_set_add(&book->retired, e.id);
         return e.id != 0;
@@ -109,6 +114,9 @@ static void encode(const struct address_book *book, struct bytes *out)
     if (book->generation.lineage != 0)
         append_line(out, "lineage=%016" PRIx64 " generation=%" PRIu64 "\n", book->generation.lineage,
                     book->generation.count);
+    if (book->time.time_ms != 0)
+        append_line(out, "time=%" PRId64 " wall=%" PRId64 " clock=%" PRId64 " uptime=%" PRId64 "\n",
+                    book->time.time_ms, book->time.wall_ms, book->time.clock_ms, book->time.uptime_ms);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
         append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,

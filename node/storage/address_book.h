@@ -17,12 +17,24 @@ struct address_entry {
     uint64_t version; /* Of two addresses of one node, the one with the higher version is the newer. */
 };
 
+/* The times at which the book was written (cluster/clock/timekeeper.h); all zeros if they are unknown. */
+struct saved_time {
+    int64_t time_ms, wall_ms, clock_ms, uptime_ms;
+};
+
+/* Returns true for the years 1970 to 9999, whose sums and differences cannot overflow. */
+static inline bool saved_time_is_in_range(int64_t ms)
+{
+    return ms >= 0 && ms < INT64_C(253402300800000);
+}
+
 /* A zeroed struct is an empty book. */
 struct address_book {
     struct address_entry *nodes; /* Includes the directory's own node. */
     size_t node_count;
     struct id_set retired;        /* Includes the directory's own node once that is retired. */
     struct generation generation; /* That of the directory which contains the book. */
+    struct saved_time time;
 };
 
 /* The book must not list the node yet. `host` is copied. */

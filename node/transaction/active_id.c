@@ -348,7 +348,6 @@ int64_t active_id_remaining_ms(const struct active_id *a)
     int64_t elapsed_ms = (int64_t)((env_now_ns(env_of(a)) - a->since_ns) / NS_PER_MS);
     if (a->is_inherited && t->start_time_trusted) {
         int64_t by_wall_ms = partition_time_ms(p) - t->start_time_ms;
-        /* Check the clock after reading it, so a clock step in between is detected. */
         if (by_wall_ms > elapsed_ms && partition_clock_trusted(p))
             elapsed_ms = by_wall_ms;
     }

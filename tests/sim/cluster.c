@@ -349,10 +349,19 @@ static struct sim_node *create_node(struct sim_cluster *c)
     return n;
 }
 
+void cluster_set_clock_error(struct sim_node *n, int64_t error_ms)
+{
+    sim_host_step_wall_clock(n->host, error_ms - n->clock_error_ms);
+    n->clock_error_ms = error_ms;
+}
+
 static void start_founders(struct sim_cluster *c)
 {
     while (c->count < c->founders) {
-        bool ok = start(create_node(c));
+        struct sim_node *n = create_node(c);
+        if (n->id == 1 && c->founders >= 3)
+            cluster_set_clock_error(n, c->options.first_clock_error_ms);
+        bool ok = start(n);
         ASSERT(ok);
     }
 }
@@ -478,7 +487,7 @@ void cluster_destroy_nodes(struct sim_cluster *c)
     for (struct sim_node *n = c->nodes; n < c->nodes + c->count; n++) {
         cluster_crash(n, 0);
         sim_disk_wipe(n->host);
-        sim_host_step_wall_clock(n->host, -n->clock_jump_ms); /* It might not be in the minority any more. */
+        cluster_set_clock_error(n, 0); /* It might not be in the minority any more. */
         FOR_EACH_CORE (core, n)
             *core = (struct sim_node){.cluster = c,
                                       .id = core->id,

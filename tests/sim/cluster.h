@@ -66,8 +66,7 @@ struct sim_node {
     unsigned interrupted_starts; /* This many of the next starts end with a power loss. */
     /* Id of the host whose disk is mounted. It equals `id` unless disks were swapped. */
     uint32_t disk_of;
-    /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
-    int64_t clock_jump_ms;
+    int64_t clock_error_ms; /* How far its wall clock is ahead. */
     /* A node that is retired or lost is not restarted, unless the operator sets `restart_ns`. */
     bool is_retired;        /* True once any node has applied its retirement. */
     bool is_lost;           /* True if its machine has failed for good. */
@@ -118,7 +117,8 @@ struct sim_cluster_options {
      * replicas and its vote. */
     uint64_t replace_delay_ms;
     uint64_t leader_return_delay_ms;
-    struct sim_bucket *bucket; /* NULL if the cluster has no backup. */
+    int64_t first_clock_error_ms; /* Of node 1, when the cluster is founded. */
+    struct sim_bucket *bucket;    /* NULL if the cluster has no backup. */
     uint64_t archive_interval_ms, archive_window_ms;
     uint64_t remote_cache_bytes; /* 0 keeps the default. */
 };
@@ -134,7 +134,8 @@ struct sim_cluster {
     unsigned small_limits;
     unsigned open_segments;
     struct cluster_observer observer;
-    bool is_successor; /* True after cluster_bootstrap_again. */
+    bool is_successor;                     /* True after cluster_bootstrap_again. */
+    int64_t time_ahead_ms, time_behind_ms; /* The largest errors that clocks/time_checks.h has accepted. */
 };
 
 /* Visits all cores that any host has had, in the order of their slots. Some may not be running. */
@@ -165,6 +166,7 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
 struct sim_node *cluster_add_node(struct sim_cluster *c, uint32_t replaces);
 /* Cuts the power of all nodes for good, and wipes their disks. */
 void cluster_destroy_nodes(struct sim_cluster *c);
+void cluster_set_clock_error(struct sim_node *n, int64_t error_ms);
 /* Starts a new cluster of `count` nodes after cluster_destroy_nodes. It has the same host names and cluster
  * id, so the clients accept it. */
 void cluster_bootstrap_again(struct sim_cluster *c, unsigned count);

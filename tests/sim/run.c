@@ -4,6 +4,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/phases.h"
+#include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/migration/migration_workload.h"
@@ -34,6 +35,7 @@ void run_init_node_checks(struct run *r)
     host_checks_init(&r->host_checks, &r->cluster, &r->history);
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     stop_checks_init(&r->stop_checks, &r->cluster, &r->history);
+    time_checks_init(&r->time_checks, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
     r->checks.has_remote_logs = r->remote != NULL;
     if (r->queues != NULL || r->protocols != NULL)
@@ -43,6 +45,7 @@ void run_init_node_checks(struct run *r)
 void run_check_nodes(struct run *r)
 {
     checks_step(&r->checks, r->nemesis.faulty_disk);
+    time_checks_step(&r->time_checks);
     metadata_checks_step(&r->metadata_checks);
     placement_checks_step(&r->placement_checks);
     host_checks_step(&r->host_checks, r->nemesis.faulty_disk);
@@ -57,6 +60,7 @@ bool run_step(struct run *r)
     if (!archive_workload_advance(r->archive, r->sim, 1 + sim_random(r->sim, STEP_NS)))
         return false;
     cluster_step(&r->cluster);
+    wrong_clocks_step(&r->cluster);
     access_workload_step(&r->security);
     workload_step(&r->workload);
     members_step(&r->members);

@@ -11,6 +11,7 @@
 #include "tests/sim/checkers/quiescent_groups.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
+#include "tests/sim/clocks/time_checks.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/membership/host_checks.h"
@@ -57,6 +58,7 @@ struct run {
     struct alert_events events;
     struct quiescent_groups quiescent_groups;
     struct stop_checks stop_checks;
+    struct time_checks time_checks;
     uint64_t next_metadata_command_ms;
     unsigned pending_searches;
     uint64_t repeated_hash; /* Of the second simulation of a disaster, or 0. */

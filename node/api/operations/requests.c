@@ -8,9 +8,9 @@
 
 static json_t *describe(const struct result_address *address, const char *ticket, json_t *reply)
 {
-    json_t *expiry = result_address_has_deadline(address) ? json_integer(address->expires_ms) : NULL;
-    return json_pack("{ss ss+ ss so* sO*}", "id", address->id, "url", RESULT_PATH, ticket, "state",
-                     reply != NULL ? "done" : "pending", "expires_ms", expiry, "reply", reply);
+    return json_pack("{ss ss+ ss sI sO*}", "id", address->id, "url", RESULT_PATH, ticket, "state",
+                     reply != NULL ? "done" : "pending", "expires_ms", (json_int_t)address->expires_ms,
+                     "reply", reply);
 }
 
 static void on_submitted(struct submit_req *req, int status)
@@ -99,9 +99,7 @@ static const struct field request_fields[] = {
     STRING("id", REQUIRED, "The request's default correlation-id, and the webhook-id of its callback."),
     STRING("url", REQUIRED, "The path of the result, on any node."),
     STRING("state", REQUIRED, "pending or done."),
-    INTEGER("expires_ms", OPTIONAL,
-            "The time at which the result expires, in milliseconds since 1970. It is absent if no majority "
-            "confirmed the clock of the node that accepted the request."),
+    INTEGER("expires_ms", REQUIRED, "The time at which the result expires, in milliseconds since 1970."),
     BOOLEAN("duplicate", OPTIONAL, "With an Idempotency-Key: true if the request was accepted before."),
     OBJECT("reply", OPTIONAL, reply_fields, "The worker's reply, if the state is done."),
     {0},

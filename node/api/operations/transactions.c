@@ -38,7 +38,7 @@ static int64_t age_ms(const struct api_call *call, const struct transaction_view
     if (view->state != TRANSACTION_ONGOING && view->state != TRANSACTION_PREPARE_COMMIT &&
         view->state != TRANSACTION_PREPARE_ABORT)
         return -1;
-    return MAX(env_wall_ms(call->service->env) - view->start_time_ms, 0);
+    return MAX(service_time_ms(call->service) - view->start_time_ms, 0);
 }
 
 static json_t *summarize(const struct api_call *call, const struct transaction_view *view)

@@ -271,6 +271,7 @@ static int start_cluster(struct module_start *s)
                                             .peer_count = list_peers(n, peers),
                                             .joins = has_joined(n),
                                             .addresses = n->has_addresses ? &n->addresses : NULL,
+                                            .resets_time = n->config.reset_cluster_time,
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,

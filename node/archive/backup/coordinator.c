@@ -319,7 +319,7 @@ void coordinator_hold_nodes(struct coordinator *c)
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_HOLD_MS;
     request.hold_ms = (uint32_t)c->hold_ms;
     request.confirmed_round = c->catalog.header->id == c->confirmed_cut_id ? c->confirmed_round : 0;
-    c->round.time_ms = coordinator_cut_time_ms(c, c->catalog.header);
+    c->round.time_ms = cluster_time_ms(options(c)->cluster);
     c->round.is_read_only = c->round.meta.role == ROLE_DEMOTED;
     for (unsigned i = 0; i < cluster_peer_count(cluster) && i < CLUSTER_NODES_MAX; i++) {
         uint32_t node_id = cluster_peer_at(cluster, i).id;
@@ -366,7 +366,6 @@ struct coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->term = term;
     c->history.data = c->request.data = c;
     c->hold_ms = HOLD_MIN_MS;
-    c->written_ms = env_now_ms(c->env);
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
     snprintf(c->remote_loss, sizeof c->remote_loss, "%s", backup_status(b)->remote_loss);

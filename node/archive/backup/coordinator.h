@@ -57,7 +57,6 @@ struct coordinator {
     int64_t confirmed_ms;
     uint64_t anchor_cut;                        /* See Status. */
     uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a moment, and that moment. */
-    uint64_t written_ms; /* The env_now_ms of this controller's last cut, or of its start. */
     uint64_t appended_bytes;
     struct rewrite_policy policy;
     struct sweeper sweeper;
@@ -109,9 +108,6 @@ void coordinator_on_probed(struct bucket_req *req, int status);
 /* ---- coordinator_cut.c ---- */
 
 void coordinator_fail_for_stale_groups(struct coordinator *c, const char *cause);
-/* Nodes whose clocks disagree use the latest one. The times of cuts never decrease, so a single one from a
- * clock that is far ahead would give all moments the same time until then. */
-int64_t coordinator_cut_time_ms(const struct coordinator *c, const Flotilla__Archive__Header *previous);
 /* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
 void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Header *previous);
 /* Ends a demotion with a cut that is not final. It changes nothing, so it needs no partition's leader. */

@@ -105,13 +105,6 @@ static void start_archive(struct coordinator *c)
                "`flotilla backup restart` to begin a new one");
         return;
     }
-    /* No earlier cut could reveal a wrong time, and the times of later ones cannot go back. A lasting
-     * dispute must not prevent the backup, however. */
-    if (!cluster_time_is_agreed(options(c)->cluster) &&
-        env_now_ms(c->env) - c->written_ms < backup_lag_limit_ms(c->backup)) {
-        coordinator_fail_round(c, "the first moment waits until a majority of the nodes agrees on the time");
-        return;
-    }
     coordinator_start_over(c, &(Flotilla__Archive__Header)FLOTILLA__ARCHIVE__HEADER__INIT);
 }
 

@@ -12,7 +12,6 @@ enum {
     PERIODS_PER_WINDOW = 8, /* A full cut is written, and the bucket is swept, once per period. */
     PERIOD_MAX_MS = 3600 * 1000,
     GAPS_MAX = 32,
-    UNTRUSTED_ADVANCE_MAX_MS = 3600 * 1000,
 };
 
 static uint64_t period_ms(const struct coordinator *c)
@@ -42,7 +41,7 @@ static void maintain_bucket(struct coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
     int64_t window_start_ms = now_ms - (int64_t)options(c)->config->window_ms;
-    if (env_now_ms(c->env) < c->next_period_ms || !cluster_clock_trusted(options(c)->cluster))
+    if (env_now_ms(c->env) < c->next_period_ms)
         return;
     c->next_period_ms = env_now_ms(c->env) + period_ms(c);
     if (c->catalog.header->time_ms > now_ms + FUTURE_MAX_MS)
@@ -130,7 +129,6 @@ static void write_cut(struct coordinator *c, Flotilla__Archive__Cut *cut, bool i
         return;
     }
     Flotilla__Archive__Header *h = c->catalog.header;
-    c->written_ms = c->round.began_ms;
     if (is_full) {
         h->full_cut = h->number;
         h->full_cut_ms = h->time_ms;
@@ -138,17 +136,6 @@ static void write_cut(struct coordinator *c, Flotilla__Archive__Cut *cut, bool i
     }
     bucket_create(options(c)->bucket, &c->request, archive_cut_name(h->number, name), content,
                   on_cut_written);
-}
-
-int64_t coordinator_cut_time_ms(const struct coordinator *c, const Flotilla__Archive__Header *previous)
-{
-    int64_t time_ms = cluster_time_ms(options(c)->cluster), own_ms = env_wall_ms(c->env);
-    int64_t earliest_ms = previous->time_ms + (int64_t)(env_now_ms(c->env) - c->written_ms);
-    if (cluster_clock_trusted(options(c)->cluster))
-        return time_ms;
-    if (previous->number == 0)
-        return own_ms < time_ms ? own_ms : time_ms;
-    return time_ms - earliest_ms > UNTRUSTED_ADVANCE_MAX_MS ? earliest_ms : time_ms;
 }
 
 /* The result points into `previous`. */
@@ -175,7 +162,7 @@ static Flotilla__Archive__Header next_header(struct coordinator *c, const Flotil
 void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Header *previous)
 {
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
-    c->round.time_ms = coordinator_cut_time_ms(c, previous);
+    c->round.time_ms = cluster_time_ms(options(c)->cluster);
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
     cut.header = &h;

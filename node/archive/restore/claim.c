@@ -55,8 +55,7 @@ static void on_probed(struct bucket_req *req, int status)
     }
     env_random_bytes(c->restore->options.env, &id, sizeof id);
     bucket_create(c->bucket, req, archive_cut_name(c->newest->number + 1, name),
-                  catalog_pack_promotion(c->catalog, c->newest, c->job->owner, id,
-                                         cluster_clock_trusted(cluster) ? cluster_time_ms(cluster) : 0),
+                  catalog_pack_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster)),
                   on_created);
 }
 

@@ -1,138 +1,319 @@
-/* Provides the cluster's wall-clock time. This file passes the local clock readings and the peers' samples to
- * clock_check.h, and logs each change of the verdict. Only the voters of the metadata log are compared with
- * this node, so the cost does not grow with the cluster. */
+/* Provides the cluster time. This file polls the node's *sources* for timekeeper.h, has the time saved, and
+ * reports wrong clocks. The sources of core 0 are the voters of the metadata log, so the cost per host does
+ * not grow with the cluster. The only source of any other core is core 0, so a host has one time and one
+ * vote. */
+#include "node/cluster/clock/timekeeper.h"
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
+#include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
+#include <stdlib.h>
 
-_Static_assert((int)NODE_SET_MAX < (int)CLOCK_NODES_MAX, "every voter needs a sample");
+_Static_assert((int)NODE_SET_MAX <= (int)CLOCK_VOTERS_MAX, "every voter needs a sample");
 
-static const uint64_t update_interval_ns = 1000 * NS_PER_MS;
+enum {
+    POLL_INTERVAL_MS = 1000,
+    UNSET_POLL_INTERVAL_MS = 20,
+    REQUEST_TIMEOUT_MS = 5000,
+    SAMPLE_AGE_MAX_MS = 2500,
+    SAVE_INTERVAL_MS = 60000,
+    ROUNDING_MS = 2, /* The error of a difference between two clocks that are read in milliseconds. */
+};
 
-static struct clock_reading read_clocks(const struct cluster *c)
+/* Its callback frees it. */
+struct clock_request {
+    struct rpc_request rpc;
+    struct cluster *cluster;
+    struct clock_source *source; /* NULL once the response no longer counts. */
+    int64_t sent_ms;
+};
+
+struct clock_source {
+    uint32_t id;
+    struct clock_request *request; /* The one in flight, or NULL. */
+    bool has_sample, is_agreed;
+    struct clock_sample sample;
+};
+
+struct cluster_clock {
+    struct cluster *cluster;
+    struct timekeeper keeper;
+    struct clock_source sources[NODE_SET_MAX];
+    unsigned source_count;
+    struct env_timer timer;
+    struct saved_time saved;
+    int64_t save_due_ms;
+    int64_t latest_ms; /* The last result of cluster_time_ms. */
+    bool was_skewed, was_adrift;
+};
+
+static bool is_first_core(const struct cluster *c)
 {
-    return (struct clock_reading){.uptime_ms = env_uptime_ms(c->env), .wall_ms = env_wall_ms(c->env)};
+    return core_of_node(c->self.id) == 0;
 }
 
-static struct clock_verdict verdict_now(const struct cluster *c)
+static struct clock_reading read_clocks(struct env *env)
 {
-    const struct clock_reading now = read_clocks(c);
-    if (env_sabotaged(c->env, SABOTAGE_OWN_CLOCK_TRUSTED)) {
-        return (struct clock_verdict){
-            .state = CLOCK_TRUSTED, .time_ms = now.wall_ms, .earliest_ms = now.wall_ms};
+    int64_t uptime_ms = env_uptime_ms(env);
+    return (struct clock_reading){uptime_ms, max_i64(env_wall_ms(env), 0)};
+}
+
+/* A preemption between the two reads would look like a step of the clock. */
+static struct clock_reading read_clocks_together(struct env *env)
+{
+    enum { RETRIES = 3 };
+    struct clock_reading now = read_clocks(env);
+    for (unsigned i = 0; i < RETRIES && env_uptime_ms(env) != now.uptime_ms; i++)
+        now = read_clocks(env);
+    return now;
+}
+
+/* ---- updating ---- */
+
+static struct clock_ballot ballot_of(const struct cluster *c, struct clock_reading now)
+{
+    const struct cluster_clock *k = c->clock;
+    const struct clock_sample own = {timekeeper_report(&k->keeper, now), now.uptime_ms, now.uptime_ms};
+    if (!k->keeper.is_set && env_sabotaged(c->env, SABOTAGE_TIME_SET_ALONE))
+        return (struct clock_ballot){.voters = 1, .count = 1, .samples = {own}};
+    struct clock_ballot ballot = {.voters = k->source_count};
+    for (const struct clock_source *s = k->sources; s < k->sources + k->source_count; s++) {
+        if (s->id == c->self.id)
+            ballot.samples[ballot.count++] = own;
+        else if (s->has_sample && now.uptime_ms - s->sample.received_ms <= SAMPLE_AGE_MAX_MS)
+            ballot.samples[ballot.count++] = s->sample;
     }
-    return clock_check_verdict(&c->clock.check, now);
+    return ballot;
 }
 
-static void log_verdict(const struct cluster *c, struct clock_verdict verdict)
+static bool is_adrift(const struct cluster *c)
 {
-    static const char *const messages[] = {
-        [CLOCK_TRUSTED] = "clock agrees with the majority again: retention and expiry resume",
-        [CLOCK_OUTVOTED] = "clock disagrees with the majority: retention by age and expiry are suspended",
-        [CLOCK_DISPUTED] = "clock disagrees with a peer and no majority agrees: retention by age and expiry "
-                           "are suspended",
-        [CLOCK_STEPPED] = "clock stepped on a majority of nodes: retention by age and expiry are suspended",
-    };
-    LOG(c->logger, verdict.state == CLOCK_TRUSTED ? LOG_INFO : LOG_ERROR, messages[verdict.state],
-        "offset_ms=%" PRId64, verdict.offset_ms);
+    return llabs(cluster_time_lead_ms(c)) > CLOCK_TOLERANCE_MS;
 }
 
-static int index_of(const struct node_set *set, uint32_t node_id)
+static void log_changes(struct cluster *c)
 {
-    for (unsigned i = 0; i < set->count; i++) {
-        if (set->ids[i] == node_id) {
-            return (int)i;
-        }
-    }
-    return -1;
+    struct cluster_clock *k = c->clock;
+    bool skewed = cluster_clock_skewed(c), adrift = is_adrift(c);
+    if (skewed == k->was_skewed && adrift == k->was_adrift)
+        return;
+    k->was_skewed = skewed;
+    k->was_adrift = adrift;
+    if (adrift)
+        LOG(c->logger, LOG_ERROR, "the cluster time differs from most clocks, and approaches them slowly",
+            "lead_ms=%" PRId64, cluster_time_lead_ms(c));
+    else if (skewed)
+        LOG(c->logger, LOG_ERROR, "this node's clock differs from the cluster time, and is ignored",
+            "offset_ms=%" PRId64, cluster_clock_offset_ms(c));
+    else
+        LOG(c->logger, LOG_INFO, "this node's clock agrees with the cluster time again", "offset_ms=%" PRId64,
+            cluster_clock_offset_ms(c));
 }
 
-static void follow_voters(struct cluster *c)
+/* A step is saved immediately, because the next process would take it for a part of the outage. */
+static void save_if_due(struct cluster *c, struct clock_reading now)
 {
-    struct node_set others = c->tracking.voters;
-    node_set_remove(&others, c->self.id);
-    node_set_remove(&others, host_of_node(c->self.id)); /* It has the same clock. */
-    if (!node_set_equal(&others, &c->clock.others)) {
-        int former[NODE_SET_MAX];
-        for (unsigned i = 0; i < others.count; i++) {
-            former[i] = index_of(&c->clock.others, others.ids[i]);
-        }
-        c->clock.others = others;
-        clock_check_set_nodes(&c->clock.check, others.count + 1, former);
-    }
+    struct cluster_clock *k = c->clock;
+    const struct saved_time next = timekeeper_save(&k->keeper, now);
+    int64_t elapsed_ms = next.time_ms - k->saved.time_ms;
+    if (now.uptime_ms < k->save_due_ms &&
+        llabs(next.wall_ms - k->saved.wall_ms - elapsed_ms) <= CLOCK_PRECISION_MS &&
+        llabs(next.clock_ms - k->saved.clock_ms - elapsed_ms) <= CLOCK_PRECISION_MS)
+        return;
+    c->tracking.is_dirty = true;
+    cluster_wake(c);
 }
 
-/* Updates the verdict and logs a change. CLOCK_UNCONFIRMED is not logged, because its cause, an unreachable
- * peer, is logged elsewhere. */
 static void update(struct cluster *c)
 {
-    struct clock_verdict verdict = clock_check_update(&c->clock.check, read_clocks(c));
-    if (verdict.state != CLOCK_UNCONFIRMED && verdict.state != c->clock.logged) {
-        c->clock.logged = verdict.state;
-        log_verdict(c, verdict);
+    struct timekeeper *keeper = &c->clock->keeper;
+    const struct clock_reading now = read_clocks_together(c->env);
+    const struct clock_ballot ballot = ballot_of(c, now);
+    bool was_set = keeper->is_set;
+    int64_t step_ms = timekeeper_update(keeper, &ballot, now);
+    if (keeper->is_set != was_set)
+        cluster_wake(c);
+    if (!keeper->is_set || !is_first_core(c))
+        return;
+    if (step_ms != 0)
+        LOG(c->logger, LOG_WARN, "this node had lost the cluster time, and has taken it from its peers",
+            "step_ms=%" PRId64, step_ms);
+    log_changes(c);
+    save_if_due(c, now);
+}
+
+/* ---- polling ---- */
+
+void clock_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    const struct cluster *c = data;
+    const struct clock_report report = timekeeper_report(&c->clock->keeper, read_clocks(c->env));
+    bool is_sibling = nodes_share_host(rpc_call_sender(call), c->self.id);
+    (void)request;
+    if (is_sibling && !report.is_set) {
+        rpc_respond(call, ERR_NOT_READY, NULL);
+        return;
+    }
+    Flotilla__ClockResponse response = FLOTILLA__CLOCK_RESPONSE__INIT;
+    response.is_set = report.is_set;
+    response.is_agreed = c->clock->keeper.is_agreed;
+    response.time_ms = report.time_ms;
+    response.wall_ms = report.wall_ms;
+    response.clock_ms = is_sibling ? report.wall_ms : report.clock_ms;
+    response.corrected_ms = report.corrected_ms;
+    rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
+}
+
+static void take_sample(const struct clock_request *request, const Flotilla__ClockResponse *r)
+{
+    const struct clock_report report = {r->is_set, r->time_ms, r->wall_ms, r->clock_ms, r->corrected_ms};
+    struct clock_source *s = request->source;
+    s->has_sample = clock_report_is_valid(&report);
+    s->is_agreed = r->is_agreed;
+    s->sample = (struct clock_sample){report, request->sent_ms, env_uptime_ms(request->cluster->env)};
+    update(request->cluster);
+}
+
+static void on_response(struct rpc_request *rpc, int status, const struct rpc_received *received)
+{
+    struct clock_request *request = container_of(rpc, struct clock_request, rpc);
+    Flotilla__ClockResponse *response =
+        status == 0 ? flotilla__clock_response__unpack(NULL, received->header_size, received->header) : NULL;
+    if (request->source != NULL) {
+        request->source->request = NULL;
+        if (response != NULL)
+            take_sample(request, response);
+    }
+    flotilla__clock_response__free_unpacked(response, NULL);
+    free(request);
+}
+
+static void poll_source(struct cluster *c, struct clock_source *s)
+{
+    struct clock_request *request = memory_alloc(sizeof *request);
+    *request = (struct clock_request){.cluster = c, .source = s, .sent_ms = env_uptime_ms(c->env)};
+    if (rpc_request_send(c->options.rpc, &request->rpc, s->id, RPC_REQUEST_CLOCK, &(struct rpc_body){0},
+                         REQUEST_TIMEOUT_MS, on_response) == 0)
+        s->request = request;
+    else
+        free(request);
+}
+
+static void reset_source(struct clock_source *s, uint32_t id)
+{
+    if (s->request != NULL)
+        s->request->source = NULL;
+    *s = (struct clock_source){.id = id};
+}
+
+static void choose_sources(struct cluster *c)
+{
+    struct cluster_clock *k = c->clock;
+    const struct node_set first_core = {.count = 1, .ids = {host_of_node(c->self.id)}};
+    const struct node_set *wanted = is_first_core(c) ? &c->tracking.voters : &first_core;
+    k->source_count = wanted->count;
+    for (unsigned i = 0; i < NODE_SET_MAX; i++) {
+        uint32_t id = i < wanted->count ? wanted->ids[i] : 0;
+        if (k->sources[i].id != id)
+            reset_source(&k->sources[i], id);
     }
 }
 
 static void on_timer(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, clock.timer);
-    follow_voters(c);
+    struct cluster_clock *k = container_of(timer, struct cluster_clock, timer);
+    struct cluster *c = k->cluster;
+    choose_sources(c);
+    for (struct clock_source *s = k->sources; s < k->sources + k->source_count; s++)
+        if (s->id != c->self.id && s->request == NULL)
+            poll_source(c, s);
     update(c);
-    env_timer_start(c->env, timer, update_interval_ns, on_timer);
+    uint64_t interval_ms = k->keeper.is_set ? POLL_INTERVAL_MS : UNSET_POLL_INTERVAL_MS;
+    env_timer_start(c->env, timer, interval_ms * NS_PER_MS, on_timer);
+}
+
+/* ---- life cycle ---- */
+
+void clock_create(struct cluster *c, const struct cluster_options *options)
+{
+    struct cluster_clock *k = c->clock = memory_zalloc(sizeof *k);
+    k->cluster = c;
+    if (options->addresses != NULL && !options->resets_time)
+        k->saved = options->addresses->time;
+    timekeeper_init(&k->keeper, k->saved, read_clocks_together(c->env));
 }
 
 void clock_start(struct cluster *c)
 {
-    c->clock.check = (struct clock_check){.node_count = 1};
-    c->clock.logged = CLOCK_TRUSTED;
-    on_timer(&c->clock.timer);
+    on_timer(&c->clock->timer);
 }
 
 void clock_stop(struct cluster *c)
 {
-    env_timer_stop(c->env, &c->clock.timer);
+    env_timer_stop(c->env, &c->clock->timer);
+    for (unsigned i = 0; i < NODE_SET_MAX; i++)
+        reset_source(&c->clock->sources[i], 0);
 }
 
-void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms)
+struct saved_time clock_save(struct cluster *c)
 {
-    struct cluster *c = data;
-    follow_voters(c);
-    int index = index_of(&c->clock.others, node_id);
-    if (index >= 0) {
-        clock_check_sample(&c->clock.check, (unsigned)index, wall_ms, env_uptime_ms(c->env));
-        update(c);
+    struct cluster_clock *k = c->clock;
+    if (k->keeper.is_set && is_first_core(c)) {
+        k->saved = timekeeper_save(&k->keeper, read_clocks_together(c->env));
+        k->save_due_ms = k->saved.uptime_ms + SAVE_INTERVAL_MS;
     }
+    return k->saved;
 }
+
+/* ---- queries ---- */
 
 int64_t cluster_time_ms(const struct cluster *c)
 {
-    return verdict_now(c).time_ms;
+    struct cluster_clock *k = c->clock;
+    const struct clock_report now = timekeeper_report(&k->keeper, read_clocks(c->env));
+    if (env_sabotaged(c->env, SABOTAGE_OWN_CLOCK_TRUSTED))
+        return now.clock_ms;
+    if (!now.is_set)
+        return max_i64(now.time_ms, now.clock_ms); /* A late timestamp cannot cause an early deletion. */
+    /* Rounding must neither set the time apart from a correct clock, nor make it go back. */
+    int64_t time_ms = llabs(now.time_ms - now.clock_ms) <= ROUNDING_MS ? now.clock_ms : now.time_ms;
+    if (time_ms > k->latest_ms || time_ms < k->latest_ms - 2 * ROUNDING_MS)
+        k->latest_ms = time_ms;
+    return k->latest_ms;
 }
 
-int64_t cluster_time_doubt_ms(const struct cluster *c)
+int64_t cluster_time_lead_ms(const struct cluster *c)
 {
-    struct clock_verdict verdict = verdict_now(c);
-    return verdict.time_ms - verdict.earliest_ms;
+    return timekeeper_lead_ms(&c->clock->keeper);
 }
 
 bool cluster_clock_trusted(const struct cluster *c)
 {
-    return verdict_now(c).state == CLOCK_TRUSTED;
+    return c->clock->keeper.is_set;
 }
 
 bool cluster_time_is_agreed(const struct cluster *c)
 {
-    enum clock_state state = verdict_now(c).state;
-    return state == CLOCK_TRUSTED || state == CLOCK_OUTVOTED;
+    return c->clock->keeper.is_agreed && (is_first_core(c) || c->clock->sources[0].is_agreed);
 }
 
 bool cluster_clock_skewed(const struct cluster *c)
 {
-    enum clock_state state = verdict_now(c).state;
-    return state != CLOCK_TRUSTED && state != CLOCK_UNCONFIRMED;
+    return llabs(cluster_clock_offset_ms(c)) > CLOCK_TOLERANCE_MS;
 }
 
 int64_t cluster_clock_offset_ms(const struct cluster *c)
 {
-    return verdict_now(c).offset_ms;
+    const struct clock_report now = timekeeper_report(&c->clock->keeper, read_clocks_together(c->env));
+    return now.is_set ? now.clock_ms - now.time_ms : 0;
+}
+
+void clock_check(const struct cluster *c, struct problem_list *list)
+{
+    int64_t offset_ms = cluster_clock_offset_ms(c);
+    if (llabs(offset_ms) > CLOCK_TOLERANCE_MS)
+        problem_add(list, PROBLEM_CLOCK_SKEWED, "the clock is %lld s %s the cluster's time%s",
+                    llabs(offset_ms / 1000), offset_ms < 0 ? "behind" : "ahead of",
+                    is_adrift(c) ? ", which differs from most clocks" : "");
 }

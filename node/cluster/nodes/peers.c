@@ -264,7 +264,6 @@ int peers_start(struct cluster *c, const struct cluster_options *options)
     t->has_book = book != NULL || c->options.joins;
     t->observer = (struct rpc_observer){.data = c,
                                         .peer_changed = on_peer_changed,
-                                        .clock_sample = clock_on_sample,
                                         .address_changed = on_address_changed,
                                         .expelled = on_expelled};
     rpc_add_observer(options->rpc, &t->observer);
@@ -494,6 +493,7 @@ static void save(struct cluster *c)
     for (size_t i = 0; i < t->retired.count; i++)
         id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
+    t->save.book.time = clock_save(c);
     t->is_dirty = false;
     t->is_saving = true;
     data_dir_save_addresses(c->options.data_dir, &t->save, on_saved);

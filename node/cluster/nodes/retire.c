@@ -63,7 +63,7 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
     Flotilla__SetTargets body = FLOTILLA__SET_TARGETS__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.targets = memory_zalloc(topic->partition_count * sizeof *body.targets);
-    body.time_ms = env_wall_ms(c->env);
+    body.time_ms = cluster_time_ms(c);
     body.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)(uintptr_t)topic->id};
     body.wanted_replicas = topic->wanted_replicas;
     for (uint32_t i = 0; i < topic->partition_count; i++) {

@@ -141,7 +141,7 @@ static void check_certificate(struct api_call *call)
     size_t i = 0;
     while (units[i].name != NULL && strcmp(units[i].name, api_string(call, "unit", "")) != 0)
         i++;
-    double expiry_s, limit_s = (double)env_wall_ms(call->service->env) / 1000 +
+    double expiry_s, limit_s = (double)service_wall_ms(call->service) / 1000 +
                                (double)api_integer(call, "within", 0) * units[i].days * 24 * 3600;
     bool has_certificate =
         metrics_read(call->service->metrics, "flotilla_tls_certificate_expiry_timestamp_seconds",

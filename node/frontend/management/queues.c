@@ -136,7 +136,7 @@ static struct figures figures_of(const struct api_call *call, const struct queue
     if (q->storage == QUEUE_STREAM) /* It retains its messages, whoever has read them. */
         set_levels(f.values, number_of(item, "ready"), 0, 0);
     /* Until a new queue has samples, its rates are the averages since its creation. */
-    int64_t now_ms = env_wall_ms(call->service->env), age_ms = now_ms - q->created_ms;
+    int64_t now_ms = service_time_ms(call->service), age_ms = now_ms - q->created_ms;
     for (size_t i = 0; i < FIGURES; i++)
         f.rates[i] =
             age_ms > RATE_AGE_MAX_MS ? NAN : f.values[i] * 1000 / (double)(age_ms > 1000 ? age_ms : 1000);

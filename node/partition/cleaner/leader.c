@@ -105,13 +105,6 @@ static int64_t limit_offset(const struct partition *p)
     return held < stable ? held : stable;
 }
 
-static int64_t trusted_time_ms(const struct partition *p)
-{
-    /* Read the time before checking the clock, so that the check detects a step between the two calls. */
-    int64_t now_ms = partition_time_ms(p);
-    return partition_clock_trusted(p) ? now_ms : -1;
-}
-
 static bool next_command(const struct partition *p, struct batch_compact *command)
 {
     const struct compaction state = compaction_in_term(&p->cleaner.state, raft_group_term(p->group));
@@ -124,7 +117,7 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
     struct policy_input input = {
         .config = &config,
         .state = &state,
-        .now_ms = trusted_time_ms(p),
+        .now_ms = partition_clock_trusted(p) ? partition_time_ms(p) : -1,
         /* The dirty ratio is known only after this replica has reached the current target. */
         .limit_offset = cleaned_in_files(p) >= state.target_offset ? limit_offset(p) : 0,
         .cleaned_by_all = least.cleaned_offset,

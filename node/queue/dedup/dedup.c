@@ -30,7 +30,7 @@ struct window {
     int64_t expired_ms; /* The replicas may drop the ids up to this time. */
 };
 
-/* Ids outlast a pause and an untrusted clock, unless they crowd out new ones. */
+/* Ids outlast a pause, unless they crowd out new ones. */
 static struct window read_window(const struct dedup *d, int64_t length_ms)
 {
     const struct queue_log *log = d->log;
@@ -38,7 +38,7 @@ static struct window read_window(const struct dedup *d, int64_t length_ms)
     struct window w = {.length_ms = length_ms, .now_ms = max_i64(log->ops->time_ms(log), 1)};
     w.paused_ms =
         is_crowded || log->ops->paused_ms == NULL ? w.now_ms : min_i64(w.now_ms, log->ops->paused_ms(log));
-    if (is_crowded || log->ops->clock_trusted(log))
+    if (log->ops->clock_trusted(log))
         w.expired_ms = max_i64(w.paused_ms - length_ms, 0);
     return w;
 }

@@ -479,8 +479,8 @@ static int64_t expiry_ms(const struct served_queue *q, const struct head *head)
 
 static bool has_expired(const struct served_queue *q, const struct head *head)
 {
-    int64_t now_ms = q->leader->now_ms;
-    if (!q->leader->clock_trusted || !q->leader->is_active || expiry_ms(q, head) > now_ms)
+    int64_t now_ms = q->leader->now_ms - q->leader->age_margin_ms;
+    if (!q->leader->is_active || expiry_ms(q, head) > now_ms)
         return false;
     bool is_own = time_after(head->since_ms, own_ttl_ms(q, head)) <= now_ms;
     return is_own || leader_may_discard(q->leader);

@@ -26,7 +26,7 @@ enum {
     LAZY_COMMIT_MS =
         2, /* Time for which an acknowledgement that is not awaited waits for other operations. */
     PROPOSE_RETRY_MS = 20,
-    CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which can jump. */
+    CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which slews. */
     /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */
     STEP_RECORDS = 4096,
     STEP_RECORDS_PER_QUEUE = 64,
@@ -111,18 +111,31 @@ static bool has_stale_queue(const struct leader *l)
 
 static void read_clock(struct leader *l)
 {
-    enum { STEP_MIN_MS = 100 }; /* Ignores jitter, because each step visits every open range. */
     int64_t now_ms = l->log->ops->time_ms(l->log);
-    l->clock_stepped_back |= now_ms < l->now_ms - STEP_MIN_MS;
     l->now_ms =
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
-    l->clock_trusted = l->log->ops->clock_trusted(l->log);
+    l->age_margin_ms = l->log->ops->age_margin_ms != NULL ? l->log->ops->age_margin_ms(l->log) : 0;
     const struct archive_meta *archive = metadata_archive(l->replica->host->metadata(l->replica->host->data));
     l->is_primary = archive->role == ROLE_PRIMARY;
     for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
         unused_resume(l->queues.items[i]);
     l->is_active = archive_is_active(archive);
     l->has_current_settings = l->replica->host->may_route(l->replica->host->data) && !has_stale_queue(l);
+}
+
+static void on_time_wait(struct env_timer *timer)
+{
+    leader_read_definitions(container_of(timer, struct leader, time_wait));
+}
+
+/* Returns true until the node knows the cluster time. The leader serves no queue meanwhile, as if it lacked
+ * their definitions, so no code of a queue ever sees a guessed time. */
+static bool awaits_time(struct leader *l)
+{
+    enum { RECHECK_MS = 50 };
+    if (!env_timer_running(&l->time_wait) && !l->log->ops->clock_trusted(l->log))
+        env_timer_start(l->log->env, &l->time_wait, RECHECK_MS * NS_PER_MS, on_time_wait);
+    return env_timer_running(&l->time_wait);
 }
 
 bool leader_may_discard(struct leader *l)
@@ -207,10 +220,8 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
         if (oldest != NULL)
             needed = min_i64(needed, range_first_record(oldest));
     }
-    if (only == NULL) {
-        l->clock_stepped_back = false;
+    if (only == NULL)
         l->planned_end = l->end;
-    }
     if (is_complete && l->planned_end == l->end)
         l->fresh_end = l->end;
     record_cache_release_below(l->records, needed);
@@ -242,6 +253,8 @@ static void inspect_queues(struct leader *l)
 /* Plans all queues if `only` is NULL. */
 static void run_pass(struct leader *l, const struct served_queue *only)
 {
+    if (awaits_time(l))
+        return;
     if (l->is_planning) {
         leader_wake(l);
         return;
@@ -366,6 +379,7 @@ static void destroy_queue(void *q)
 
 void leader_destroy(struct leader *l)
 {
+    env_timer_stop(l->log->env, &l->time_wait);
     l->plan.observer = NULL; /* It searches the queues. */
     sorted_set_clear(&l->queues, destroy_queue);
     outputs_close(&l->outputs);
@@ -426,6 +440,8 @@ void leader_read_definitions(struct leader *l)
 {
     const struct queue_engine_host *host = l->replica->host;
     struct definition_visit visit = {l, UINT64_MAX};
+    if (awaits_time(l))
+        return;
     read_clock(l);
     host->each_queue(host->data, l->log->id, define_queue, &visit);
     drop_deleted_queues(l, visit.lowest_uncreated);
@@ -434,6 +450,8 @@ void leader_read_definitions(struct leader *l)
 
 void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
 {
+    if (awaits_time(l))
+        return;
     read_clock(l);
     define_queue(&(struct definition_visit){l, UINT64_MAX}, meta, partitions);
     leader_wake(l);

@@ -22,12 +22,12 @@ struct leader {
     int64_t fresh_end;   /* The records from here on have not been offered to the consumers yet. */
     int64_t planned_end; /* `end` in the last pass that planned all queues. */
     int64_t now_ms;      /* The log's time in the current pass or request. */
-    bool clock_trusted;
+    int64_t age_margin_ms;      /* See partition_age_margin_ms. */
+    struct env_timer time_wait; /* Runs until the node knows the cluster time. */
     /* False while the node may lack a change of the settings. They then discard no message and no queue. */
     bool has_current_settings;
-    bool is_primary;         /* Otherwise passes only inspect the queues, and the plan waits. */
-    bool is_active;          /* See archive_is_active. */
-    bool clock_stepped_back; /* Since the last pass that planned the queues. */
+    bool is_primary; /* Otherwise passes only inspect the queues, and the plan waits. */
+    bool is_active;  /* See archive_is_active. */
 
     struct queue_plan plan;
     struct outputs outputs;

@@ -227,8 +227,6 @@ static bool is_stalled(struct served_queue *q, bool is_waiting)
  * never subject to them. */
 void served_queue_plan(struct served_queue *q, unsigned records)
 {
-    if (q->leader->clock_stepped_back)
-        leases_limit_waits(q);
     limits_note_markers(q);
     prepared_release_orphans(q);
     holders_end_grace(q);

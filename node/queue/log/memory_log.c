@@ -643,12 +643,6 @@ static bool op_clock_trusted(const struct queue_log *log)
     return options->clock_trusted(options->data);
 }
 
-static int64_t op_time_doubt_ms(const struct queue_log *log)
-{
-    const struct memory_log_options *options = &memory_log_of(log)->options;
-    return options->time_doubt_ms != NULL ? options->time_doubt_ms(options->data) : 0;
-}
-
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
@@ -659,7 +653,6 @@ static const struct queue_log_ops ops = {
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
-    .time_doubt_ms = op_time_doubt_ms,
 };
 
 uint64_t memory_log_spilled_bytes(const struct queue_log *log)

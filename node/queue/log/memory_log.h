@@ -45,7 +45,6 @@ struct memory_log_options {
     struct memory_log_budget *budget;
     int64_t (*time_ms)(void *data);
     bool (*clock_trusted)(void *data);
-    int64_t (*time_doubt_ms)(void *data); /* May be NULL. */
     void *data;
 };
 

@@ -301,9 +301,9 @@ static int64_t op_time_ms(const struct queue_log *log)
     return partition_time_ms(partition_of(log));
 }
 
-static int64_t op_time_doubt_ms(const struct queue_log *log)
+static int64_t op_age_margin_ms(const struct queue_log *log)
 {
-    return partition_time_doubt_ms(partition_of(log));
+    return partition_age_margin_ms(partition_of(log));
 }
 
 static int64_t op_paused_ms(const struct queue_log *log)
@@ -389,7 +389,7 @@ static const struct queue_log_ops ops = {
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
     .paused_ms = op_paused_ms,
-    .time_doubt_ms = op_time_doubt_ms,
+    .age_margin_ms = op_age_margin_ms,
     .high_watermark = op_high_watermark,
     .offset_before = op_offset_before,
     .is_remote = op_is_remote,

@@ -129,7 +129,7 @@ struct queue_log_ops {
     int64_t (*time_ms)(const struct queue_log *log);
     bool (*clock_trusted)(const struct queue_log *log);
     int64_t (*paused_ms)(const struct queue_log *log);     /* Returns cluster_paused_ms. May be NULL. */
-    int64_t (*time_doubt_ms)(const struct queue_log *log); /* Returns cluster_time_doubt_ms. May be NULL. */
+    int64_t (*age_margin_ms)(const struct queue_log *log); /* See partition_age_margin_ms. May be NULL. */
 
     /* A private log need not have the remaining operations. */
     /* Works like partition_join_transaction. */

@@ -172,8 +172,8 @@ static enum step expire(struct stream_index *x)
     const struct topic_config *c = x->config;
     if (c->retention_ms < 0 || !topic_config_deletes(c) || x->admission.screen != NULL)
         return STEP_IDLE;
-    /* The time is read first, so that the check of the clock detects a step between the two. */
-    int64_t age_ms = partition_time_ms(x->partition) - max_i64(x->catalog.first_timestamp_ms, 0);
+    int64_t age_ms = partition_time_ms(x->partition) - partition_age_margin_ms(x->partition) -
+                     max_i64(x->catalog.first_timestamp_ms, 0);
     if (age_ms < c->retention_ms)
         index_wake_within(
             x, (uint64_t)min_i64(c->retention_ms - max_i64(age_ms, 0), EXPIRY_CHECK_MAX_MS - 1) + 1);
@@ -204,7 +204,9 @@ static bool is_due(const struct stream_index *x, int64_t offset, int64_t age_ms,
 
 bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64_t age_ms)
 {
-    return x->is_open && is_due(x, offset, age_ms, partition_time_ms(x->partition));
+    int64_t margin_ms = partition_age_margin_ms(x->partition);
+    return x->is_open && age_ms >= margin_ms &&
+           is_due(x, offset, age_ms - margin_ms, partition_time_ms(x->partition) - margin_ms);
 }
 
 bool enforcement_is_expiring(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,

@@ -40,7 +40,7 @@ const struct user_meta *signature_check(const struct service *s, struct sigv4_cl
         return NULL;
     }
     bool is_valid = env_sabotaged(s->env, SABOTAGE_SIGNATURE_IGNORED) ||
-                    sigv4_verify(claim, secret, cluster_time_ms(s->cluster));
+                    sigv4_verify(claim, secret, cluster_wall_ms(s->cluster));
     explicit_bzero(decrypted, ACCESS_KEY_SECRET_LENGTH);
     return is_valid ? found->user : NULL;
 }

@@ -37,7 +37,7 @@ static int64_t batch_time_ms(struct slice batch)
 
 static void set_age(struct lag_call *call, int64_t time_ms)
 {
-    int64_t now_ms = env_wall_ms(call->partition.service->env);
+    int64_t now_ms = service_time_ms(call->partition.service);
     call->lag_ms = time_ms < 0 ? -1 : time_ms < now_ms ? now_ms - time_ms : 0;
 }
 

@@ -53,12 +53,11 @@ static void on_scanned(struct inspect_req *scan, int status)
     }
 }
 
-/* A time that no majority confirms may be far ahead (decision 20). */
 static bool has_expired(const struct result_req *req)
 {
     const struct cluster *cluster = req->session->service->cluster;
-    return result_address_has_deadline(&req->address) && cluster_clock_trusted(cluster) &&
-           cluster_is_active(cluster) && cluster_time_ms(cluster) >= req->address.expires_ms;
+    return cluster_clock_trusted(cluster) && cluster_is_active(cluster) &&
+           cluster_time_ms(cluster) >= req->address.expires_ms;
 }
 
 static void scan_next(struct result_req *req)

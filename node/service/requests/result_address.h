@@ -26,19 +26,11 @@ enum {
 struct result_address {
     uint64_t queue_id;
     char id[REQUEST_ID_LENGTH + 1];
-    /* Since the epoch. If no majority confirmed the clock of the node that accepted the request, it is the
-     * result's TTL instead, and counts from the reply. */
-    int64_t expires_ms;
+    int64_t expires_ms;         /* A cluster time. */
     uint64_t callback_queue_id; /* 0 stands for CALLBACKS_QUEUE, which needs no proof. */
     uint32_t callback_proof;
     char callback_url[CALLBACK_URL_MAX + 1];
 };
-
-/* Returns true if `expires_ms` is a time, and false if it is a TTL. */
-static inline bool result_address_has_deadline(const struct result_address *address)
-{
-    return address->expires_ms > RESULT_TTL_MAX_MS;
-}
 
 /* Returns false if the text is truncated, which takes a callback queue, very high ids and a long URL. */
 bool result_address_format(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);

@@ -27,6 +27,8 @@ static bool has_ended(struct submit_req *req, int status, const char *message)
         finish(req, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
     else if (status != 0) /* The request is certainly not stored, which ERR_TIMED_OUT would leave open. */
         finish(req, status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status, message);
+    else if (!cluster_clock_trusted(req->session->service->cluster))
+        finish(req, ERR_NOT_READY, "the node does not know the cluster time yet; try again");
     else
         return false;
     return true;
@@ -91,9 +93,7 @@ static void on_end_read(struct inspect_req *scan, int status)
     if (has_ended(req, status, scan->message))
         return;
     struct ticket *ticket = &req->contents;
-    /* A time that no majority confirms may be far behind, and the result would expire before the reply. */
-    ticket->expires_ms =
-        req->result_ttl_ms + (cluster_clock_trusted(s->cluster) ? cluster_time_ms(s->cluster) : 0);
+    ticket->expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms;
     ticket->offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED);
     if (req->idempotency_key != NULL)
         ticket_set_key(ticket, req->idempotency_key);

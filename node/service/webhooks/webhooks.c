@@ -215,7 +215,7 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
     }
     struct bytes headers = {0}, cluster_hosts = {0};
     list_cluster_hosts(h->owner, verdict.port, &cluster_hosts);
-    message.now_ms = cluster_time_ms(s->cluster);
+    message.now_ms = cluster_wall_ms(s->cluster);
     message.attempt = ref.delivery;
     message.cluster_id = s->config->cluster_id;
     webhook_write_headers(&message, &headers);

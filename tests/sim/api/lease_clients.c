@@ -13,7 +13,7 @@ struct message {
     bool may_be_done;         /* True once a worker has sent `done`. */
     uint64_t done_ms;         /* The time of the first confirmation of `done`, or 0. */
     json_int_t kept_delivery; /* The last delivery with a long lease. */
-    int64_t kept_until_ms;    /* The earliest end of that lease, if all clocks are right. */
+    int64_t kept_until_ms;    /* The earliest end of that lease, without drift. */
 };
 
 enum outcome { DONE, RETRY, RELEASE, EXTEND, OUTCOMES };
@@ -34,7 +34,6 @@ struct lease_clients {
     unsigned count;
     unsigned backlog; /* The confirmed messages without `may_be_done`. */
     bool has_queue;
-    int64_t min_clock_offset_ms, max_clock_offset_ms; /* Of all wall clocks so far, from the true time. */
 };
 
 static uint64_t draw(const struct lease_clients *l, uint64_t limit)
@@ -45,19 +44,6 @@ static uint64_t draw(const struct lease_clients *l, uint64_t limit)
 static int64_t now_ms(const struct lease_clients *l)
 {
     return (int64_t)(sim_now_ns(l->cluster->sim) / NS_PER_MS);
-}
-
-static void read_clocks(struct lease_clients *l)
-{
-    for (const struct sim_node *n = l->cluster->nodes; n < l->cluster->nodes + l->cluster->count; n++) {
-        if (n->node == NULL || n->stopped)
-            continue;
-        int64_t offset_ms = env_wall_ms(n->node->env) - now_ms(l);
-        if (offset_ms < l->min_clock_offset_ms)
-            l->min_clock_offset_ms = offset_ms;
-        if (offset_ms > l->max_clock_offset_ms)
-            l->max_clock_offset_ms = offset_ms;
-    }
 }
 
 /* ---- the sender ---- */
@@ -103,9 +89,8 @@ static void check_long_lease(const struct worker *w, const struct caller *c, siz
     struct message *m = &l->messages[number_of(w, index)];
     json_int_t delivery =
         json_integer_value(json_object_get(json_array_get(w->deliveries, index), "deliveries"));
-    read_clocks(l);
-    int64_t skew_ms = l->max_clock_offset_ms - l->min_clock_offset_ms + 1;
-    if (delivery >= m->kept_delivery && now_ms(l) + skew_ms < m->kept_until_ms)
+    int64_t drift_ms = l->cluster->time_ahead_ms + l->cluster->time_behind_ms + 1;
+    if (delivery >= m->kept_delivery && now_ms(l) + drift_ms < m->kept_until_ms)
         history_fail(l->history, "message %d of " LEASE_QUEUE " was delivered during an earlier lease",
                      number_of(w, index));
     if (w->has_long_lease) {
@@ -191,8 +176,7 @@ static void work(struct worker *w, struct caller *c)
 struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS], struct history *history)
 {
     struct lease_clients *l = memory_alloc(sizeof(*l));
-    *l = (struct lease_clients){callers->cluster, history, .callers = callers,
-                                .min_clock_offset_ms = INT64_MAX, .max_clock_offset_ms = INT64_MIN};
+    *l = (struct lease_clients){callers->cluster, history, .callers = callers};
     for (unsigned i = 0; i < LEASE_WORKERS; i++) {
         l->workers[i] = (struct worker){l, .deliveries = json_array()};
         callers[i].owner = &l->workers[i];
@@ -204,7 +188,6 @@ struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS],
 void lease_clients_step(struct lease_clients *l, bool has_ended)
 {
     struct caller *sender = &l->callers[LEASE_WORKERS];
-    read_clocks(l);
     if (!has_ended && l->count < MESSAGES_MAX && l->backlog < BACKLOG_MAX && caller_connect_if_due(sender))
         send_next(l, sender);
     if (!l->has_queue || (has_ended && lease_clients_have_finished(l)))

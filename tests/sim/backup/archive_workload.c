@@ -3,6 +3,7 @@
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -145,24 +146,11 @@ bool archive_workload_advance(struct archive_workload *a, struct sim *sim, uint6
     return !sim_run_until(sim, duration_ns, is_at_target, a);
 }
 
-static void read_clock(struct archive_workload *a, const struct sim_node *n)
-{
-    const struct cluster *cluster = n->node->cluster;
-    a->has_stepped_clock |= env_wall_ms(n->node->env) != sim_wall_ms(a->cluster->sim);
-    if (cluster != NULL && cluster_clock_trusted(cluster) && cluster_time_ms(cluster) > a->latest_ms)
-        a->latest_ms = cluster_time_ms(cluster);
-}
-
 void archive_workload_step(struct archive_workload *a)
 {
     if (a == NULL)
         return;
-    /* A stopping controller still deletes objects, although its clock is not read below. */
-    if (sim_wall_ms(a->cluster->sim) > a->latest_ms)
-        a->latest_ms = sim_wall_ms(a->cluster->sim);
-    CLUSTER_FOR_EACH_NODE (n, a->cluster)
-        if (n->has_run && cluster_node_is_up(n))
-            read_clock(a, n);
+    a->latest_ms = max_i64(a->latest_ms, sim_wall_ms(a->cluster->sim) + a->cluster->time_ahead_ms);
     if (now_ns(a) < a->next_fault_ns)
         return;
     inject(a, draw(a, a->has_remote_logs ? 3 : 2) == 0 ? HEALTHY : draw_fault(a));

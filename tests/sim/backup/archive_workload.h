@@ -28,8 +28,8 @@ struct archive_workload {
     struct cut_instant *instants;
     size_t instant_count;
     uint64_t confirmed_ns; /* The newest instant that has been confirmed. */
-    int64_t latest_ms;     /* The highest time that a controller has trusted. */
-    bool has_stepped_clock, had_late_writes;
+    int64_t latest_ms;     /* The highest time that a controller may have read. */
+    bool had_late_writes;
 
     /* If set, the run repeats an earlier one, and archive_workload_advance stops for good at this instant. */
     const struct cut_instant *target;

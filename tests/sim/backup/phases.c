@@ -118,8 +118,8 @@ void backup_check_archive(struct run *r)
     await_moment(r);
     struct archive_audit *audit = audit_bucket(r);
     archive_audit_entries(audit, &r->checks);
-    /* Nothing ages after a clock has stepped back. A late write can outlast the short window of a run. */
-    if (has_failed(r) || r->archive->has_stepped_clock || r->archive->had_late_writes || draw(r, 3) != 0)
+    /* A late write can outlast the short window of a run. */
+    if (has_failed(r) || r->archive->had_late_writes || draw(r, 3) != 0)
         return;
     await_sweep(r, audit);
     audit_bucket(r);
@@ -215,8 +215,8 @@ static void check_time(const struct past *p, const Flotilla__Archive__Header *h)
     if (h->time_ms > sim_wall_ms(r->sim) + DAY_MS)
         history_fail(&r->history, "cut %" PRIu64 " has the time of a clock that is wrong", h->number);
     for (const struct cut_instant *i = a->instants; i < a->instants + a->instant_count; i++)
-        if (i->round == h->id && !a->has_stepped_clock &&
-            (h->time_ms > i->time_ms || h->time_ms < i->time_ms - HOLD_WAIT_MAX_MS))
+        if (i->round == h->id && (h->time_ms > i->time_ms + r->cluster.time_ahead_ms ||
+                                  h->time_ms < i->time_ms - HOLD_WAIT_MAX_MS - r->cluster.time_behind_ms))
             history_fail(&r->history, "the time of cut %" PRIu64 " is %" PRId64 " ms off its instant",
                          h->number, h->time_ms - i->time_ms);
 }

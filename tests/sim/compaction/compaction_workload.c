@@ -30,7 +30,6 @@ struct compaction_workload {
     struct key_scanner *scanner; /* NULL until the workload starts. */
     bool deletes_records;
     bool is_creating, has_topic;
-    bool has_stepped_clock;
     bool is_finishing;
     uint64_t warm_ns; /* The end of the warm-up. */
 };
@@ -135,31 +134,14 @@ bool compaction_workload_set_up(struct compaction_workload *w)
                                   w->replicas.leader_horizon_offset >= WARM_HORIZON_OFFSET);
 }
 
-/* If the majority of the clocks is stepped, the cluster's time follows, and records age by that time. */
-static void measure_clock(struct compaction_workload *w, const struct sim_node *n)
-{
-    int64_t true_ms = env_wall_ms(sim_host_env(w->host));
-    if (env_wall_ms(n->node->env) == true_ms)
-        return;
-    w->has_stepped_clock = true;
-    if (n->node->cluster == NULL || !cluster_clock_trusted(n->node->cluster))
-        return;
-    int64_t error_ms = cluster_time_ms(n->node->cluster) - true_ms;
-    if (error_ms > w->history.ahead_ms)
-        w->history.ahead_ms = error_ms;
-    if (-error_ms > w->history.behind_ms)
-        w->history.behind_ms = -error_ms;
-}
-
 void compaction_workload_step(struct compaction_workload *w)
 {
     if (w == NULL || w->scanner == NULL)
         return;
     compacted_replicas_step(&w->replicas);
     key_tracer_step(&w->tracer);
-    CLUSTER_FOR_EACH_NODE (n, w->cluster)
-        if (cluster_node_is_up(n))
-            measure_clock(w, n);
+    w->history.ahead_ms = w->cluster->time_ahead_ms;
+    w->history.behind_ms = w->cluster->time_behind_ms;
 }
 
 void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis)
@@ -213,10 +195,10 @@ void compaction_workload_restored(struct compaction_workload *w, int64_t produce
         key_writer_restored(w->writers[i]);
 }
 
-static void read_all_replicas(struct compaction_workload *w, bool is_final)
+static void read_all_replicas(struct compaction_workload *w)
 {
-    counters_add(w->cluster->counters, "compaction_logs_completed", is_final);
-    key_scanner_finish(w->scanner, nodes_with_replica(w), highest_end_offset(w), is_final);
+    counters_add(w->cluster->counters, "compaction_logs_completed", 1);
+    key_scanner_finish(w->scanner, nodes_with_replica(w), highest_end_offset(w));
     w->is_finishing = true;
 }
 
@@ -230,12 +212,10 @@ bool compaction_workload_is_settled(struct compaction_workload *w, char *why, si
         snprintf(why, why_size, "writer %u of %s has not finished", i, COMPACTED_TOPIC);
         return false;
     }
-    /* Clocks are never set right again. Nothing ages on a leader with a wrong one, or after a step back. */
-    bool must_complete = !w->has_stepped_clock;
-    if (!compacted_replicas_are_at_rest(&w->replicas, must_complete, why, why_size))
+    if (!compacted_replicas_are_at_rest(&w->replicas, why, why_size))
         return false;
     if (!w->is_finishing)
-        read_all_replicas(w, must_complete);
+        read_all_replicas(w);
     key_scanner_keep_nodes(w->scanner, nodes_with_replica(w));
     int32_t node = key_scanner_unfinished_node(w->scanner);
     if (node != 0)

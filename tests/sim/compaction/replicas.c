@@ -109,8 +109,7 @@ void compacted_replicas_step(struct compacted_replicas *r)
     }
 }
 
-bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_end, char *why,
-                                    size_t why_size)
+bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, char *why, size_t why_size)
 {
     CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         const struct partition *p = compacted_replica_of(r, n);
@@ -119,8 +118,7 @@ bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_
         const struct compaction *state = &p->cleaner.state;
         int64_t end = partition_end_offset(p);
         bool has_reached_end = state->horizon_offset == end || partition_start_offset(p) == end;
-        if (partition_last_stable_offset(p) == end && compacted_log_is_current(p) &&
-            (has_reached_end || !to_end))
+        if (partition_last_stable_offset(p) == end && compacted_log_is_current(p) && has_reached_end)
             continue;
         struct log_cleaning progress = log_cleaning(raft_group_log(p->group));
         snprintf(why, why_size,

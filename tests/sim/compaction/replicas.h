@@ -30,9 +30,8 @@ struct compacted_replicas {
 void compacted_replicas_step(struct compacted_replicas *r);
 /* Returns the node's replica, or NULL if the node or the replica is not running. */
 struct partition *compacted_replica_of(const struct compacted_replicas *r, const struct sim_node *n);
-/* Returns true if no replica has an open transaction or a pass to do, and, with `to_end`, the horizon is at
+/* Returns true if no replica has an open transaction or a pass to do, and the horizon is at
  * the end of the log. Otherwise `why` describes a replica. */
-bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_end, char *why,
-                                    size_t why_size);
+bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, char *why, size_t why_size);
 
 #endif

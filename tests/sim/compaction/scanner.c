@@ -16,7 +16,7 @@ struct key_scanner {
     struct key_response response; /* The current or next one. Its scan is NULL between scans. */
     bool is_slow;
 
-    bool is_finishing, is_final;
+    bool is_finishing;
     unsigned unfinished_nodes;
     int64_t end_offset;
     bool is_pinned; /* True if the current scan has begun after key_scanner_finish. */
@@ -145,7 +145,7 @@ static void begin_scan(struct key_scanner *s)
     struct key_scan *scan = memory_zalloc(sizeof(*scan));
     scan->start_offset = s->history->deleted_offset;
     scan->start_ms = wall_ms(s);
-    scan->is_final = s->is_final;
+    scan->is_final = s->is_finishing;
     s->response = (struct key_response){.scan = scan,
                                         .from_offset = scan->start_offset,
                                         .to_offset = scan->start_offset,
@@ -294,10 +294,9 @@ void key_scanner_keep_nodes(struct key_scanner *s, unsigned nodes)
     s->unfinished_nodes &= nodes;
 }
 
-void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset, bool is_final)
+void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset)
 {
     s->is_finishing = true;
     s->unfinished_nodes = nodes;
     s->end_offset = end_offset;
-    s->is_final = is_final;
 }

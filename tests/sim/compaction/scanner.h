@@ -16,8 +16,8 @@ struct key_scanner;
 struct key_scanner *key_scanner_create(const struct model_options *client_options,
                                        struct key_history *history);
 /* Makes the scanner read each of `nodes`, a mask of 1 << slot, up to `end_offset` and then stop.
- * `is_final` is as in struct key_scan. */
-void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset, bool is_final);
+ * These scans are final. */
+void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset);
 /* Excuses the scanner from reading any node outside of the mask, whose replica has moved away. */
 void key_scanner_keep_nodes(struct key_scanner *s, unsigned nodes);
 /* Returns the id of a node that key_scanner_finish still has to read, or 0. */

@@ -715,6 +715,11 @@ void sim_host_step_wall_clock(struct sim_host *host, int64_t by_ms)
     host->wall_step_ms += by_ms;
 }
 
+int32_t sim_host_drift_ppm(const struct sim_host *host)
+{
+    return host->drift_ppm;
+}
+
 void sim_host_drift(struct sim_host *host, int32_t ppm)
 {
     host->drift_ppm = ppm;

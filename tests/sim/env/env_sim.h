@@ -90,6 +90,7 @@ void sim_host_step_wall_clock(struct sim_host *host, int64_t by_ms);
 /* Makes the monotonic clock of the host's current and future processes run fast by `ppm` parts per million,
  * or slow if `ppm` is negative. */
 void sim_host_drift(struct sim_host *host, int32_t ppm);
+int32_t sim_host_drift_ppm(const struct sim_host *host);
 /* Delivers a signal to the handlers registered with env_on_signal. */
 void sim_host_signal(struct sim_host *host, int signal);
 

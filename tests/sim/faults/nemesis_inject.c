@@ -1,5 +1,6 @@
 /* Injects each kind of fault from FAULT_TABLE. */
 #include "node/base/assert.h"
+#include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/faults/nemesis_internal.h"
 
 /* ---- processes ---- */
@@ -182,21 +183,10 @@ static void begin_swap(struct nemesis *n, struct sim_node *v)
 
 /* ---- clocks ---- */
 
-/* Steps a wall clock. Any clock may step by up to 20 minutes. The clocks of a fixed minority may also jump
- * forward or backward by more than the default retention time, and later return. */
 static void step_clock(struct nemesis *n, struct sim_node *v)
 {
-    static const int64_t jump_ms = INT64_C(30) * 24 * 3600 * 1000;
-    int64_t minutes = (int64_t)nemesis_draw(n, 41) - 20;
-    if (n->cluster->founders < 3 || nemesis_draw(n, 3) == 0) {
-        sim_host_step_wall_clock(v->host, minutes * 60000);
-        return;
-    }
-    v = &n->cluster->nodes[n->nodes_may_leave ? 0 : nemesis_draw(n, (n->cluster->founders - 1) / 2)];
-    int64_t error_ms = v->clock_jump_ms != 0 ? 0 : minutes >= -5 ? jump_ms : -jump_ms;
-    sim_host_step_wall_clock(v->host, error_ms - v->clock_jump_ms);
-    v->clock_jump_ms = error_ms;
-    counters_add(n->counters, "clock_jumps", 1);
+    (void)v;
+    wrong_clocks_inject(n->cluster);
 }
 
 static void drift(struct nemesis *n, struct sim_node *v)

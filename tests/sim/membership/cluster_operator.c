@@ -62,9 +62,7 @@ uint64_t operator_plan_faults(const struct operator_plan *plan)
         FAULT_BIT(FAULT_SYNC_ERROR) | FAULT_BIT(FAULT_READ_ERROR) | FAULT_BIT(FAULT_BIT_FLIP) |
         FAULT_BIT(FAULT_LOST_WRITE) | FAULT_BIT(FAULT_MISDIRECTED) | FAULT_BIT(FAULT_TRUNCATE_LOG) |
         FAULT_BIT(FAULT_WAL_SYNC_ERROR) | FAULT_BIT(FAULT_CORRUPT_WAL) | FAULT_BIT(FAULT_WIPE);
-    /* A single node's clock is the cluster's time, so a step rightly times out every open transaction. */
-    uint64_t faults = plan->founders < 3 ? FAULTS_ALL & ~FAULT_BIT(FAULT_CLOCK) : FAULTS_ALL;
-    return plan->has_small_groups ? faults & ~lose_data : faults;
+    return plan->has_small_groups ? FAULTS_ALL & ~lose_data : FAULTS_ALL;
 }
 
 /* ---- helpers for the actions ---- */

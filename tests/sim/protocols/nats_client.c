@@ -132,13 +132,10 @@ static void read_in_order(struct nats_client *c)
     }
 }
 
-/* A clock that jumps can end the lease of a message that is about to return, which then counts as sent. */
 static bool check_sequence(struct nats_client *c, const char *kind, uint64_t actual, uint64_t expected)
 {
     struct message_history *h = c->connection.socket.history;
-    if (actual > expected && counters_get(h->cluster->counters, "clock_jumps") > 0)
-        disconnect(c);
-    else if (actual != expected)
+    if (actual != expected)
         message_history_fail(h,
                              "a push consumer's %s has the consumer sequence %" PRIu64 " instead of %" PRIu64,
                              kind, actual, expected);

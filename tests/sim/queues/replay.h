@@ -93,7 +93,6 @@ struct log_model {
     uint64_t term;        /* Of the newest leader. */
     uint64_t rest_ns;     /* When a leader last had no uncommitted operation. */
     int64_t latest_ms;    /* The highest time that a leader has read. */
-    int64_t current_ms;   /* The last time that a leader has read. */
     int64_t start_offset; /* The highest of all replicas. */
 };
 
@@ -178,8 +177,7 @@ void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *s
 
 /* ---- progress.c ---- */
 
-/* Returns true if the queue has settled all its messages, except those that a wrong clock has scheduled for
- * the far future, and those that wait for them. Otherwise `why` describes one. */
+/* Returns true if the queue has settled all its messages. Otherwise `why` describes one. */
 bool progress_queue_is_drained(struct queue_verifier *v, const struct definition *d, char *why,
                                size_t why_size);
 

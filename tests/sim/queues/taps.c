@@ -284,8 +284,6 @@ static int64_t op_time_ms(const struct queue_log *log)
     int64_t now_ms = t->log_ops->time_ms(log);
     if (now_ms > t->model->latest_ms)
         t->model->latest_ms = now_ms;
-    if (is_newest_leader(t))
-        t->model->current_ms = now_ms;
     return now_ms;
 }
 

@@ -262,8 +262,7 @@ static bool poll_settled(struct remote_workload *w)
         return false;
     }
     tiered_replicas_check_independent(&w->replicas);
-    return tiered_replicas_are_settled(&w->replicas, !w->run->archive->has_stepped_clock, w->lag,
-                                       sizeof(w->lag));
+    return tiered_replicas_are_settled(&w->replicas, w->lag, sizeof(w->lag));
 }
 
 bool remote_workload_is_settled(struct remote_workload *w, char *why, size_t why_size)
@@ -333,7 +332,7 @@ void remote_convert_compacted(struct run *r)
     struct remote_workload *w = r->remote;
     const struct topic_meta *topic = w != NULL ? find_topic(w, COMPACTED_TOPIC) : NULL;
     char why[256] = "";
-    if (topic == NULL || r->archive->has_stepped_clock)
+    if (topic == NULL)
         return;
     run_note(r, "move the compacted topic to the bucket");
     add_partitions(w);

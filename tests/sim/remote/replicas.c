@@ -274,7 +274,7 @@ void tiered_replicas_step(struct tiered_replicas *t)
 
 /* ---- after the faults ---- */
 
-static const char *find_local_lag(const struct tiered_partition *k, const struct partition *p, bool is_aging)
+static const char *find_local_lag(const struct tiered_partition *k, const struct partition *p)
 {
     const struct topic_config *c = &p->config;
     const struct log *log = log_of(p);
@@ -290,7 +290,7 @@ static const char *find_local_lag(const struct tiered_partition *k, const struct
         log_size_bytes(log) - log_bytes_below(log, log_start_offset(log), false) >
             (uint64_t)c->local_retention_bytes + 2 * SEGMENT_BYTES + BATCH_BYTES)
         return "exceeds local.retention.bytes";
-    return c->local_retention_ms >= 0 && is_aging ? "exceeds local.retention.ms" : NULL;
+    return c->local_retention_ms >= 0 ? "exceeds local.retention.ms" : NULL;
 }
 
 static const char *find_remote_lag(struct tiered_replicas *t, const struct tiered_partition *k,
@@ -308,12 +308,12 @@ static const char *find_remote_lag(struct tiered_replicas *t, const struct tiere
                : NULL;
 }
 
-bool tiered_replicas_are_settled(struct tiered_replicas *t, bool is_aging, char *why, size_t why_size)
+bool tiered_replicas_are_settled(struct tiered_replicas *t, char *why, size_t why_size)
 {
     EACH_PARTITION (k, t) {
         CLUSTER_FOR_EACH_NODE (n, t->cluster) {
             const struct partition *p = tiered_replica_on(k, n);
-            const char *lag = p != NULL ? find_local_lag(k, p, is_aging) : NULL;
+            const char *lag = p != NULL ? find_local_lag(k, p) : NULL;
             if (lag == NULL && p != NULL && raft_group_is_ready_leader(p->group))
                 lag = find_remote_lag(t, k, p);
             if (lag == NULL)

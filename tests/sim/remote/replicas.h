@@ -44,9 +44,9 @@ void tiered_replicas_add(struct tiered_replicas *t, const struct topic_meta *top
 void tiered_replicas_step(struct tiered_replicas *t);
 /* Returns the replica if the node is up and runs it, and NULL otherwise. */
 struct partition *tiered_replica_on(const struct tiered_partition *k, const struct sim_node *n);
-/* Returns true if all replicas obey their limits. Those on age count only if `is_aging`. Otherwise `why`
+/* Returns true if all replicas obey their limits. Otherwise `why`
  * describes a replica that does not. */
-bool tiered_replicas_are_settled(struct tiered_replicas *t, bool is_aging, char *why, size_t why_size);
+bool tiered_replicas_are_settled(struct tiered_replicas *t, char *why, size_t why_size);
 /* Verifies that the cluster's own bucket has all objects, so that it needs no inherited archive. */
 void tiered_replicas_check_independent(struct tiered_replicas *t);
 

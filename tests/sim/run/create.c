@@ -4,6 +4,7 @@
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/new_site.h"
 #include "tests/sim/checkers/pauses.h"
+#include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
@@ -111,6 +112,8 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
                                           .session_lifetime_ms = lifetime_ms,
                                           .replace_delay_ms = replace_delay_ms};
     options.leader_return_delay_ms = r->options->seed % 13 < 4 ? 3000 : 0;
+    if ((r->faults & FAULT_BIT(FAULT_CLOCK)) != 0 && r->options->seed % 7 < 2)
+        options.first_clock_error_ms = wrong_clocks_draw_error_ms(r->sim);
     run_choose_cores(r->options, &options);
     if (options.cores > 1 && r->plan.machines == CLUSTER_MAX_HOSTS)
         r->plan.machines--;

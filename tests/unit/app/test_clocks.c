@@ -1,9 +1,12 @@
-/* Tests simulated nodes with wrong wall clocks. Node 1 holds the only replica of a partition and coordinates
- * a consumer group, so it alone decides when the records and offsets are deleted. */
+/* Tests simulated nodes with wrong wall clocks. In the tests of retention, node 1 holds the only replica of a
+ * partition and coordinates a consumer group, so it alone decides when the records and offsets are deleted.
+ */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
+#include "proto/queue/message.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -184,7 +187,7 @@ static void test_node_deletes_nothing_when_its_clock_is_ahead(void **state)
     set_clock_error(days_ms);
     assert_kept_and_reported();
     for (unsigned i = 1; i < cluster.count; i++)
-        assert_true(cluster_clock_trusted(cluster.nodes[i]->cluster));
+        assert_false(cluster_clock_skewed(cluster.nodes[i]->cluster));
     assert_deleted_on_time_with_correct_clock();
 }
 
@@ -217,6 +220,7 @@ static void test_node_deletes_nothing_when_it_starts_with_clock_ahead(void **sta
     run_until(cluster.env, node_1_is_preferred_leader_everywhere, NULL, WAIT_MS);
     local_nodes_connect(&cluster, 0, &client);
     assert_kept_and_reported();
+    run_until(cluster.env, all_is_deleted, NULL, WAIT_MS);
 }
 
 static void test_nothing_is_deleted_when_all_clocks_jump_ahead(void **state)
@@ -227,6 +231,146 @@ static void test_nothing_is_deleted_when_all_clocks_jump_ahead(void **state)
     for (unsigned i = 1; i < cluster.count; i++)
         sim_host_step_wall_clock(cluster.hosts[i], days_ms);
     assert_kept_and_reported();
+}
+
+/* ---- queues ---- */
+
+enum { QUEUES = 6, SHORT_MS = 4000, HOUR_MS = 3600 * 1000 };
+
+#define CALL(...) assert_int_equal(client_run(&client, NULL, __VA_ARGS__), 0)
+
+static void send_to_all(const char *fields)
+{
+    for (unsigned q = 0; q < QUEUES; q++)
+        CALL("publishToQueue", "{'queue': 'q%u', 'value': 'v', %s}", q, fields);
+}
+
+static json_int_t count_each(const char *state)
+{
+    json_int_t first = 0;
+    for (unsigned q = 0; q < QUEUES; q++) {
+        json_t *result;
+        assert_int_equal(client_run(&client, &result, "getQueue", "{'queue': 'q%u'}", q), 0);
+        json_int_t count = json_integer_value(json_object_get(result, state));
+        json_decref(result);
+        first = q == 0 ? count : first;
+        assert_int_equal(count, first);
+    }
+    return first;
+}
+
+/* Each queue keeps a message that is due in an hour. */
+static void open_queues(void **state, unsigned nodes)
+{
+    *state = &cluster;
+    error_ms = 0;
+    local_nodes_open_simulated(&cluster, 1, nodes, NULL);
+    local_nodes_connect(&cluster, 0, &client);
+    for (unsigned q = 0; q < QUEUES; q++)
+        CALL("putQueue",
+             "{'queue': 'q%u', 'settings': {'ttl': '4s', 'dedup-window': '4s', 'dead-letter': 'drop'}}", q);
+    send_to_all("'delay_ms': 3600000");
+}
+
+static void send_delayed_twice(void)
+{
+    for (unsigned i = 0; i < 2; i++)
+        send_to_all("'delay_ms': 4000, 'headers': {'" HEADER_MESSAGE_ID "': 'id'}");
+}
+
+/* Expects one message in each queue to be due after SHORT_MS, and to expire after as long again. */
+static void assert_due_and_expired_on_time(void)
+{
+    run_for_ms(SHORT_MS * 3 / 4);
+    assert_int_equal(count_each("ready"), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        run_for_ms(SHORT_MS / 2);
+        assert_int_equal(count_each("ready"), i < 2);
+    }
+    assert_int_equal(count_each("delayed"), 1);
+}
+
+static void stop_all(void)
+{
+    client_close(&client);
+    for (unsigned i = 0; i < cluster.count; i++)
+        local_nodes_stop_node(&cluster, i, false);
+}
+
+static void start_first(unsigned nodes)
+{
+    for (unsigned i = 0; i < nodes; i++)
+        local_nodes_start_node(&cluster, i);
+    run_for_ms(2 * SEVERAL_CHECKS_MS);
+    local_nodes_connect(&cluster, 0, &client);
+}
+
+static void test_queues_keep_time_when_one_clock_steps(void **state)
+{
+    static const int64_t errors_ms[] = {3000, -3000, 10000, -2 * HOUR_MS, 2 * HOUR_MS};
+    open_queues(state, 3);
+    for (size_t i = 0; i < sizeof errors_ms / sizeof *errors_ms; i++) {
+        send_delayed_twice();
+        set_clock_error(errors_ms[i]);
+        assert_due_and_expired_on_time();
+    }
+}
+
+static void test_queues_keep_time_when_all_restart_in_doubt(void **state)
+{
+    static const int64_t errors_ms[] = {2 * HOUR_MS, -2 * HOUR_MS, -20000};
+    open_queues(state, 3);
+    for (size_t i = 0; i < sizeof errors_ms / sizeof *errors_ms; i++) {
+        stop_all();
+        run_for_ms(WAIT_MS);
+        set_clock_error(errors_ms[i]);
+        start_first(2);
+        send_delayed_twice();
+        local_nodes_start_node(&cluster, 2);
+        set_clock_error(0);
+        assert_due_and_expired_on_time();
+    }
+}
+
+static void test_new_cores_ignore_the_wrong_clock_of_their_host(void **state)
+{
+    open_queues(state, 3);
+    for (unsigned cores = 2; cores <= 3; cores++) {
+        client_close(&client);
+        local_nodes_stop_node(&cluster, 0, false);
+        set_clock_error(cores == 2 ? 2 * HOUR_MS : -2 * HOUR_MS);
+        cluster.configs[0].cores = cores;
+        local_nodes_start_node(&cluster, 0);
+        local_nodes_await_cores(&cluster);
+        local_nodes_stop_node(&cluster, 2, true);
+        run_for_ms(3 * SEVERAL_CHECKS_MS);
+        local_nodes_connect_core(&cluster, 0, cores - 1, &client);
+        send_delayed_twice();
+        local_nodes_start_node(&cluster, 2);
+        assert_due_and_expired_on_time();
+    }
+}
+
+static void test_queues_keep_time_when_the_only_clock_is_corrected(void **state)
+{
+    open_queues(state, 1);
+    for (int64_t step_ms = 2 * HOUR_MS; step_ms >= -2 * HOUR_MS; step_ms -= 4 * HOUR_MS) {
+        char fields[80];
+        send_delayed_twice();
+        set_clock_error(step_ms);
+        assert_due_and_expired_on_time();
+        stop_all();
+        start_first(1);
+        snprintf(fields, sizeof fields, "'headers': {'" HEADER_DUE "': '%" PRId64 "'}",
+                 true_time_ms() + step_ms + SHORT_MS);
+        send_to_all(fields);
+        assert_due_and_expired_on_time();
+    }
+    assert_true(cluster_clock_skewed(cluster.nodes[0]->cluster));
+    stop_all();
+    cluster.configs[0].reset_cluster_time = true;
+    start_first(1);
+    assert_false(cluster_clock_skewed(cluster.nodes[0]->cluster));
 }
 
 int main(void)
@@ -246,6 +390,10 @@ int main(void)
                                         set_up_three, tear_down),
         cmocka_unit_test_setup_teardown(test_nothing_is_deleted_when_all_clocks_jump_ahead, set_up_three,
                                         tear_down),
+        cmocka_unit_test_teardown(test_queues_keep_time_when_one_clock_steps, tear_down),
+        cmocka_unit_test_teardown(test_queues_keep_time_when_all_restart_in_doubt, tear_down),
+        cmocka_unit_test_teardown(test_new_cores_ignore_the_wrong_clock_of_their_host, tear_down),
+        cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -407,22 +407,24 @@ static void test_controller_that_loses_archive_has_no_moment(void **state)
     sim_bucket_destroy(unmounted);
 }
 
-static void step_clocks(int64_t by_ms)
+static void reset_time(int64_t by_ms)
 {
-    for (unsigned i = 0; i < NODES; i++)
+    for (unsigned i = 0; i < NODES; i++) {
         sim_host_step_wall_clock(cluster->hosts[i], by_ms);
-    run_ms(SETTLE_MS);
+        cluster->configs[i].reset_cluster_time = true;
+    }
+    restart_nodes();
 }
 
 static void test_cut_from_future_hides_no_outage(void **state)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
     (void)state;
-    step_clocks(DAY_MS);
+    reset_time(DAY_MS);
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
-    step_clocks(-DAY_MS);
+    reset_time(-DAY_MS);
     run_ms(SETTLE_MS);
     assert_true(backup_is_behind(service(0)->backup));
     sim_bucket_set_faults(store, (struct sim_bucket_faults){0});

@@ -55,7 +55,7 @@ struct fake_entry {
 struct rpc {
     struct list observers;
     rpc_request_handler handlers[RPC_REQUEST_TYPE_END];
-    void *handler_data;
+    void *handler_data[RPC_REQUEST_TYPE_END];
     uint64_t restarts; /* A test increases it to give the node a new rpc_session. */
 };
 

@@ -165,7 +165,7 @@ static void on_forward_arrived(struct env_task *task)
         struct rpc_call *call = memory_alloc(sizeof *call);
         *call = (struct rpc_call){f->world, f->ticket, f->from};
         to->rpc.handlers[f->type](
-            to->rpc.handler_data, call,
+            to->rpc.handler_data[f->type], call,
             &(struct rpc_received){.header = request.data, .header_size = request.size});
     }
     bytes_close(&request);
@@ -189,7 +189,7 @@ void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_re
                              void *data)
 {
     rpc->handlers[type] = handler;
-    rpc->handler_data = data;
+    rpc->handler_data[type] = data;
 }
 
 static void append_header(struct bytes *out, const struct rpc_body *body)

@@ -76,7 +76,7 @@ int64_t cluster_restored_producer_id(const struct cluster *c)
     return 0;
 }
 
-int64_t cluster_time_doubt_ms(const struct cluster *c)
+int64_t cluster_time_lead_ms(const struct cluster *c)
 {
     (void)c;
     return 0;
@@ -86,6 +86,11 @@ bool cluster_clock_trusted(const struct cluster *c)
 {
     (void)c;
     return true;
+}
+
+bool cluster_time_is_agreed(const struct cluster *c)
+{
+    return cluster_clock_trusted(c);
 }
 
 const struct metadata *cluster_metadata(const struct cluster *c)

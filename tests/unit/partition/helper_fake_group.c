@@ -442,7 +442,7 @@ int64_t cluster_restored_producer_id(const struct cluster *c)
     return 0;
 }
 
-int64_t cluster_time_doubt_ms(const struct cluster *c)
+int64_t cluster_time_lead_ms(const struct cluster *c)
 {
     (void)c;
     return 0;
@@ -451,6 +451,11 @@ int64_t cluster_time_doubt_ms(const struct cluster *c)
 bool cluster_clock_trusted(const struct cluster *c)
 {
     return !((const struct fixture *)c)->cluster.clock_untrusted;
+}
+
+bool cluster_time_is_agreed(const struct cluster *c)
+{
+    return cluster_clock_trusted(c);
 }
 
 bool cluster_metadata_current(const struct cluster *c)

@@ -80,19 +80,13 @@ static int64_t op_time_ms(const struct queue_log *log)
     return array_log_of(log)->time_ms;
 }
 
-static int64_t op_time_doubt_ms(const struct queue_log *log)
-{
-    return array_log_of(log)->time_doubt_ms;
-}
-
 void array_log_init(struct array_log *a, uint64_t seed)
 {
     static const struct queue_log_ops ops = {.read = op_read,
                                              .cancel_read = op_cancel_read,
                                              .start_offset = op_start_offset,
                                              .stable_offset = op_stable_offset,
-                                             .time_ms = op_time_ms,
-                                             .time_doubt_ms = op_time_doubt_ms};
+                                             .time_ms = op_time_ms};
     *a = (struct array_log){.sim = sim_create(seed), .time_ms = 1000000};
     a->host = sim_host_create(a->sim, "node");
     a->log = (struct queue_log){

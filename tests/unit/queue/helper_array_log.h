@@ -24,7 +24,6 @@ struct array_log {
     int64_t high_watermark;
     int64_t end_offset;
     int64_t time_ms;
-    int64_t time_doubt_ms;
     unsigned failing_reads; /* This many of the next reads fail with ERR_IO. */
     unsigned reads;
     size_t read_bytes;

@@ -258,21 +258,6 @@ static void test_successor_with_an_earlier_clock_waits_one_lease(void **state)
     rig_stop(r);
 }
 
-static void test_backoff_ends_although_the_leaders_clock_steps_back(void **state)
-{
-    (void)state;
-    struct rig *r = rig_start("backoff-min=50ms;jitter=0");
-    rig_publish(r, 1, PLAIN);
-    rig_consume(r, 1, 2);
-    assert_received(r, 1, "0");
-    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
-    rig_run(r, 5);
-    r->clock_shift_ms = -3600000;
-    rig_run(r, 100);
-    assert_received(r, 1, "0#2");
-    rig_stop(r);
-}
-
 static void test_detach_and_node_death_return_messages_without_backoff(void **state)
 {
     (void)state;
@@ -676,7 +661,6 @@ int main(void)
         cmocka_unit_test(test_repeated_settlement_is_harmless_and_a_late_one_is_lost),
         cmocka_unit_test(test_lease_deadline_fails_the_message_and_a_late_done_counts),
         cmocka_unit_test(test_successor_with_an_earlier_clock_waits_one_lease),
-        cmocka_unit_test(test_backoff_ends_although_the_leaders_clock_steps_back),
         cmocka_unit_test(test_detach_and_node_death_return_messages_without_backoff),
         cmocka_unit_test(test_successor_returns_the_leases_of_an_ended_process_without_grace),
         cmocka_unit_test(test_attach_after_election_resends_only_missing_leases),

@@ -70,11 +70,12 @@ static void test_nothing_expires_while_the_clock_is_untrusted(void **state)
 {
     (void)state;
     struct rig *r = rig_start("ttl=10ms");
-    r->clock_is_untrusted = true;
     rig_publish(r, 1, PLAIN);
+    rig_run(r, 5);
+    r->clock_is_untrusted = true;
+    rig_elect(r, 1);
     rig_run(r, 3000);
-    assert_int_equal(rig_describe(r)->ready, 1);
-    assert_in_range(rig_describe(r)->oldest_age_ms, 3000, 3001);
+    assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 0);
     r->clock_is_untrusted = false;
     rig_run(r, 1100);
     assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 1);

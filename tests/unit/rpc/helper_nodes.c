@@ -21,12 +21,6 @@ static void on_dead(void *data, uint32_t node_id)
     ((struct test_node *)data)->deaths[node_id]++;
 }
 
-static void on_clock(void *data, uint32_t node_id, int64_t wall_ms)
-{
-    struct test_node *n = data;
-    n->clock_offset_ms[node_id] = wall_ms - env_wall_ms(n->rpc->options.env);
-}
-
 void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *cluster_id)
 {
     const struct rpc_options options = {.env = sim_host_env(n->host),
@@ -40,11 +34,8 @@ void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *c
                             .security = n->security,
                             .keyring = n->keyring,
                             .rpc = rpc_create(&options)};
-    n->observer = (struct rpc_observer){.data = n,
-                                        .peer_restarted = on_restarted,
-                                        .peer_changed = on_changed,
-                                        .peer_dead = on_dead,
-                                        .clock_sample = on_clock};
+    n->observer = (struct rpc_observer){
+        .data = n, .peer_restarted = on_restarted, .peer_changed = on_changed, .peer_dead = on_dead};
     rpc_add_observer(n->rpc, &n->observer);
     assert_int_equal(rpc_listen(n->rpc, sim_host_name(n->host), PORT), 0);
     for (uint32_t peer = 1; peer <= NODES; peer++)

@@ -21,7 +21,6 @@ struct test_node {
     struct rpc_observer observer;
     /* Counts of the observer's events, indexed by peer id. */
     unsigned ups[NODES + 1], downs[NODES + 1], restarts[NODES + 1], deaths[NODES + 1];
-    int64_t clock_offset_ms[NODES + 1];
 };
 
 struct nodes {

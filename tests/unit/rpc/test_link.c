@@ -178,14 +178,11 @@ static struct rpc_node_status full_disk(void *data)
     return (struct rpc_node_status){.disk_is_full = true};
 }
 
-static void test_ping_carries_clock_and_status(void **state)
+static void test_ping_carries_status(void **state)
 {
     struct nodes *s = *state;
-    int64_t offset_ms = s->node[1].clock_offset_ms[2];
-    sim_host_step_wall_clock(s->node[2].host, 60000);
     rpc_set_status_source(s->node[2].rpc, full_disk, NULL);
     run_ms(s, 600);
-    assert_in_range(s->node[1].clock_offset_ms[2] - offset_ms, 59990, 60010);
     assert_true(rpc_peer_status(s->node[1].rpc, 2).disk_is_full);
     assert_false(rpc_peer_status(s->node[1].rpc, 3).disk_is_full);
 }
@@ -227,7 +224,7 @@ int main(void)
         TEST(test_handshake_from_other_cluster_is_rejected),
         TEST(test_process_at_configured_address_wins_if_node_id_is_duplicated),
         TEST(test_connections_without_handshake_are_limited_and_time_out),
-        TEST(test_ping_carries_clock_and_status),
+        TEST(test_ping_carries_status),
         TEST(test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -356,7 +356,7 @@ static void test_rejected_hello_reveals_nothing_in_open_cluster(void **state)
         assert_true(a->received_size > FRAME_HEAD_SIZE);
         Flotilla__PeerHelloResponse *r = flotilla__peer_hello_response__unpack(
             NULL, a->received_size - FRAME_HEAD_SIZE, a->received + FRAME_HEAD_SIZE);
-        assert_true(r->error != 0 && r->session == 0 && r->node_id == 0 && r->wall_ms == 0);
+        assert_true(r->error != 0 && r->session == 0 && r->node_id == 0);
         assert_null(strstr(r->message, "test"));
         flotilla__peer_hello_response__free_unpacked(r, NULL);
     }

@@ -216,7 +216,7 @@ static json_t *describe_hold(const struct queue_hold *hold)
 
 static int64_t moving_age_ms(const struct api_call *call, const struct queue_hold *hold)
 {
-    int64_t now_ms = env_wall_ms(call->service->env);
+    int64_t now_ms = service_time_ms(call->service);
     return hold->time_ms >= 0 && hold->time_ms < now_ms ? now_ms - hold->time_ms : 0;
 }
 

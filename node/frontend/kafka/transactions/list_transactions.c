@@ -116,7 +116,7 @@ void kafka_list_transactions(struct request *r)
 {
     const struct kafka_list_transactions_request *m = r->message;
     struct listing *l = request_state(r, sizeof(*l));
-    *l = (struct listing){.request = r, .filters = m, .now_ms = env_wall_ms(r->server->env)};
+    *l = (struct listing){.request = r, .filters = m, .now_ms = service_time_ms(r->server->service)};
     if (m->producer_id_filters.count > 1)
         qsort(m->producer_id_filters.items, (size_t)m->producer_id_filters.count, sizeof(int64_t), by_value);
     select_states(l);

@@ -53,7 +53,7 @@ static void submit_change(struct js_request *r, struct change *change, const str
         js_request_reject(r, &error);
         return;
     }
-    stream_config_complete(config, topic, env_wall_ms(r->session.service->env));
+    stream_config_complete(config, topic, service_time_ms(r->session.service));
     change->spec =
         (struct topic_spec){.name = r->stream, .config = config->settings, .config_count = config->count};
     if (topic != NULL) {

@@ -5,8 +5,8 @@
 
 #include "node/queue/leader/served_queue.h"
 
-/* Limits each remaining wait to its original duration, because the clock that began it may have been ahead.
- * Call it at the start of a term, and after the clock has stepped back. */
+/* Limits each remaining wait to its original duration, because a restore or a reset may have set the time
+ * back. Call it at the start of a term. */
 void leases_limit_waits(struct served_queue *q);
 /* Ends the leases and the back-offs whose time has come. */
 void leases_expire(struct served_queue *q);

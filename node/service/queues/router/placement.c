@@ -10,6 +10,7 @@
 #include "node/service/sns/topics.h"
 #include "proto/queue/binding_filter.h"
 #include "proto/queue/death.h"
+#include "proto/queue/expiry.h"
 #include "proto/queue/import.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -69,6 +70,22 @@ static void set_record(struct attempt *a, struct record record)
         batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
 }
 
+/* Converts the first header of this name from the client's time to the cluster time. `text` holds the value.
+ */
+static void convert_time(struct placer *p, const char *name, int64_t lead_ms, char *text, size_t text_size)
+{
+    struct record_header *headers = (struct record_header *)p->headers.data;
+    size_t count = p->headers.size / sizeof *headers, i = 0;
+    int64_t time_ms;
+    while (i < count && !is_named(&headers[i], name))
+        i++;
+    if (i == count || !message_header_number(&headers[i], &time_ms) || time_ms == 0 ||
+        __builtin_add_overflow(time_ms, lead_ms, &time_ms))
+        return;
+    headers[i].value = (const unsigned char *)text;
+    headers[i].value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
+}
+
 static void build_record(struct attempt *a)
 {
     struct placer *p = a->placer;
@@ -86,6 +103,11 @@ static void build_record(struct attempt *a)
     for (size_t i = 0; i < record.header_count; i++)
         if (&record.headers[i] != key && !is_replaced(&record.headers[i], a))
             bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
+    int64_t lead_ms = cluster_time_lead_ms(p->router->service->cluster);
+    if (lead_ms != 0 && a->claimed == NULL) {
+        convert_time(p, HEADER_DUE, lead_ms, p->due, sizeof p->due);
+        convert_time(p, HEADER_EXPIRES, lead_ms, p->expires, sizeof p->expires);
+    }
     if (pub->exchange[0] != '\0')
         add_header(p, HEADER_EXCHANGE, pub->exchange);
     if (!a->is_imported && !routing_key_is_implied(a))
@@ -300,12 +322,7 @@ static void build_result(struct attempt *a, const struct result_address *address
     record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
     record.key = (const unsigned char *)a->publication->routing_key;
     record.key_size = strlen(a->publication->routing_key);
-    /* A time that no majority confirms may be far ahead. The queue's leader counts the TTL from its own time,
-     * and would drop the reply early. */
-    int64_t ttl_ms = address->expires_ms;
-    if (result_address_has_deadline(address))
-        ttl_ms = cluster_clock_trusted(p->router->service->cluster) ? ttl_ms - record.timestamp_ms
-                                                                    : RESULT_TTL_MAX_MS;
+    int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
     add_header(p, HEADER_TTL, p->ttl);
     set_record(a, record);

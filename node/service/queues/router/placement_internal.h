@@ -15,7 +15,7 @@ struct placer {
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets;   /* An array of struct append_target. */
     struct bytes contracts; /* An array of struct contract_owner. */
-    char due[24], ttl[24];
+    char due[24], expires[24], ttl[24];
     struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
     struct bytes delayed_headers;
     char error[1024];

@@ -253,9 +253,9 @@ static void test_wrong_clock_is_not_confirmed_by_siblings(void **state)
     restart(&w->at[3], 2);
     RUN_UNTIL(w, is_settled(w));
     run_ms(w, 2000);
-    assert_false(cluster_clock_trusted(cluster_of(w, 3, 1)));
+    assert_true(cluster_clock_skewed(cluster_of(w, 3, 1)));
     assert_true(cluster_time_is_agreed(cluster_of(w, 3, 1)));
-    assert_true(cluster_clock_trusted(cluster_of(w, 1, 1)));
+    assert_false(cluster_clock_skewed(cluster_of(w, 1, 1)));
 }
 
 static void test_slow_disk_is_found_although_most_nodes_share_it(void **state)

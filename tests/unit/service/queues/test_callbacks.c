@@ -96,13 +96,6 @@ static void on_found(struct result_req *req, const struct record *reply)
     replies_found++;
 }
 
-/* Returns how far the node's time is from `time_ms` if no majority confirms it, and otherwise 0. */
-static int64_t unconfirmed_distance_ms(unsigned node, int64_t time_ms)
-{
-    const struct cluster *c = cluster->nodes[node]->cluster;
-    return cluster_clock_trusted(c) ? 0 : cluster_time_ms(c) - time_ms;
-}
-
 static struct visitor visitor;
 static struct submit_req request;
 
@@ -169,46 +162,20 @@ static void await_callback(void)
     AWAIT(callbacks > 0);
 }
 
-static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **state)
+static void test_reply_through_node_with_wrong_clock_does_not_expire(void **state)
 {
     open_cluster(state);
     submit(RESULT_TTL_DEFAULT_MS);
 
-    /* The reply's queues keep leaders with the correct time, because a restarted node does not lead
-     * immediately. */
     sim_host_step_wall_clock(cluster->hosts[0], days_ms);
     sim_host_step_wall_clock(cluster->hosts[1], -days_ms);
     restart_first_node();
-    AWAIT(unconfirmed_distance_ms(0, request.address.expires_ms) > 0);
+    AWAIT(cluster_clock_skewed(cluster->nodes[0]->cluster));
     reply_and_poll();
 
     sim_host_step_wall_clock(cluster->hosts[0], -days_ms);
     sim_host_step_wall_clock(cluster->hosts[1], days_ms);
     await_callback();
-}
-
-static void test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time(void **state)
-{
-    enum { TTL_MS = 3 * SEVERAL_CHECKS_MS };
-    open_cluster(state);
-    int64_t true_time_ms = cluster_time_ms(cluster->nodes[0]->cluster);
-    for (unsigned i = 0; i < NODES; i++)
-        sim_host_step_wall_clock(cluster->hosts[i], -days_ms * (i + 1));
-    restart_first_node();
-    submit(TTL_MS);
-    assert_true(unconfirmed_distance_ms(0, true_time_ms) < -RESULT_TTL_MAX_MS);
-
-    for (unsigned i = 0; i < NODES; i++)
-        sim_host_step_wall_clock(cluster->hosts[i], days_ms * (i + 1));
-    AWAIT(cluster_clock_trusted(cluster->nodes[2]->cluster));
-    visitor_init(&visitor, cluster, 2, NULL);
-    sim_run_for(cluster->sim, TTL_MS * NS_PER_MS);
-    reply_and_poll();
-    await_callback();
-
-    sim_run_for(cluster->sim, TTL_MS * NS_PER_MS);
-    poll_result();
-    assert_int_equal(replies_found, 1);
 }
 
 /* Behind a port mapping, the metadata has only the outer port. */
@@ -284,8 +251,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_reply_through_node_with_untrusted_clock_does_not_expire),
-        TEST(test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time),
+        TEST(test_reply_through_node_with_wrong_clock_does_not_expire),
         cmocka_unit_test(test_silent_receivers_of_one_user_do_not_delay_the_callback_of_another),
         TEST(test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -52,7 +52,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, struct qu
     js_pulls_end_abandoned(r->js->pulls, q->id);
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
     json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
-    json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));
+    json_object_set_new(info, "ts", js_time(service_time_ms(s)));
     if (q->settings.paused != QUEUE_RUNNING)
         json_object_set_new(info, "paused", json_true());
     return info;

@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Checks that a node reads its own wall clock, which may be wrong, only where that cannot affect a message or a
+# deadline. All other code uses the cluster time (docs/decisions/0166-cluster-time.md).
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+allowed=(
+    'env/.*' 'cluster/clock/clock'                    # These provide the clock and the cluster time.
+    'app/(join|node|repair_command)' 'security/audit' # Log lines must match the host's other logs.
+    # Credentials are issued outside the cluster, and some are needed to reach it.
+    'rpc/security' 'security/(keyring|oauth)' 'service/access/login' 'bucket/(credentials|s3_store|file_store)'
+    'storage/log/log_append'        # Rolling a segment deletes nothing.
+    'cluster/metadata/metadata_log' # No rule reads the timestamps of its batches.
+)
+reads='\b(env_wall_ms|CLOCK_REALTIME\w*|(uv_)?gettimeofday|timespec_get)\b|\btime\((NULL|0|&)'
+found=$(grep -RnE "$reads" --include='*.[ch]' node | grep -vE '^[^:]*:[0-9]+: */?\* ' |
+    grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.[ch]:" || true)
+[ -z "$found" ] || { printf 'use cluster_time_ms or service_time_ms instead of the wall clock:\n%s\n' "$found" >&2; exit 1; }

@@ -1,0 +1,265 @@
+/* Runs the timekeepers of several hosts against each other, without a network. */
+#include "node/cluster/clock/timekeeper.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { HOSTS_MAX = 5, TICK_MS = 500, MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
+
+static const int64_t errors_ms[] = {400, -400, 4000, -4000, 20000, -20000, 2 * HOUR_MS, -2 * HOUR_MS};
+#define FOR_EACH_ERROR(e)                                                                                    \
+    for (const int64_t *e = errors_ms; e < errors_ms + sizeof errors_ms / sizeof *e; e++)
+
+static struct host {
+    bool is_up;
+    int64_t uptime_ms, error_ms, drift_ms; /* The drift is per tick. */
+    struct timekeeper keeper;
+    struct saved_time saved;
+} hosts[HOSTS_MAX];
+static unsigned count, steps;
+static int64_t true_ms, round_trip_ms;
+
+#define FOR_EACH_HOST(h) for (struct host *h = hosts; h < hosts + count; h++)
+
+static struct clock_reading reading_of(const struct host *h)
+{
+    return (struct clock_reading){h->uptime_ms, true_ms + h->error_ms};
+}
+
+static struct clock_report report_of(const struct host *h)
+{
+    return timekeeper_report(&h->keeper, reading_of(h));
+}
+
+static void update(struct host *h)
+{
+    struct clock_ballot ballot = {.voters = count};
+    FOR_EACH_HOST (peer)
+        if (peer->is_up)
+            ballot.samples[ballot.count++] = (struct clock_sample){
+                report_of(peer), h->uptime_ms - (peer != h ? round_trip_ms : 0), h->uptime_ms};
+    steps += timekeeper_update(&h->keeper, &ballot, reading_of(h)) != 0;
+    if (h->keeper.is_set)
+        h->saved = timekeeper_save(&h->keeper, reading_of(h));
+}
+
+static void run(int64_t ms)
+{
+    for (; ms > 0; ms -= TICK_MS) {
+        true_ms += TICK_MS;
+        FOR_EACH_HOST (h)
+            h->uptime_ms += TICK_MS + h->drift_ms;
+        FOR_EACH_HOST (h)
+            if (h->is_up)
+                update(h);
+    }
+}
+
+static void start(struct host *h)
+{
+    h->is_up = true;
+    timekeeper_init(&h->keeper, h->saved, reading_of(h));
+}
+
+static void create(unsigned size)
+{
+    count = size;
+    steps = 0;
+    round_trip_ms = 0;
+    true_ms = INT64_C(1767225600000);
+    FOR_EACH_HOST (h)
+        *h = (struct host){.uptime_ms = HOUR_MS * (h - hosts + 1)};
+}
+
+static void start_first(unsigned size)
+{
+    for (unsigned i = 0; i < size; i++)
+        start(&hosts[i]);
+    run(2 * CLOCK_PATIENCE_MS);
+}
+
+static void found(unsigned size)
+{
+    create(size);
+    start_first(size);
+}
+
+static void stop_all(int64_t for_ms, bool reboots)
+{
+    FOR_EACH_HOST (h)
+        h->is_up = false;
+    run(for_ms);
+    FOR_EACH_HOST (h)
+        h->uptime_ms = reboots ? 0 : h->uptime_ms;
+}
+
+static bool times_are_off_by(int64_t ms, int64_t within_ms)
+{
+    FOR_EACH_HOST (h)
+        if (h->is_up && (!h->keeper.is_set || llabs(report_of(h).time_ms - true_ms - ms) > within_ms))
+            return false;
+    return steps == 0;
+}
+
+static void test_wrong_minority_has_no_effect_whichever_hosts_are_down(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        for (unsigned up = 1; up < 1u << 5; up++) {
+            found(5);
+            hosts[0].error_ms = hosts[1].error_ms = *e;
+            FOR_EACH_HOST (h)
+                h->is_up = (up >> (h - hosts) & 1) != 0;
+            run(MINUTE_MS);
+            assert_true(times_are_off_by(0, 0));
+        }
+    }
+}
+
+static void test_one_of_two_clocks_cannot_move_the_time(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        found(2);
+        hosts[0].error_ms = *e;
+        run(MINUTE_MS);
+        assert_true(times_are_off_by(0, 0));
+    }
+}
+
+static void test_new_cluster_waits_for_a_majority_that_agrees(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        create(3);
+        hosts[0].error_ms = *e;
+        start_first(2);
+        assert_false(hosts[0].keeper.is_set || hosts[1].keeper.is_set);
+        start(&hosts[2]);
+        run(TICK_MS);
+        assert_true(times_are_off_by(0, 0));
+    }
+}
+
+static void test_wiped_host_takes_the_time_of_a_single_peer(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        found(3);
+        hosts[2].is_up = false;
+        hosts[0] = (struct host){.error_ms = *e};
+        start_first(1);
+        assert_true(times_are_off_by(0, 0));
+    }
+}
+
+static void test_outage_is_measured_by_a_running_machine_or_a_known_error(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        for (int reboots = 0; reboots < 2; reboots++) {
+            found(3);
+            hosts[0].error_ms = reboots ? *e : 0;
+            run(TICK_MS);
+            stop_all(MINUTE_MS, reboots);
+            hosts[0].error_ms = *e;
+            start_first(2);
+            assert_true(times_are_off_by(0, 0));
+        }
+    }
+}
+
+static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        int64_t lag_ms = *e < 0 && *e > -MINUTE_MS ? -*e : 0;
+        found(3);
+        stop_all(MINUTE_MS, true);
+        hosts[0].error_ms = *e;
+        start_first(2);
+        assert_true(times_are_off_by(-lag_ms, 0));
+        start(&hosts[2]);
+        run(10000);
+        assert_true(times_are_off_by(-lag_ms, 10000 / CLOCK_CLUSTER_SLEW + TICK_MS / 10));
+        run(lag_ms * CLOCK_CLUSTER_SLEW);
+        assert_true(times_are_off_by(0, 0));
+    }
+}
+
+static void test_step_of_all_clocks_is_slewed_across_restarts(void **state)
+{
+    (void)state;
+    for (unsigned size = 1; size <= 3; size++) {
+        for (int64_t step_ms = -MINUTE_MS; step_ms <= MINUTE_MS; step_ms += 2 * MINUTE_MS) {
+            found(size);
+            FOR_EACH_HOST (h)
+                h->error_ms = step_ms;
+            run(MINUTE_MS);
+            assert_true(times_are_off_by(step_ms / CLOCK_CLUSTER_SLEW, 20));
+            assert_true(llabs(timekeeper_lead_ms(&hosts[0].keeper) + step_ms) < 1000);
+            stop_all(0, true);
+            start_first(size);
+            assert_true(times_are_off_by(step_ms / CLOCK_CLUSTER_SLEW, 100));
+            run(MINUTE_MS * CLOCK_CLUSTER_SLEW);
+            assert_true(times_are_off_by(step_ms, 0));
+            assert_int_equal(timekeeper_lead_ms(&hosts[0].keeper), 0);
+        }
+    }
+}
+
+static void test_drift_is_cancelled_and_slow_samples_move_nothing(void **state)
+{
+    (void)state;
+    found(3);
+    round_trip_ms = 3000;
+    run(MINUTE_MS);
+    assert_true(times_are_off_by(0, 0));
+    round_trip_ms = 0;
+    hosts[0].error_ms = HOUR_MS;
+    hosts[0].drift_ms = -TICK_MS / 10;
+    hosts[1].drift_ms = TICK_MS / 10;
+    run(HOUR_MS);
+    assert_true(times_are_off_by(0, TICK_MS / 5));
+}
+
+static void test_paused_machine_rejoins_the_others(void **state)
+{
+    (void)state;
+    found(3);
+    hosts[0].is_up = false;
+    run(HOUR_MS);
+    hosts[0].is_up = true;
+    hosts[0].uptime_ms -= HOUR_MS;
+    hosts[0].error_ms = -HOUR_MS;
+    run(TICK_MS);
+    assert_int_equal(steps--, 1);
+    assert_true(times_are_off_by(0, 0));
+}
+
+static void test_report_with_absurd_time_is_invalid(void **state)
+{
+    (void)state;
+    assert_true(clock_report_is_valid(&(struct clock_report){.clock_ms = HOUR_MS}));
+    assert_false(clock_report_is_valid(&(struct clock_report){.clock_ms = INT64_MAX}));
+    assert_false(clock_report_is_valid(&(struct clock_report){.time_ms = INT64_MIN}));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_wrong_minority_has_no_effect_whichever_hosts_are_down),
+        cmocka_unit_test(test_one_of_two_clocks_cannot_move_the_time),
+        cmocka_unit_test(test_new_cluster_waits_for_a_majority_that_agrees),
+        cmocka_unit_test(test_wiped_host_takes_the_time_of_a_single_peer),
+        cmocka_unit_test(test_outage_is_measured_by_a_running_machine_or_a_known_error),
+        cmocka_unit_test(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step),
+        cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
+        cmocka_unit_test(test_drift_is_cancelled_and_slow_samples_move_nothing),
+        cmocka_unit_test(test_paused_machine_rejoins_the_others),
+        cmocka_unit_test(test_report_with_absurd_time_is_invalid),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
