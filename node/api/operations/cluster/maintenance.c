@@ -155,7 +155,8 @@ static void forward_to_node(struct api_call *call)
         api_fail(call, ERR_TIMED_OUT, "the node is down or unreachable");
     } else {
         snprintf(text, sizeof(text), "there is no node %u", node_of(call));
-        api_fail(call, view_missing_error(call->service, ERR_NOT_FOUND), text);
+        bool knows_nodes = view_is_loaded(call->service) && view_controller(call->service) != 0;
+        api_fail(call, knows_nodes ? ERR_NOT_FOUND : ERR_LEADER_NOT_AVAILABLE, text);
     }
 }
 
@@ -256,7 +257,8 @@ const struct api_operation maintenance_operations[] = {
     {"undrainNode", "DELETE", "/v1/nodes/{node}/drain", "Allow the leaderships to return",
      "alter on the cluster", .parameters = node_parameter, .run = undrain_node},
     {"checkStop", "GET", "/v1/nodes/{node}/stop-check", "Check whether stopping a node would cost a majority",
-     "describe on the cluster", .parameters = node_parameter, .result = stop_check_fields, .run = check_stop},
+     "describe on the cluster", .parameters = node_parameter, .result = stop_check_fields,
+     .gate = API_GATE_NONE, .run = check_stop},
     {"getThrottle", "GET", "/v1/nodes/{node}/throttle", "Read a node's limits for background I/O",
      "describe on the cluster", .parameters = node_parameter, .result = throttle_fields,
      .gate = API_GATE_NONE, .run = throttle_node},
@@ -265,7 +267,7 @@ const struct api_operation maintenance_operations[] = {
      .gate = API_GATE_NONE, .run = throttle_node},
     {"getDecommission", "GET", "/v1/nodes/{node}/decommission", "Describe the progress of a node's removal",
      "describe on the cluster", .parameters = node_parameter, .result = departure_fields,
-     .run = get_decommission},
+     .gate = API_GATE_NONE, .run = get_decommission},
     {"decommissionNode", "PUT", "/v1/nodes/{node}/decommission",
      "Start to move a node's replicas away, and then retire it", "alter on the cluster",
      .parameters = node_parameter, .body = decommission_fields, .result = departure_fields, .status = 202,
