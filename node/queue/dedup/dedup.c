@@ -11,6 +11,8 @@
 #include <sodium/crypto_generichash_blake2b.h>
 #include <stdlib.h>
 
+enum { TIME_SKEW_MS = 1000 /* An earlier leader's time may be ahead by this much. */ };
+
 struct dedup {
     struct queue_log *log;
     const struct recent_ids *ids;
@@ -50,6 +52,12 @@ static bool is_in_window(const struct window *w, const struct recent_id *id)
     return id->time_ms > max_i64(end_ms - w->length_ms, 0);
 }
 
+/* Returns the latest time that an id can rightly have. */
+static int64_t latest_ms_of(const struct dedup *d, const struct window *w)
+{
+    return d->log->ops->clock_trusted(d->log) ? w->now_ms + TIME_SKEW_MS : INT64_MAX;
+}
+
 static void on_sweep(struct env_timer *timer);
 
 static void sweep_later(struct dedup *d)
@@ -58,15 +66,17 @@ static void sweep_later(struct dedup *d)
         env_timer_start(d->log->env, &d->sweep, DEDUP_SWEEP_MS * NS_PER_MS, on_sweep);
 }
 
-/* An entry wakes an idle Raft group, so it must free at least half of the ids. */
+/* An entry wakes an idle Raft group, so it must free at least half of the ids, or correct their times. */
 static void on_sweep(struct env_timer *timer)
 {
     struct dedup *d = container_of(timer, struct dedup, sweep);
-    int64_t expired_ms = read_window(d, d->window_ms(d->data)).expired_ms;
+    struct window w = read_window(d, d->window_ms(d->data));
+    int64_t latest_ms = latest_ms_of(d, &w);
     uint32_t half = (id_ring_count(&d->ids->stored) + 1) / 2;
-    if (expired_ms > 0 && half > 0 && id_ring_count_until(&d->ids->stored, expired_ms, half) == half) {
+    bool frees_half = half > 0 && id_ring_count_until(&d->ids->stored, w.expired_ms, half) == half;
+    if (w.expired_ms > 0 && (frees_half || d->ids->latest_ms > latest_ms)) {
         struct bytes entry = {0};
-        recent_ids_encode_entry(expired_ms, &(struct id_ring){0}, &entry);
+        recent_ids_encode_entry(w.expired_ms, latest_ms, &(struct id_ring){0}, &entry);
         (void)d->log->ops->propose(d->log, entry.data, entry.size); /* The next sweep tries again. */
         bytes_close(&entry);
     }
@@ -196,7 +206,7 @@ int dedup_admit(struct dedup *d, int64_t window_ms, const struct slice *batch, s
     if (status != 0)
         discard_admitted(d);
     else if (id_ring_count(&d->admitted) > 0)
-        recent_ids_encode_entry(c.window.expired_ms, &d->admitted, &d->entry);
+        recent_ids_encode_entry(c.window.expired_ms, latest_ms_of(d, &c.window), &d->admitted, &d->entry);
     return d->entry.size <= QUEUE_STATE_ENTRY_MAX ? status : ERR_INVALID_ARGUMENT;
 }
 

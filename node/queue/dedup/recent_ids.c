@@ -2,6 +2,7 @@
 
 #include "proto/error.h"
 #include "proto/marker.h"
+#include "proto/util/minmax.h"
 
 static void discard_announced(struct recent_ids *ids)
 {
@@ -12,9 +13,31 @@ static void discard_announced(struct recent_ids *ids)
 void recent_ids_clear(struct recent_ids *ids)
 {
     id_ring_clear(&ids->stored);
+    ids->latest_ms = 0;
     discard_announced(ids);
     bytes_close(&ids->undecided);
     bytes_init(&ids->undecided);
+}
+
+/* ---- times ---- */
+
+static void note_times(struct recent_ids *ids, const struct id_ring *added)
+{
+    for (uint32_t i = 0; i < id_ring_count(added); i++)
+        ids->latest_ms = max_i64(ids->latest_ms, id_ring_at(added, i)->time_ms);
+}
+
+/* An operator can set the cluster time back. Ids expire in log order, so one in the future would keep all
+ * later ones. */
+static void limit_times(struct recent_ids *ids, int64_t latest_ms)
+{
+    if (ids->latest_ms <= latest_ms)
+        return;
+    ids->latest_ms = latest_ms;
+    for (uint32_t i = 0; i < id_ring_count(&ids->stored); i++) {
+        struct recent_id *id = id_ring_at(&ids->stored, i);
+        id->time_ms = min_i64(id->time_ms, latest_ms);
+    }
 }
 
 /* ---- transactions ---- */
@@ -50,10 +73,12 @@ void recent_ids_decide(struct recent_ids *ids, int64_t producer_id, bool commits
 
 /* ---- entries ---- */
 
-void recent_ids_encode_entry(int64_t expired_ms, const struct id_ring *announced, struct bytes *out)
+void recent_ids_encode_entry(int64_t expired_ms, int64_t latest_ms, const struct id_ring *announced,
+                             struct bytes *out)
 {
     bytes_put_u8(out, ID_ENTRY_FORMAT);
     bytes_put_u64(out, (uint64_t)expired_ms);
+    bytes_put_u64(out, (uint64_t)latest_ms);
     id_ring_encode(announced, out);
 }
 
@@ -63,11 +88,13 @@ int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *e
     reader_init(&r, entry, size);
     uint8_t format = reader_u8(&r);
     int64_t expired_ms = (int64_t)reader_u64(&r);
+    int64_t latest_ms = (int64_t)reader_u64(&r);
     id_ring_decode(&ids->announced, &r);
-    if (r.failed || reader_left(&r) > 0 || format != ID_ENTRY_FORMAT)
+    if (r.failed || reader_left(&r) > 0 || format != ID_ENTRY_FORMAT || latest_ms <= 0)
         return ERR_CORRUPT;
     ids->announced_index = id_ring_count(&ids->announced) > 0 ? index : 0;
     id_ring_drop_oldest(&ids->stored, id_ring_count_until(&ids->stored, expired_ms, UINT32_MAX));
+    limit_times(ids, latest_ms);
     return 0;
 }
 
@@ -77,6 +104,7 @@ static void store_announced(struct recent_ids *ids, const struct batch_header *h
                                         batch_next_offset(header)};
     id_ring_truncate(&ids->announced, batch.end - batch.first);
     id_ring_push_batch(&ids->stored, &ids->announced, batch.first);
+    note_times(ids, &ids->announced);
     if (batch_is_transactional(header))
         bytes_append(&ids->undecided, &batch, sizeof batch);
 }
@@ -123,6 +151,7 @@ int recent_ids_restore(struct recent_ids *ids, const void *state, size_t size)
         return 0;
     reader_init(&r, state, size);
     id_ring_decode(&ids->stored, &r);
+    note_times(ids, &ids->stored);
     id_ring_decode(&ids->announced, &r);
     ids->announced_index = reader_u64(&r);
     while (!r.failed && reader_left(&r) > 0) {

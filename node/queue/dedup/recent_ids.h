@@ -19,7 +19,9 @@ struct undecided_ids {
 
 /* It starts out zeroed. An owner that searches it sets `stored.env`. */
 struct recent_ids {
-    struct id_ring stored; /* Read-only. */
+    /* Read-only. */
+    struct id_ring stored;
+    int64_t latest_ms; /* No stored id has a later time. */
 
     /* Private. */
     struct id_ring announced; /* Those of the last id entry, until the next batch. */
@@ -34,9 +36,11 @@ static inline bool recent_ids_is_entry(const void *entry, size_t size)
 {
     return size > 0 && *(const unsigned char *)entry == ID_ENTRY_FORMAT;
 }
-/* Appends an id entry. It expires the oldest ids with a time up to `expired_ms`. It adds `announced`, whose
- * offsets are positions in a batch, only if a batch is applied at the next index. */
-void recent_ids_encode_entry(int64_t expired_ms, const struct id_ring *announced, struct bytes *out);
+/* Appends an id entry. It expires the oldest ids with a time up to `expired_ms`, and lowers all times to at
+ * most `latest_ms`, which is positive. It adds `announced`, whose offsets are positions in a batch, only if a
+ * batch is applied at the next index. */
+void recent_ids_encode_entry(int64_t expired_ms, int64_t latest_ms, const struct id_ring *announced,
+                             struct bytes *out);
 /* Returns 0 or ERR_CORRUPT. */
 int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *entry, size_t size);
 /* Applies any data batch or marker. `batch` has `header->size` bytes. */

@@ -115,18 +115,16 @@ static struct record_header text_header(const char *name, const char *value)
     return (struct record_header){name, strlen(name), (const unsigned char *)value, strlen(value)};
 }
 
-void array_log_add(struct array_log *a, size_t body_size, int64_t due_ms, int priority, const char *id)
+void array_log_add(struct array_log *a, size_t body_size, int64_t due_ms, int priority)
 {
     static unsigned char body[64 * 1024];
     char due_text[24], priority_text[16];
-    struct record_header headers[3];
+    struct record_header headers[2];
     size_t count = 0;
     if (due_ms != 0 && snprintf(due_text, sizeof due_text, "%lld", (long long)due_ms) > 0)
         headers[count++] = text_header(HEADER_DUE, due_text);
     if (priority != MESSAGE_NO_PRIORITY && snprintf(priority_text, sizeof priority_text, "%d", priority) > 0)
         headers[count++] = text_header(HEADER_PRIORITY, priority_text);
-    if (id != NULL)
-        headers[count++] = text_header(HEADER_MESSAGE_ID, id);
     batch_builder_add(&a->builder, 1, NULL, 0, body, body_size, headers, count);
 }
 

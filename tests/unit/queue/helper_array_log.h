@@ -31,8 +31,8 @@ struct array_log {
 
 void array_log_init(struct array_log *a, uint64_t seed);
 void array_log_close(struct array_log *a);
-/* Adds a record to the next batch. The arguments 0, MESSAGE_NO_PRIORITY and NULL omit their headers. */
-void array_log_add(struct array_log *a, size_t body_size, int64_t due_ms, int priority, const char *id);
+/* Adds a record to the next batch. The arguments 0 and MESSAGE_NO_PRIORITY omit their headers. */
+void array_log_add(struct array_log *a, size_t body_size, int64_t due_ms, int priority);
 /* Returns the next batch, with the current time as its append time. The caller must release its bytes. */
 struct array_batch array_log_build(struct array_log *a, enum batch_codec codec);
 /* Builds and stores the next batch. It does not commit it. */

@@ -143,6 +143,21 @@ static void test_idle_log_frees_expired_ids_once_its_metadata_is_current(void **
     bytes_close(&bytes);
 }
 
+static void test_id_from_the_future_lasts_for_one_more_window(void **state)
+{
+    (void)state;
+    struct bytes bytes = {0};
+    r->clock_shift_ms = 1000 * WINDOW_MS;
+    assert_publish("a", "stored");
+    r->clock_shift_ms = 0;
+    elect_from_snapshot(1);
+    rig_run(r, WINDOW_MS);
+    assert_publish("a", "d");
+    rig_run(r, 2 * DEDUP_SWEEP_MS);
+    assert_int_equal(snapshot_of(2, &bytes).ids_size, 0);
+    bytes_close(&bytes);
+}
+
 static void test_truncated_snapshot_is_corrupt(void **state)
 {
     (void)state;
@@ -194,6 +209,7 @@ int main(void)
         TEST(test_id_counts_only_if_its_batch_commits),
         TEST(test_open_transaction_holds_up_only_repetitions_of_its_ids),
         TEST(test_idle_log_frees_expired_ids_once_its_metadata_is_current),
+        TEST(test_id_from_the_future_lasts_for_one_more_window),
         TEST(test_truncated_snapshot_is_corrupt),
         TEST(test_full_table_rejects_only_new_ids_until_some_expire),
     };

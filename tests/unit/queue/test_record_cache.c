@@ -65,7 +65,7 @@ static void stop(struct fixture *f)
 static struct array_batch append(struct fixture *f, int records, size_t body_size, enum batch_codec codec)
 {
     for (int i = 0; i < records; i++)
-        array_log_add(&f->log, body_size, f->log.end_offset + i + 1, MESSAGE_NO_PRIORITY, NULL);
+        array_log_add(&f->log, body_size, f->log.end_offset + i + 1, MESSAGE_NO_PRIORITY);
     struct array_batch batch = array_log_append(&f->log, codec);
     f->log.high_watermark = f->log.end_offset;
     return batch;

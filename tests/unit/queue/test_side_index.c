@@ -106,7 +106,7 @@ static void append(struct fixture *f, int64_t count, enum batch_codec codec, boo
         record->priority = (int16_t)(draw(f, 5000) > 0 ? MESSAGE_NO_PRIORITY : draw(f, 4));
         if (draw(f, 2500) == 0)
             record->priority = (int16_t)(MESSAGE_PRIORITY_LEVELS - 1 - draw(f, 224));
-        array_log_add(&f->log, 0, record->position.due_ms, record->priority, NULL);
+        array_log_add(&f->log, 0, record->position.due_ms, record->priority);
         if (offset % 3000 == 0 || offset + 1 == first + count)
             commit(f, codec, is_applied);
     }
@@ -293,7 +293,7 @@ static void test_plain_records_with_small_backlog_need_no_files_or_reads(void **
     (void)state;
     struct fixture *f = start(unit_seed(), true);
     for (int i = 0; i < 2000; i++) {
-        array_log_add(&f->log, 64 * 1024, 0, i == 1950 ? 5 : MESSAGE_NO_PRIORITY, NULL);
+        array_log_add(&f->log, 64 * 1024, 0, i == 1950 ? 5 : MESSAGE_NO_PRIORITY);
         commit(f, BATCH_NONE, true);
         array_log_discard(&f->log);
         side_index_set_start(f->index, i - 100);
@@ -321,7 +321,7 @@ static void test_memory_with_million_delayed_records_stays_small(void **state)
     int64_t total = given != NULL ? atoll(given) : 1000000, found = 0;
     struct fixture *f = start(unit_seed(), true);
     for (int64_t i = 1; i <= total; i++) {
-        array_log_add(&f->log, 0, 1 + draw(f, 86400000), MESSAGE_NO_PRIORITY, NULL);
+        array_log_add(&f->log, 0, 1 + draw(f, 86400000), MESSAGE_NO_PRIORITY);
         if (i % 1000 != 0 && i != total)
             continue;
         commit(f, BATCH_NONE, true);
@@ -353,7 +353,7 @@ static void test_large_batch_is_indexed_in_several_steps(void **state)
     for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_GZIP; codec++) {
         struct fixture *f = start(unit_seed(), false);
         for (int64_t i = 0; i < RECORDS; i++)
-            array_log_add(&f->log, BODY_BYTES, 1 + i, MESSAGE_NO_PRIORITY, NULL);
+            array_log_add(&f->log, BODY_BYTES, 1 + i, MESSAGE_NO_PRIORITY);
         commit(f, codec, true);
         for (int64_t end = 0; end < RECORDS; end = side_index_end(f->index)) {
             await_progress(f);

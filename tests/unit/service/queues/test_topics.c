@@ -138,6 +138,21 @@ static void test_queue_reports_offset_of_original_across_an_election(void **stat
     expect("0d 5");
 }
 
+static void test_reused_id_after_a_step_of_all_clocks_blocks_no_message(void **state)
+{
+    (void)state;
+    const struct topic_destination queue = {0};
+    router_fixture_declare(&f, "dedup-window=2s");
+    for (unsigned node = 0; node < LOCAL_NODES_MAX; node++)
+        sim_host_step_wall_clock(cluster->hosts[node], 3600000);
+    router_fixture_run(&f, 3000);
+    publish_to(p, queue, "a");
+    expect("0");
+    router_fixture_run(&f, 3000);
+    publish_to(p, queue, "a a");
+    expect("1 2 1d");
+}
+
 static void test_offset_counts_dead_letters_and_is_unknown_for_two_logs(void **state)
 {
     (void)state;
@@ -322,6 +337,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_queue_reports_offset_of_original_across_an_election),
+        TEST(test_reused_id_after_a_step_of_all_clocks_blocks_no_message),
         TEST(test_offset_counts_dead_letters_and_is_unknown_for_two_logs),
         TEST(test_topic_keeps_order_and_offsets_when_batches_are_repeated),
         TEST(test_compressed_topic_drops_duplicates_across_an_election_within_the_window),
