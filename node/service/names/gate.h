@@ -36,7 +36,7 @@ typedef void (*name_wait_cb)(struct name_wait *wait, int status);
 
 /* The caller owns the wait, zeroes it before its first use, and keeps it in place until the callback. */
 struct name_wait {
-    uint32_t timeout_ms; /* For NAMES_REQUIRED. 0 selects NAMES_REQUIRED_WAIT_MS. */
+    uint32_t timeout_ms; /* The request's own timeout. 0 selects NAMES_REQUIRED_WAIT_MS. */
 
     /* Private. */
     int64_t remaining_ms;
