@@ -21,6 +21,7 @@ enum {
     WATCHES_PER_WAIT = 5,    /* Most messages are settled while they are watched, and so are never copied. */
     KEPT_OFFSETS_MAX = 4096, /* A carry opens delayed messages until the queue has this many open ones. */
     WAITS_FOR_SCANS = 3,
+    WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that misses a message leaves its work undone. */
 };
 
 static const struct carry_limits *limits_of(const struct served_queue *q)
@@ -61,10 +62,8 @@ void carry_note_scan(struct served_queue *q, bool has_removed)
 {
     struct env *env = q->leader->log->env;
     q->carry_waits.scanned_until_ns = env_now_ns(env) + wait_ns(q);
-    if (has_removed) { /* Such a scan uses up the messages that hold the log, so it ends by itself. */
-        q->carry_waits.scans_deadline_ns = 0;
-        q->carry_waits.overdue_end = 0;
-    }
+    if (has_removed)
+        q->carry_waits.removed_until_ns = q->carry_waits.scanned_until_ns;
     if (env_sabotaged(env, SABOTAGE_SCAN_POSTPONES_CARRY)) {
         pause_for(q, (uint64_t)limits_of(q)->wait_ms);
         q->carry.futile_settled = 0;
@@ -79,16 +78,18 @@ static bool awaits_scans(struct served_queue *q, int64_t offset)
     uint64_t now_ns = env_now_ns(q->leader->log->env);
     if (offset < w->overdue_end)
         return false;
-    if (w->scans_deadline_ns == 0)
-        w->scans_deadline_ns = now_ns + WAITS_FOR_SCANS * wait_ns(q);
-    uint64_t until_ns = min_u64(w->scanned_until_ns, w->scans_deadline_ns);
+    if (w->scans_since_ns == 0)
+        w->scans_since_ns = now_ns;
+    uint64_t until_ns =
+        max_u64(min_u64(w->scanned_until_ns, w->scans_since_ns + WAITS_FOR_SCANS * wait_ns(q)),
+                min_u64(w->removed_until_ns, w->scans_since_ns + WAITS_FOR_REMOVALS * wait_ns(q)));
     if (now_ns < until_ns) {
         leader_wake_in(q->leader, until_ns - now_ns);
         return true;
     }
-    if (now_ns >= w->scans_deadline_ns)
+    if (now_ns > w->scans_since_ns)
         w->overdue_end = q->leader->end;
-    w->scans_deadline_ns = 0;
+    w->scans_since_ns = 0;
     return false;
 }
 

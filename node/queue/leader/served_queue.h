@@ -54,9 +54,10 @@ struct carry {
 
 /* Private to carry.c: the limited waits of a carry for clients. A time of 0 means none. */
 struct carry_waits {
-    uint64_t scanned_until_ns;  /* A scan may continue until then. */
-    uint64_t scans_deadline_ns; /* The end of the wait for scans. */
-    int64_t overdue_end;        /* The records below it have had that wait. */
+    uint64_t scanned_until_ns; /* A scan may continue until then. */
+    uint64_t removed_until_ns; /* Likewise for one that removes messages. */
+    uint64_t scans_since_ns;   /* The start of the wait for scans. */
+    int64_t overdue_end;       /* The records below it have had that wait. */
 
     uint64_t hold_from_ns;  /* New transactions are held back for a while from then on. */
     struct bytes producers; /* Of int64_t: the ids of those that have an open transaction from this term. */

@@ -280,24 +280,33 @@ static void test_slow_browser_delays_no_carry_and_sees_each_message_once(void **
     rig_stop(r);
 }
 
-static void test_scans_delay_new_offsets_for_a_limited_time(void **state)
+static void assert_scans_delay_new_offsets(Flotilla__QueueScan scan, int limit_ms)
 {
-    (void)state;
-    enum { KEPT = 4096, DELAYED = KEPT + 10 };
+    enum { KEPT = 4096, DELAYED = KEPT + 200 };
     struct rig *r = start("");
     rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
     for (int i = 0; i < 12; i++)
         add_settled(r);
-    for (int elapsed_ms = 0; elapsed_ms < 35000; elapsed_ms += 5000) {
+    scan.from_offset = KEPT + 1;
+    for (int elapsed_ms = 0; elapsed_ms <= limit_ms; elapsed_ms += 5000) {
         assert_true(r->start_offset <= KEPT);
-        rig_scan(r, SCAN(LIST, .max_messages = 1));
+        rig_scan(r, scan);
         rig_run(r, 5000);
     }
     assert_true(r->start_offset > DELAYED + SETTLED);
-    assert_counts(r, 0, DELAYED, 12 * SETTLED);
+    uint64_t left =
+        DELAYED - (scan.action == FLOTILLA__SCAN_ACTION__SCAN_LIST ? 0 : (uint64_t)limit_ms / 5000 + 1);
+    assert_int_equal(rig_describe(r)->delayed, left);
     rig_run(r, HOUR_MS);
-    assert_int_equal(r->deliveries.size / sizeof(struct rig_delivery), DELAYED);
+    assert_int_equal(r->deliveries.size / sizeof(struct rig_delivery), left);
     rig_stop(r);
+}
+
+static void test_scans_delay_new_offsets_for_a_limited_time(void **state)
+{
+    (void)state;
+    assert_scans_delay_new_offsets(SCAN(LIST, .max_messages = 1), 30000);
+    assert_scans_delay_new_offsets(SCAN(DISCARD, .max_messages = 1), 600000);
 }
 
 static void test_carried_and_other_delayed_messages_stay_in_due_order(void **state)
