@@ -245,8 +245,10 @@ static void start_again(struct removal *r)
 static void on_submitted(struct cluster_op *change)
 {
     struct removal *r = container_of(change, struct removal, change);
-    if (change->status == ERR_CONFLICT && !r->router->is_stopped) {
+    if (r->spec.action == REMOVE_QUEUE && change->status != 0 &&
+        error_class_of(change->status) != ERROR_OUTCOME_UNKNOWN)
         queue_host_expect_deletion(r->router->service->queue_host, r->spec.id, false);
+    if (change->status == ERR_CONFLICT && !r->router->is_stopped) {
         start_again(r);
         return;
     }
