@@ -22,7 +22,7 @@ typedef Flotilla__Monitor__ConnectionsResponse connection_page;
 void clients_add(struct client_entry *entry)
 {
     struct service *s = entry->session->service;
-    entry->connected_ms = service_time_ms(s);
+    entry->connected_ms = env_wall_ms(s->env);
     list_push(&s->clients, &entry->node);
 }
 
