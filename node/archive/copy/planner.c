@@ -1,5 +1,5 @@
-/* Finds the moment of a copy. If the newest one lacks the name, it searches backwards in doubling steps, and
- * then bisects, to report when the name was deleted. */
+/* Finds the moment of a copy. If the newest one lacks the name, it searches backwards, first moment by
+ * moment and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
 #include "node/archive/copy/internal.h"
 #include "node/archive/restore/reader.h"
@@ -9,7 +9,10 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { TIME_TEXT_SIZE = 48 };
+enum {
+    TIME_TEXT_SIZE = 48,
+    SINGLE_STEPS = 16, /* A longer step can miss a name, and most restores follow soon after the deletion. */
+};
 
 struct copy_planner {
     struct copy_runner *runner;
@@ -24,6 +27,7 @@ struct copy_planner {
     /* The cut `high` lacks the name. It is 0 before the search. The cut `low` has it, or precedes all
      * moments. */
     uint64_t low, high, probed;
+    unsigned steps;
     uint64_t stride;  /* 0 once the search bisects. */
     int64_t found_ms; /* The latest moment that is known to have the name, or 0. */
 };
@@ -80,7 +84,8 @@ static void search(struct copy_planner *p)
         return;
     }
     p->probed = p->stride != 0 ? p->high - p->stride : p->low + (p->high - p->low) / 2;
-    p->stride *= 2;
+    if (++p->steps >= SINGLE_STEPS)
+        p->stride *= 2;
     history_load(&p->history, p->bucket,
                  (struct history_query){HISTORY_MOMENT, p->probed + 1, INT64_MAX, false}, &p->catalog,
                  on_history);

@@ -16,6 +16,8 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -153,6 +155,17 @@ static struct partition *leading_replica(const char *topic, uint32_t index)
                             metadata_topic(metadata(), topic)->partitions[index].raft_group_id);
 }
 
+/* Returns the time that the last start's message recommends. */
+static int64_t suggested_ms(void)
+{
+    struct tm parts = {0};
+    const char *option = strstr(message, "add --at ");
+    assert_non_null(option);
+    const char *fraction = strptime(option, "add --at %Y-%m-%dT%H:%M:%S.", &parts);
+    assert_non_null(fraction);
+    return (int64_t)timegm(&parts) * 1000 + strtol(fraction, NULL, 10);
+}
+
 static void test_deleted_topic_returns_without_its_retention_and_is_archived(void **state)
 {
     (void)state;
@@ -160,8 +173,9 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
                        "'max.message.bytes': '5000'}}");
     write_records("t", 30, 60);
     json_t *expected = read_topic("t"), *result;
-    int64_t last_ms = await_moment();
-    RUN("deleteTopic", "{'topic': 't', 'discard_messages': true}");
+    const int64_t archived_ms = await_moment();
+    RUN("deleteTopic", "{'topic': 't'}");
+    const int64_t deleted_ms = cluster_time_ms(cluster->nodes[0]->cluster);
     for (unsigned i = 0; i < 5; i++) {
         RUN("createTopic", "{'name': 'other%u', 'partitions': 1}", i);
         await_moment();
@@ -169,9 +183,8 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     assert_int_equal(start(NULL, "never", "copy", NEWEST), ERR_NOT_FOUND);
     assert_non_null(strstr(message, "check the name"));
     assert_int_equal(start(NULL, "t", "copy", NEWEST), ERR_NOT_FOUND);
-    char time[32];
-    snprintf(time, sizeof time, ":%02d.%03dZ", (int)(last_ms / 1000 % 60), (int)(last_ms % 1000));
-    assert_non_null(strstr(message, time));
+    const int64_t last_ms = suggested_ms();
+    assert_in_range(last_ms, archived_ms, deleted_ms); /* Another moment can precede the deletion. */
     assert_int_equal(start(NULL, "t", "other0", last_ms), ERR_TOPIC_EXISTS);
     assert_int_equal(start(NULL, OFFSETS_TOPIC, "copy", last_ms), ERR_INVALID_ARGUMENT);
 
@@ -194,6 +207,28 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     restore(NULL, "t", "again", await_moment());
     assert_topic("again", expected);
     json_decref(expected);
+}
+
+static void test_search_finds_a_brief_recent_name_and_a_lasting_older_one(void **state)
+{
+    (void)state;
+    RUN("createTopic", "{'name': '%s', 'partitions': 1}", "lasting");
+    int64_t times_ms[40];
+    for (unsigned i = 0; i < 40; i++) {
+        RUN("createTopic", "{'name': 'brief%u', 'partitions': 1}", i);
+        times_ms[i] = await_moment();
+        RUN("deleteTopic", "{'topic': 'brief%u'}", i);
+        if (i == 20)
+            RUN("deleteTopic", "{'topic': '%s'}", "lasting");
+    }
+    for (unsigned i = 34; i < 39; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "brief%u", i);
+        assert_int_equal(start(NULL, name, "copy", NEWEST), ERR_NOT_FOUND);
+        assert_in_range(suggested_ms(), times_ms[i], times_ms[i + 1] - 1);
+    }
+    assert_int_equal(start(NULL, "lasting", "copy", NEWEST), ERR_NOT_FOUND);
+    assert_in_range(suggested_ms(), times_ms[20], times_ms[21] - 1);
 }
 
 static void send_to_all(struct test_producer *p)
@@ -666,6 +701,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_deleted_topic_returns_without_its_retention_and_is_archived),
+        TEST(test_search_finds_a_brief_recent_name_and_a_lasting_older_one),
         TEST(test_open_transactions_end_as_their_coordinators_had_decided),
         TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),
         TEST(test_removed_records_stay_removed_and_the_others_stay),
