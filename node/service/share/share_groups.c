@@ -77,7 +77,7 @@ static bool create_missing_queue(struct share_heartbeat_req *req, const struct s
         const char *topic = m->topics.items[i];
         if (share_queue(s, req->base.group, topic) != NULL)
             continue;
-        if (req->interval_ms > INCOMPLETE_INTERVAL_MS)
+        if (!req->interval_is_timeout && req->interval_ms > INCOMPLETE_INTERVAL_MS)
             req->interval_ms = INCOMPLETE_INTERVAL_MS;
         if (req->creations == CREATIONS_MAX ||
             view_visible_topic(req->base.session, topic, strlen(topic)) == NULL)

@@ -18,7 +18,8 @@ struct share_heartbeat_req {
     const char *member_id;
     const char *rack; /* May be NULL. */
     int32_t epoch;
-    bool has_topics; /* False if the subscription is unchanged. */
+    bool interval_is_timeout; /* As in struct engine_poll. */
+    bool has_topics;          /* False if the subscription is unchanged. */
     char **topics;
     size_t topic_count;
 

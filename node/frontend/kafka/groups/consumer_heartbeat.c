@@ -207,6 +207,7 @@ void kafka_share_heartbeat(struct request *r)
     const struct kafka_share_heartbeat_request *m = r->message;
     struct share_heartbeat_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
     req->epoch = m->member_epoch;
+    req->interval_is_timeout = kafka_connection_of(r->connection)->may_be_librdkafka;
     req->has_topics = m->subscribed_topic_names.count >= 0;
     req->topic_count = req->has_topics ? (size_t)m->subscribed_topic_names.count : 0;
     req->topics = decode_names(r, m->subscribed_topic_names.items, req->topic_count);

@@ -293,6 +293,16 @@ static void test_full_member_table_rejects_only_growth(void **state)
     assert_int_equal(partitions_of(heartbeat(1, 1, SUBSCRIBE)), 1);
 }
 
+/* librdkafka uses the interval as the next heartbeat's timeout. */
+static void test_missing_topic_does_not_shorten_the_interval_of_librdkafka(void **state)
+{
+    (void)state;
+    CALL(API_VERSIONS, "client_software_name=%s client_software_version=1", "apache-kafka-java");
+    assert_int_equal(heartbeat(1, 0, "subscribed_topic_names=missing")->heartbeat_interval_ms, 500);
+    CALL(API_VERSIONS, "client_software_name=%s client_software_version=1", "librdkafka");
+    assert_int_equal(heartbeat(2, 0, "subscribed_topic_names=missing")->heartbeat_interval_ms, 5000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -309,6 +319,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_settings_reach_new_and_existing_queues, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_rejected_join_leaves_no_member, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_full_member_table_rejects_only_growth, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_missing_topic_does_not_shorten_the_interval_of_librdkafka,
+                                        set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
