@@ -47,6 +47,11 @@ struct cleaner {
 
 /* ---- progress ---- */
 
+int64_t cleaner_target_offset(const struct partition *p)
+{
+    return p->cleaner.state.target_offset;
+}
+
 bool cleaner_describe(const struct partition *p, struct cleaner_view *view)
 {
     if (!topic_config_compacts(&p->config))

@@ -25,6 +25,8 @@ void cleaner_stop(struct cleaner *c);
 /* Call it after cleaner_stop, when the broker and the RPC layer have closed. */
 void cleaner_destroy(struct cleaner *c);
 
+/* Returns the committed offset from which no replica has compacted the log. */
+int64_t cleaner_target_offset(const struct partition *p);
 /* Describes a running replica. Returns false if its topic is not compacted. */
 bool cleaner_describe(const struct partition *p, struct cleaner_view *view);
 

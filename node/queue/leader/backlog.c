@@ -3,6 +3,7 @@
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/removals.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
@@ -18,7 +19,7 @@ enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, EARLY, READY };
 struct passage {
     unsigned level;
     int64_t offset, count;
-    int64_t ignored, unreadable; /* Parts of `count`. */
+    int64_t ignored, unreadable, compacted; /* Parts of `count`. */
     struct deferred_records deferred;
     int64_t skipped_first, skipped_end;
 };
@@ -157,7 +158,9 @@ static void advance(struct served_queue *q, unsigned level, int64_t next, int64_
         count = limited;
     }
     totals_ignore(q, ignored);
+    const int64_t cursor = queue_state_lowest_cursor(s);
     PLAN(q, OPERATION_ADVANCE, .advance = {level, next, count});
+    removals_note_advance(q, cursor);
 }
 
 static void unskip(struct served_queue *q, const struct passage *p)
@@ -226,13 +229,12 @@ int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_
 /* The lowest level counts a hole, as the side index expects. */
 static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
 {
-    const struct queue_log *log = q->leader->log;
     if (p->level == 0) {
+        int64_t compacted = (int64_t)totals_compacted_in(q, p->offset, end);
         p->count += end - p->offset;
-        p->ignored += end - p->offset;
+        p->compacted += compacted;
+        p->ignored += end - p->offset - compacted;
     }
-    if ((q->state->flags & QUEUE_HOLDS_LOG) == 0 && log->is_compacted) /* Compaction may have been faster. */
-        totals_note_estimate(q);
     retention_note_hole(q, p->offset, end);
     p->offset = end;
 }
@@ -278,6 +280,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
         timer_defer(q, &p.deferred);
         searches_note_deferred(q, level, p.deferred.first, p.deferred.end);
         totals_count_removed(q, QUEUE_RULE_UNREADABLE, (uint64_t)p.unreadable);
+        totals_count_removed(q, QUEUE_RULE_COMPACTION, (uint64_t)p.compacted);
         advance(q, level, p.offset, p.count, p.ignored);
     }
     return is_found;
@@ -309,6 +312,7 @@ static void pass_deleted(struct served_queue *q, int64_t start)
             PLAN(q, OPERATION_ADVANCE, .advance = {level, start, claimed});
             claimed = 0;
         }
+    removals_mark_known(q);
     limits_recount(q);
 }
 

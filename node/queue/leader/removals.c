@@ -5,6 +5,75 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/totals.h"
 
+/* ---- the removals that a queue knows ---- */
+
+/* The marks show the subjects before a new leader has applied the settings. */
+static bool is_filtered(const struct served_queue *q)
+{
+    return q->filter != NULL || q->state->marks.subjects_hash != 0;
+}
+
+/* Under the other policies, each acknowledgement would change the state of all filtered queues. */
+static bool tracks_removals(const struct served_queue *q)
+{
+    return !is_filtered(q) || q->leader->log->retention == TOPIC_RETAIN_LIMITS;
+}
+
+/* Counts the removed offsets in a range, without those that await removals_plan. */
+static int64_t count_planned(const struct served_queue *q, int64_t first, int64_t end)
+{
+    const struct queue_log *log = q->leader->log;
+    if (!log->has_removals || !tracks_removals(q))
+        return 0;
+    return (int64_t)(log->ops->count_removed(log, first, end) -
+                     offset_set_count(&q->leader->removed, first, end));
+}
+
+static void set_known(struct served_queue *q, int64_t count)
+{
+    struct queue_marks marks = q->state->marks;
+    marks.known_removals = tracks_removals(q) ? max_i64(count, 0) : 0;
+    if (marks.known_removals != q->state->marks.known_removals)
+        PLAN(q, OPERATION_MARK, .marks = marks);
+}
+
+static void count_deleted(struct served_queue *q, uint64_t count)
+{
+    totals_count_removed(q, QUEUE_RULE_DELETED, count);
+    totals_ignore(q, -(int64_t)count); /* A cursor will pass them as holes. */
+}
+
+void removals_mark_known(struct served_queue *q)
+{
+    set_known(q, count_planned(q, queue_state_lowest_cursor(q->state), INT64_MAX));
+}
+
+void removals_note_advance(struct served_queue *q, int64_t cursor)
+{
+    const int64_t known = q->state->marks.known_removals;
+    if (known > 0)
+        set_known(q, known - count_planned(q, cursor, queue_state_lowest_cursor(q->state)));
+}
+
+void removals_count_missed(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    const struct queue_log *log = q->leader->log;
+    const int64_t cursor = queue_state_lowest_cursor(s), removed = count_planned(q, cursor, INT64_MAX);
+    if (removed <= s->marks.known_removals)
+        return;
+    /* The number does not show which offsets they are, and includes those that retention has deleted. */
+    if (is_filtered(q) || cursor < queue_state_highest_cursor(s) || s->skipped.count > 0 ||
+        log->has_markers || log->is_compacted ||
+        log->ops->skip_removed(log, cursor) < log->ops->start_offset(log))
+        totals_note_estimate(q);
+    else
+        count_deleted(q, (uint64_t)(removed - s->marks.known_removals));
+    set_known(q, removed);
+}
+
+/* ---- new removals ---- */
+
 /* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one, unless
  * it is purged. */
 static void settle(struct served_queue *q, const struct range *r, int64_t first, int64_t end, bool is_purge)
@@ -59,8 +128,9 @@ static void count_backlog(struct served_queue *q, const struct offset_set *remov
         count -= min_u64(count, backlog_unskip_missing(q, run.first, run.end));
         plan_checkpoint(&q->leader->plan);
     }
-    totals_count_removed(q, QUEUE_RULE_DELETED, count);
-    totals_ignore(q, -(int64_t)count); /* A cursor will pass them as holes. */
+    count_deleted(q, count);
+    set_known(q, s->marks.known_removals +
+                     (int64_t)offset_set_count(removed, queue_state_lowest_cursor(s), INT64_MAX));
     for (unsigned level = 0; level < s->levels; level++)
         if (offset_set_has(removed, q->heads[level].cursor.offset))
             q->heads[level].cursor.offset = -1;

@@ -14,4 +14,12 @@ void removals_note_proposal(struct leader *l);
 /* Settles the open messages whose removal was committed in an earlier term. */
 void removals_inherit(struct served_queue *q);
 
+/* An election can fall between a removal and the entry that counts it. A queue therefore stores how many
+ * removed offsets it knows in its backlog, and a new leader counts the rest with this function. */
+void removals_count_missed(struct served_queue *q);
+/* Stores that number anew, after the cursors have jumped or the filter has changed. */
+void removals_mark_known(struct served_queue *q);
+/* Updates it after the lowest cursor may have moved forward from `cursor`. */
+void removals_note_advance(struct served_queue *q, int64_t cursor);
+
 #endif

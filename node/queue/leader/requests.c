@@ -113,9 +113,10 @@ static bool waits_for_counts(struct served_queue *q, const struct request *r)
 static unsigned restart_backlog(struct served_queue *q, enum operation_type type, int64_t offset,
                                 struct message_count removed)
 {
-    if (removed.is_estimate)
+    if (removed.is_estimate || totals_is_behind_compaction(q))
         totals_note_estimate(q);
     PLAN(q, type, .restart = {offset, (int64_t)removed.messages});
+    totals_begin_backlog(q);
     return removed.is_estimate ? FLOTILLA__CHECK_FINDING__FINDING_ESTIMATE : 0;
 }
 

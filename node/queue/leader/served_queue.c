@@ -80,6 +80,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
         latest_reset(q);
         marks_apply_subjects(q, meta->settings.subjects);
+        removals_mark_known(q);
     }
     q->settings.counts_backlog |= (q->state->flags & QUEUE_HAS_MARKERS) != 0;
     q->min_end = queue_state_highest_cursor(q->state);
@@ -112,7 +113,8 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
         return NULL;
     }
     const struct queue_state *state = queue_table_find(&l->plan.ahead, meta->id);
-    if (state == NULL)
+    const bool is_new = state == NULL;
+    if (is_new)
         state = create_state(l, meta);
     if (state == NULL) {
         filter_destroy(filter);
@@ -134,6 +136,10 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->limits = limits_create();
     q->searches = searches_create();
     q->holders = holders_create(q);
+    if (is_new)
+        totals_begin_backlog(q);
+    else
+        removals_count_missed(q);
     served_queue_reset_position(q);
     leases_limit_waits(q);
     apply_settings(q, meta);

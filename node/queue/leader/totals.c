@@ -1,6 +1,7 @@
 #include "node/queue/leader/totals.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/removals.h"
 #include "proto/util/units.h"
 
 enum { REPORT_INTERVAL_MS = 10000 /* Between two reports of one rule. */ };
@@ -100,6 +101,42 @@ struct message_count totals_backlog_below(const struct served_queue *q, int64_t 
     uint64_t gone = range_set_count(&s->skipped, 0, offset) + count_removed(q, cursor, offset);
     return (struct message_count){min_u64(all.messages, offsets - min_u64(offsets, gone)),
                                   !totals_has_only_messages(q)};
+}
+
+/* ---- compaction ---- */
+
+static int64_t compacted_end(const struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    return log->is_compacted ? log->ops->compacted_end(log) : 0;
+}
+
+void totals_begin_backlog(struct served_queue *q)
+{
+    struct queue_marks marks = q->state->marks;
+    marks.compacted_end = compacted_end(q);
+    if (marks.compacted_end != q->state->marks.compacted_end)
+        PLAN(q, OPERATION_MARK, .marks = marks);
+    removals_mark_known(q);
+}
+
+bool totals_is_behind_compaction(const struct served_queue *q)
+{
+    return compacted_end(q) > max_i64(q->state->marks.compacted_end, queue_state_lowest_cursor(q->state));
+}
+
+uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end)
+{
+    const struct queue_state *s = q->state;
+    end = min_i64(end, compacted_end(q));
+    if (first >= end || !totals_is_behind_compaction(q))
+        return 0;
+    /* An earlier offset may have been a hole from the start, or a message that another level has taken up. */
+    const int64_t from = max_i64(first, max_i64(s->marks.compacted_end, queue_state_highest_cursor(s)));
+    if (from > first || q->filter != NULL || q->leader->log->has_markers)
+        totals_note_estimate(q);
+    uint64_t offsets = (uint64_t)max_i64(0, end - from);
+    return offsets - min_u64(offsets, range_set_count(&s->skipped, from, end) + count_removed(q, from, end));
 }
 
 /* ---- reports ---- */

@@ -35,6 +35,15 @@ struct message_count totals_backlog(const struct served_queue *q, bool is_counte
 /* Returns the part of them that is below an offset. */
 struct message_count totals_backlog_below(const struct served_queue *q, int64_t offset);
 
+/* Records that the present holes of the backlog were never messages of the queue, which has just started or
+ * jumped. */
+void totals_begin_backlog(struct served_queue *q);
+/* Returns true if compaction may have removed messages from the backlog. */
+bool totals_is_behind_compaction(const struct served_queue *q);
+/* Returns the number of messages that compaction has removed from a hole in the backlog, and notes if that is
+ * an estimate. */
+uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end);
+
 /* Reports the committed removals to the host, at a limited rate. */
 void totals_report(struct served_queue *q);
 /* Reports the remaining removals if the queue is deleted. Otherwise the next leader does. */

@@ -6,6 +6,7 @@
 
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/partition/cleaner/cleaner.h"
 #include "node/partition/extension.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/tiering/tiering.h"
@@ -316,6 +317,11 @@ static bool op_clock_trusted(const struct queue_log *log)
     return partition_clock_trusted(partition_of(log));
 }
 
+static int64_t op_compacted_end(const struct queue_log *log)
+{
+    return cleaner_target_offset(partition_of(log));
+}
+
 static int64_t op_high_watermark(const struct queue_log *log)
 {
     return partition_high_watermark(partition_of(log));
@@ -390,6 +396,7 @@ static const struct queue_log_ops ops = {
     .clock_trusted = op_clock_trusted,
     .paused_ms = op_paused_ms,
     .age_margin_ms = op_age_margin_ms,
+    .compacted_end = op_compacted_end,
     .high_watermark = op_high_watermark,
     .offset_before = op_offset_before,
     .is_remote = op_is_remote,

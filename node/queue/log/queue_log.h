@@ -136,6 +136,8 @@ struct queue_log_ops {
     void (*join)(struct queue_log *log, struct transaction_join_req *req,
                  void (*cb)(struct transaction_join_req *req, int status));
     int64_t (*high_watermark)(const struct queue_log *log);
+    /* Returns cleaner_target_offset. Only a log with `is_compacted` needs it. */
+    int64_t (*compacted_end)(const struct queue_log *log);
     /* Returns an offset below which all records are older than `time_ms`. It reads no file, and returns -1
      * if newer records may be in the bucket, where only `search` can find them. */
     int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);

@@ -32,11 +32,13 @@ enum operation_type {
 };
 
 /* How far the consumers of a queue have come. A cursor does not show that, because it passes the excluded
- * records without them. Only JetStream consumers and queues with `subjects` have marks. */
+ * records without them. Only JetStream consumers and queues with `subjects` have the first three. */
 struct queue_marks {
-    int64_t delivered_end; /* The offset after the highest message that was ever leased. */
-    int64_t polled_end;    /* The last end of the log at which a take has found no further message. */
-    int64_t subjects_hash; /* Of the `subjects` under which the cursor moves; 0 without any. */
+    int64_t delivered_end;  /* The offset after the highest message that was ever leased. */
+    int64_t polled_end;     /* The last end of the log at which a take has found no further message. */
+    int64_t subjects_hash;  /* Of the `subjects` under which the cursor moves; 0 without any. */
+    int64_t known_removals; /* Removed offsets from the lowest cursor on that the totals account for. */
+    int64_t compacted_end;  /* Below it, the log was already compacted when the backlog began. */
 };
 
 /* See leader/fence.h. */
@@ -87,7 +89,7 @@ struct operation {
         struct queue_marks marks;
         struct fence fence;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */
-        int64_t arguments[4]; /* Private: the encoding's view of the members above. */
+        int64_t arguments[5]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT, SKIP and ASSIGN. */
     };
 };

@@ -467,7 +467,7 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
         ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
     if (q->fence.number != 0)
         ENCODE(OPERATION_FENCE, .fence = q->fence);
-    if (q->marks.delivered_end > 0 || q->marks.polled_end > 0 || q->marks.subjects_hash > 0)
+    if (memcmp(&q->marks, &(struct queue_marks){0}, sizeof q->marks) != 0)
         ENCODE(OPERATION_MARK, .marks = q->marks);
 #undef ENCODE
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);

@@ -57,7 +57,7 @@ struct rig {
     uint64_t term;
     struct rig_entry *entries;
     size_t entry_count, entry_capacity, committed;
-    int64_t end_offset;
+    int64_t end_offset, compacted_end;
     struct env_timer commit_timer;
     struct env_task plan_task;
     struct list rejected;

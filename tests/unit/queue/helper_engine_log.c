@@ -214,6 +214,8 @@ void rig_compact(struct rig *r, int64_t offset)
     }
     header.size = (uint32_t)kept.size;
     batch_seal(kept.data, &header);
+    if (offset >= r->compacted_end)
+        r->compacted_end = offset + 1;
     slice_unref(&entry->thinned);
     entry->thinned = slice_copy(kept.data, kept.size);
     bytes_close(&kept);
@@ -236,6 +238,11 @@ struct rig_read {
     int64_t offset, end;
     size_t max_bytes;
 };
+
+static int64_t op_compacted_end(const struct queue_log *log)
+{
+    return container_of(log, struct rig_replica, log)->rig->compacted_end;
+}
 
 static int64_t op_high_watermark(const struct queue_log *log)
 {
@@ -370,6 +377,7 @@ static const struct queue_log_ops ops = {
     .cancel_read = op_cancel_read,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
+    .compacted_end = op_compacted_end,
     .high_watermark = op_high_watermark,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,

@@ -42,13 +42,18 @@ static struct rig *remove_two(enum queue_rule rule)
     case QUEUE_RULE_SEEK:
         seek(r, 2);
         break;
+    case QUEUE_RULE_COMPACTION:
+        rig_define(r, 1, "topic=t;hold=false;count-backlog=true");
+        rig_compact(r, 0);
+        rig_compact(r, 1);
+        rig_elect(r, 2);
+        break;
     case QUEUE_RULE_RETENTION:
         r->start_offset = 2;
         break;
     case QUEUE_RULE_NO_ROUTE:   /* move/test_moves.c */
     case QUEUE_RULE_REDRIVE:    /* The simulator. */
     case QUEUE_RULE_DELETED:    /* app/removal/test_queues.c */
-    case QUEUE_RULE_COMPACTION: /* test_engine_holes.c */
     case QUEUE_RULE_UNREADABLE: /* test_engine_leases.c */
     case QUEUE_RULES:
         rig_stop(r);
@@ -157,6 +162,26 @@ static void test_retention_does_not_count_a_message_that_was_settled_out_of_orde
     rig_stop(r);
 }
 
+static void test_compaction_counts_neither_earlier_holes_nor_settled_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start(NULL);
+    rig_publish(r, 8, MESSAGE(0));
+    rig_run(r, 5);
+    rig_compact(r, 1);
+    rig_define(r, 1, "topic=t;start=earliest;hold=false");
+    rig_scan(r, SCAN(DISCARD, .from_offset = 3, .end_offset = 4));
+    for (int64_t offset = 2; offset < 6; offset++)
+        rig_compact(r, offset);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0 6-7");
+    assert_int_equal(rig_describe(r)->removed[QUEUE_RULE_COMPACTION], 3);
+    assert_int_equal(rig_describe(r)->published, 7);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -166,6 +191,7 @@ int main(void)
         cmocka_unit_test(test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_retention),
         cmocka_unit_test(test_seek_back_counts_only_the_settled_messages_again),
         cmocka_unit_test(test_retention_does_not_count_a_message_that_was_settled_out_of_order),
+        cmocka_unit_test(test_compaction_counts_neither_earlier_holes_nor_settled_messages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

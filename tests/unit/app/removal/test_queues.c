@@ -53,6 +53,50 @@ static void test_queues_count_and_deliver_only_what_remains(void **state)
     close_cluster();
 }
 
+/* The leader commits the removal, and fails before its queues react. */
+static void remove_and_fail_over(int64_t first, int64_t end)
+{
+    LIST_FOR_EACH (node, &replica(leader())->removals.observers)
+        LIST_ITEM(node, struct partition_observer, node)->removing = NULL;
+    remove_range(first, end);
+    fail_over();
+}
+
+static bool has_estimated_totals(const char *queue)
+{
+    CALL("getQueue", "{'queue': '%s'}", queue);
+    return json_is_true(json_object_get(result, "totals_estimated"));
+}
+
+static void test_new_leader_counts_the_removals_that_its_predecessor_has_missed(void **state)
+{
+    (void)state;
+    open_topic(15, SMALL_SEGMENTS);
+    write_batches(3);
+    remove_range(20, 22); /* These never come in. */
+    attach("all", ALL);
+    attach("even", EVEN);
+    assert_int_equal(figure("even", "ready"), 14);
+    remove_range(1, 4);
+    consume("all", 0, "done");
+    consume("all", 4, "done");
+    fail_over();
+    assert_false(has_estimated_totals("even"));
+    remove_and_fail_over(10, 12);
+    for (int election = 0; election < 2; election++) {
+        assert_int_equal(figure("all", "published"), 28);
+        assert_int_equal(figure("all", "purged"), 5);
+        fail_over();
+    }
+    assert_true(has_estimated_totals("even"));
+    CALL("purgeQueue", "{'queue': 'all'}");
+    write_batches(1);
+    remove_and_fail_over(35, 36);
+    assert_int_equal(figure("all", "published"), 38);
+    assert_false(has_estimated_totals("all"));
+    close_cluster();
+}
+
 static void test_work_queue_removes_acknowledged_and_rejected_messages(void **state)
 {
     (void)state;
@@ -209,6 +253,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_queues_count_and_deliver_only_what_remains),
+        cmocka_unit_test(test_new_leader_counts_the_removals_that_its_predecessor_has_missed),
         cmocka_unit_test(test_work_queue_removes_acknowledged_and_rejected_messages),
         cmocka_unit_test(test_interest_removes_what_no_queue_needs),
         cmocka_unit_test(test_change_to_interest_keeps_earlier_records_for_a_later_queue),
