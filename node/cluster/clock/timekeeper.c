@@ -6,6 +6,9 @@
  * each other back. */
 enum { SLEW_MARGIN_MS = 25 };
 
+/* A clock that is this far before the saved time is certainly wrong, however much that time had drifted. */
+enum { IMPLAUSIBLE_MS = 60000 };
+
 struct interval {
     int64_t low_ms, high_ms;
 };
@@ -146,7 +149,11 @@ static const struct clock_sample *find_source(const struct clock_ballot *ballot)
 static int64_t wall_after_outage(const struct clock_ballot *ballot, int64_t saved_ms)
 {
     const struct votes clocks = collect(ballot, CLOCKS, saved_ms);
-    int64_t estimate_ms = nearest(&clocks, saved_ms);
+    struct votes plausible = {0};
+    for (unsigned i = 0; i < clocks.count; i++)
+        if (clocks.bases_ms[i] > saved_ms - IMPLAUSIBLE_MS)
+            plausible.bases_ms[plausible.count++] = clocks.bases_ms[i];
+    int64_t estimate_ms = nearest(&plausible, saved_ms);
     for (unsigned i = clocks.count; i-- > 0;)
         if (majority_confirms(ballot, CORRECTED_CLOCKS, clocks.bases_ms[i], CLOCK_PRECISION_MS))
             estimate_ms = clocks.bases_ms[i];

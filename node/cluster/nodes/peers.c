@@ -460,8 +460,8 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
     cluster_wake(c);
 }
 
-/* The generation advances once after each start, and then only while the node stores something, so an idle
- * disk stays idle. A copy that the peers reject never gets current metadata, and so never catches up. */
+/* The generation advances once after each start, and then only while the node stores something, to spare
+ * an idle disk. A copy that the peers reject never gets current metadata, and so never catches up. */
 static void advance_generation(struct cluster *c)
 {
     struct peer_tracking *t = &c->tracking;

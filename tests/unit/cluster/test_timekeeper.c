@@ -189,6 +189,16 @@ static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void 
     }
 }
 
+static void test_clock_before_the_saved_time_does_not_shorten_a_long_outage(void **state)
+{
+    (void)state;
+    found(3);
+    stop_all(2 * HOUR_MS, true);
+    hosts[0].error_ms = -3 * HOUR_MS;
+    start_first(2);
+    assert_true(times_are_off_by(0, 0));
+}
+
 static void test_step_of_all_clocks_is_slewed_across_restarts(void **state)
 {
     (void)state;
@@ -256,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_wiped_host_takes_the_time_of_a_single_peer),
         cmocka_unit_test(test_outage_is_measured_by_a_running_machine_or_a_known_error),
         cmocka_unit_test(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step),
+        cmocka_unit_test(test_clock_before_the_saved_time_does_not_shorten_a_long_outage),
         cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
         cmocka_unit_test(test_drift_is_cancelled_and_slow_samples_move_nothing),
         cmocka_unit_test(test_paused_machine_rejoins_the_others),

@@ -119,6 +119,9 @@ static void build_record(struct attempt *a)
         snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
         add_header(p, HEADER_DUE, p->due);
     }
+    /* A topic's records age like those that producers stamp (partition_age_margin_ms). */
+    if (lead_ms > 0 && a->claimed == NULL && pub->topic.name != NULL)
+        record.timestamp_ms -= lead_ms;
     set_record(a, record);
 }
 
