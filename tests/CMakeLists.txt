@@ -272,13 +272,6 @@ sample(replaced test_wiped_node_recovers_despite_kills_during_catchup)
 sample(wal test_flipped_bit_in_wal_costs_one_replica)
 sample(wal_cost test_bulk_batches_are_written_once)
 
-add_executable(upgrade_in_place torture/upgrade_in_place.c)
-target_link_libraries(upgrade_in_place PRIVATE cluster_harness)
-add_dependencies(upgrade_in_place flotillad flotilla)
-set_target_properties(upgrade_in_place PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-test(cluster/upgrade_in_place LONG HEAVY NEEDS upgrade_in_place
-     COMMAND torture/with_old_version.sh ${BUILD} d2574770 upgrade_in_place) # the oldest data that must keep opening
-
 # The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
 pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)

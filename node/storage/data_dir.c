@@ -248,24 +248,17 @@ static void data_dir_update_copy(const struct data_dir *d)
     struct identity copy;
 
     if (data_dir_read_copy(d, &copy) != 0 || identity_owner(&copy) != d->owner ||
-        copy.directory_id != d->identity.directory_id || copy.feature_level != d->identity.feature_level ||
-        copy.format != DATA_FORMAT_VERSION)
+        copy.directory_id != d->identity.directory_id || copy.feature_level != d->identity.feature_level)
         (void)identity_write_copy(d->env, d->path, &d->identity);
 }
 
 static int data_dir_error_version(const struct data_dir *d, const struct identity *found,
                                   const struct error_buffer *c)
 {
-    if (found->feature_level < FEATURE_LEVEL_MIN)
+    if (found->format != DATA_FORMAT_VERSION)
         return set_error(c, ERR_UNSUPPORTED_VERSION,
-                         "%s is at feature level %" PRIu32
-                         ", and this flotillad needs level %d or higher: run `flotilla cluster upgrade` with "
-                         "the version that wrote it, or choose an empty directory; nothing was changed",
-                         d->path, found->feature_level, FEATURE_LEVEL_MIN);
-    if (found->format > DATA_FORMAT_VERSION)
-        return set_error(c, ERR_UNSUPPORTED_VERSION,
-                         "%s has data format %" PRIu32 ", and this flotillad reads formats up to %d: run the "
-                         "newer version that wrote it; nothing was changed",
+                         "%s has data format %" PRIu32 ", and this flotillad reads only format %d: run the "
+                         "version that wrote it, or choose an empty directory; nothing was changed",
                          d->path, found->format, DATA_FORMAT_VERSION);
     return set_error(c, ERR_UNSUPPORTED_VERSION,
                      "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %" PRIu32
@@ -330,7 +323,6 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
         return set_error(c, status, "cannot read %s: %s%s", path, error_text(status),
                          data_dir_advice(status));
     d->identity.feature_level = found.feature_level;
-    d->identity.format = found.format;
     d->identity.directory_id = found.directory_id;
     return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
                                                             : data_dir_check_identity(d, &found, wanted, c);
@@ -345,11 +337,6 @@ static int data_dir_identify(struct data_dir *d, const struct identity *wanted, 
         return status;
     if (owned != OWNED_BY_US)
         return owned == NOT_OWNED ? data_dir_bind(d, c) : data_dir_restore_identity(d, c);
-    /* The previous build must be locked out before this one writes anything in its own format. */
-    if (d->identity.format < DATA_FORMAT_VERSION &&
-        (status = identity_write(d->env, d->path, &d->identity)) != 0)
-        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
-                         data_dir_advice(status));
     return 0;
 }
 

@@ -17,8 +17,7 @@ static size_t identity_encode(char out[IDENTITY_MAX], const struct identity *id)
                      id->feature_level, id->node_id, id->cluster_id);
     if (id->directory_id != 0)
         n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "directory=%016" PRIx64 "\n", id->directory_id);
-    if (DATA_FORMAT_VERSION > 1)
-        n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "format=%d\n", DATA_FORMAT_VERSION);
+    n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "format=%d\n", DATA_FORMAT_VERSION);
     return (size_t)n;
 }
 
@@ -35,7 +34,7 @@ static int identity_decode(const char *text, uint32_t max_level, struct identity
     if (format_line != NULL && sscanf(format_line, "\nformat=%" SCNu32, &id->format) != 1)
         return ERR_CORRUPT;
     return id->feature_level >= FEATURE_LEVEL_MIN && id->feature_level <= max_level &&
-                   id->format <= DATA_FORMAT_VERSION
+                   id->format == DATA_FORMAT_VERSION
                ? 0
                : ERR_UNSUPPORTED_VERSION;
 }

@@ -11,8 +11,7 @@ enum { IDENTITY_CLUSTER_MAX = 255 };
 struct identity {
     /* The feature level that a binary must support to open the directory. Its key is "version". */
     uint32_t feature_level;
-    /* The DATA_FORMAT_VERSION of the build that wrote the file, which omits it if it is 1. Only reading sets
-     * it. */
+    /* The DATA_FORMAT_VERSION of the build that wrote the file. Only reading sets it. */
     uint32_t format;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];

@@ -93,8 +93,10 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
     *cut = flotilla__archive__cut__unpack(NULL, read->content.size, read->content.data);
     slice_unref(&read->content);
     const Flotilla__Archive__Header *h = *cut != NULL ? (*cut)->header : NULL;
-    if (h != NULL && h->format > ARCHIVE_FORMAT) {
-        note_bad_cut(s, number, "was written by a newer version of Flotilla; upgrade this cluster");
+    if (h != NULL && h->format != ARCHIVE_FORMAT) {
+        note_bad_cut(
+            s, number,
+            "has the format of another version of Flotilla; run that version, or choose an empty archive");
         status = ERR_UNSUPPORTED_VERSION;
     } else if (h == NULL || h->number != number || h->full_cut == 0 || h->full_cut > number ||
                h->moment > number || h->stale_moment > number) {

@@ -38,7 +38,7 @@ struct history_req {
  *
  * `cb` runs exactly once unless the request is closed, and never from inside this call. It receives 0,
  * ERR_NOT_FOUND if the archive has no such moment or no cut at all, ERR_CORRUPT if a needed cut is missing or
- * damaged, ERR_UNSUPPORTED_VERSION for a newer format, or another error of bucket.h. */
+ * damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
 void history_load(struct history_req *req, struct bucket *b, struct history_query query,
                   struct catalog *catalog, void (*cb)(struct history_req *req, int status));
 /* Cancels the request if it is pending, and frees the results. The request may be used again. */

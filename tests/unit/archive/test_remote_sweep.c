@@ -268,10 +268,9 @@ static void test_only_moments_of_one_history_prove_anything(void **state)
     assert_int_equal(sweep(3), 1);
 }
 
-static void test_cut_of_first_format_is_read_and_proves_nothing(void **state)
+static void test_cut_without_settled_group_proves_nothing(void **state)
 {
     (void)state;
-    header.format = 1;
     header.settled_group_id = 0;
     cut(BOUNDARY, 0);
     add_chunks(1);
@@ -326,7 +325,7 @@ int main(void)
         TEST(test_partition_that_went_back_keeps_its_chunks),
         TEST(test_partition_whose_term_went_back_keeps_chunks_of_window),
         TEST(test_only_moments_of_one_history_prove_anything),
-        TEST(test_cut_of_first_format_is_read_and_proves_nothing),
+        TEST(test_cut_without_settled_group_proves_nothing),
         TEST(test_unreadable_page_protects_only_its_group),
         TEST(test_long_log_is_swept_in_several_passes_and_can_be_abandoned),
     };

@@ -53,15 +53,16 @@ static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
 }
 
 static void write_identity(struct fixture *f, const struct test_dir *p, const char *name, unsigned level,
-                           const char *more)
+                           unsigned format)
 {
     char text[128];
     struct bytes lines;
 
     bytes_init(&lines);
     bytes_append(&lines, text,
-                 (size_t)snprintf(text, sizeof(text), "flotilla-data\nversion=%u\nnode=2\ncluster=blue\n%s",
-                                  level, more));
+                 (size_t)snprintf(text, sizeof(text),
+                                  "flotilla-data\nversion=%u\nnode=2\ncluster=blue\nformat=%u\n", level,
+                                  format));
     assert_int_equal(text_file_write(f->env, p->path, name, "identity.new", &lines), 0);
     bytes_close(&lines);
 }
@@ -80,13 +81,13 @@ static void fingerprint(const struct test_dir *p, char out[128])
 static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
 {
     static const struct {
-        unsigned level;
-        const char *more, *message;
+        unsigned level, format;
+        const char *message;
     } cases[] = {
-        {1, "", "is at feature level 1, and this flotillad needs level 10"},
-        {FEATURE_LEVEL_MIN - 1, "", "is at feature level 9, and"},
-        {FEATURE_LEVEL_MAX + 1, "", "needs feature level"},
-        {FEATURE_LEVEL_MIN, "format=1000\n", "has data format 1000"},
+        {FEATURE_LEVEL_MIN - 1, DATA_FORMAT_VERSION, "needs feature level"},
+        {FEATURE_LEVEL_MAX + 1, DATA_FORMAT_VERSION, "needs feature level"},
+        {FEATURE_LEVEL_MIN, DATA_FORMAT_VERSION - 1, "has data format"},
+        {FEATURE_LEVEL_MIN, DATA_FORMAT_VERSION + 1, "has data format"},
     };
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -95,7 +96,7 @@ static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void *
 
     assert_int_equal(mkdir(p.path, 0700), 0);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        write_identity(f, &p, "identity", cases[i].level, cases[i].more);
+        write_identity(f, &p, "identity", cases[i].level, cases[i].format);
         fingerprint(&p, before);
         assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
         assert_non_null(strstr(p.message, cases[i].message));
@@ -117,8 +118,8 @@ static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obst
     assert_int_equal(identity_read(f->env, path, &identity), 0);
     assert_int_equal(identity.feature_level, FEATURE_LEVEL_MIN);
     data_dir_close(dir);
-    /* Earlier builds did not update the copy when the level rose. The next start does. */
-    write_identity(f, &p, "identity.copy", 1, "");
+    /* A start replaces an outdated copy. */
+    write_identity(f, &p, "identity.copy", 1, DATA_FORMAT_VERSION);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
     assert_int_equal(remove(path), 0);
@@ -223,8 +224,11 @@ static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_
 {
     static const struct {
         unsigned level; /* 0 stands for a version that wrote no copy. */
-        const char *more;
-    } copies[] = {{0, ""}, {1, ""}, {FEATURE_LEVEL_MAX + 1, ""}, {FEATURE_LEVEL_MIN, "format=1000\n"}};
+        unsigned format;
+    } copies[] = {{0, 0},
+                  {1, DATA_FORMAT_VERSION},
+                  {FEATURE_LEVEL_MAX + 1, DATA_FORMAT_VERSION},
+                  {FEATURE_LEVEL_MIN, 1000}};
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
     struct data_dir *dir;
@@ -235,7 +239,7 @@ static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_
     file_in(&p, "identity", path);
     for (size_t i = 0; i < sizeof(copies) / sizeof(copies[0]); i++) {
         if (copies[i].level != 0)
-            write_identity(f, &p, "identity.copy", copies[i].level, copies[i].more);
+            write_identity(f, &p, "identity.copy", copies[i].level, copies[i].format);
         for (int is_corrupt = 0; is_corrupt < 2; is_corrupt++) {
             if (is_corrupt)
                 helper_fill(path, 0, "x", 1);
