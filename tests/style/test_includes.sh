@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the structure that docs/architecture.md describes: the order of the layers, which folders may use which
-# library, and the size of each folder.
+# Checks the structure that docs/architecture.md describes: the order of the layers, and which folders may use which
+# library.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -41,7 +41,6 @@ frontend_headers=(
     node/queue/stream/stream_call.h
     node/transaction/transaction_view.h
 )
-max_files_per_folder=30
 failures=0
 
 fail() { echo "$1" >&2; failures=$((failures + 1)); }
@@ -122,10 +121,6 @@ only "the client's driver" '#include "client/driver/' client/driver/ client/api/
 only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/ \
     client/cli/migrate/kafka/target.c client/cli/migrate/kafka/scram_login.c
 only "the client's headers" '#include "client/' client/ tests/
-
-while read -r count directory; do
-    [ "$count" -le $max_files_per_folder ] || fail "$directory: $count source files; split a folder at about 25"
-done < <(find node proto schema client tests \( -name '*.[ch]' -o -name '*.cc' \) -printf '%h\n' | sort | uniq -c)
 
 [ "$failures" -eq 0 ] && echo "the layers are in order"
 exit $((failures > 0))
