@@ -66,7 +66,7 @@ static void on_ended(void *data, int status, const char *message)
     }
     if (source->state == AMQP_SOURCE_BUSY)
         amqp_call_fail_with(ch->call, status, message);
-    else if (status != ERR_UNKNOWN_QUEUE)
+    else if (status != ERR_UNKNOWN_QUEUE || !(ch->connection->accepts_cancel || source->expects_deletion))
         amqp_channel_fail(ch, amqp_reply_of(status), AMQP_BASIC_CONSUME, "%s", message);
     else if (ch->connection->accepts_cancel)
         amqp_channel_send(ch, &(struct amqp_method){.kind = AMQP_BASIC_CANCEL,

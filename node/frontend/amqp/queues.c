@@ -137,11 +137,31 @@ static void complete_removal(struct amqp_call *call, int status, uint64_t count,
         amqp_call_fail_with(call, status, message);
 }
 
+/* A client without `consumer_cancel_notify` learns of a deletion by the closing of its channel, which it does
+ * not need for its own. */
+static void expect_deletion(const struct amqp_call *call, bool is_expected)
+{
+    const struct amqp_connection *c = call->channel->connection;
+    if (c->accepts_cancel || call->method.kind != AMQP_QUEUE_DELETE)
+        return;
+    for (unsigned i = 0; i < c->channel_slots; i++) {
+        if (c->channels[i] == NULL)
+            continue;
+        LIST_FOR_EACH (node, &c->channels[i]->sources) {
+            struct amqp_source *source = LIST_ITEM(node, struct amqp_source, node);
+            if (strcmp(source->queue, call->queue) == 0)
+                source->expects_deletion = is_expected;
+        }
+    }
+}
+
 static void on_removed(struct inspect_req *req, int status)
 {
     struct amqp_call *call = amqp_call_resume(req->data);
-    if (call != NULL)
-        complete_removal(call, status, req->count, req->message);
+    if (call == NULL)
+        return;
+    expect_deletion(call, status == 0);
+    complete_removal(call, status, req->count, req->message);
 }
 
 static void on_found_for_removal(struct definition_req *req, int status)
@@ -150,6 +170,7 @@ static void on_found_for_removal(struct definition_req *req, int status)
     if (call == NULL)
         return;
     const struct amqp_method *m = &call->method;
+    expect_deletion(call, status == 0);
     if (status != 0)
         complete_removal(call, status, 0, req->message);
     else if (m->kind == AMQP_QUEUE_PURGE)

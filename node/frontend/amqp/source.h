@@ -33,6 +33,7 @@ struct amqp_source {
     uint64_t queue_id;
     char queue[QUEUE_NAME_MAX + 1];
     bool is_consumer, no_ack;
+    bool expects_deletion; /* Its own connection has asked to delete the queue. */
     struct amqp_consumer_tag tag;
     /* These four are only for operators. */
     bool is_exclusive, has_delivered;

@@ -84,6 +84,18 @@ static bool is_lagging(void *data)
     return nats_is_lagging(((const struct nats_subscription *)data)->connection);
 }
 
+/* Clients report only this kind of error without closing their connection. Several would pass a status
+ * message to the application as an empty message. */
+static void on_consumer_deleted(void *data)
+{
+    const struct nats_subscription *s = data;
+    if (!is_withdrawn(s))
+        nats_reject(s->connection,
+                    "Permissions Violation for Subscription to \"%s\": its JetStream consumer has been "
+                    "deleted; subscribe again",
+                    s->pattern);
+}
+
 /* Returns the same results as subject_subscribe. */
 static int create(struct nats_connection *c, const struct nats_operation *op)
 {
@@ -107,7 +119,8 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
                                                          .data = s,
                                                          .deliver = deliver,
                                                          .is_full = is_full,
-                                                         .is_lagging = is_lagging};
+                                                         .is_lagging = is_lagging,
+                                                         .consumer_deleted = on_consumer_deleted};
     int rv = subject_subscribe(&c->base.session, &options, &s->subscription);
     if (rv != 0) {
         fair_hold_close(&s->memory);

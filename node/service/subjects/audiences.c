@@ -11,10 +11,13 @@
 #include <jansson.h>
 #include <stdlib.h>
 
+#define LABEL_HEARTBEAT LABEL_PREFIX "nats.idle_heartbeat"
+
 struct audience {
     struct list node, changed_node;
     struct subject_trie_entry entry;
     uint64_t queue_id, generation;
+    bool has_heartbeats, is_deleted;
     const char *group, *queue; /* Stored after the subject. `queue` is its name in ACLs. */
     char subject[];
 };
@@ -73,6 +76,7 @@ static struct audience *add_audience(struct audiences *all, const struct queue_m
     a->group = strcpy(end, group);
     a->queue = strcpy(end + strlen(group) + 1, queue);
     a->queue_id = q->id;
+    a->has_heartbeats = queue_setting_value(q->set, q->set_count, LABEL_HEARTBEAT) != NULL;
     a->generation = ++all->generations;
     list_init(&a->changed_node);
     list_push(&all->all, &a->node);
@@ -106,7 +110,8 @@ static void update_index(struct audiences *all)
     for (struct list *node = list_first(&all->all), *next; node != &all->all; node = next) {
         next = node->next;
         struct audience *a = LIST_ITEM(node, struct audience, node);
-        if (metadata_queue_by_id(m, a->queue_id) == NULL)
+        a->is_deleted = metadata_queue_by_id(m, a->queue_id) == NULL;
+        if (a->is_deleted)
             remove_audience(all, a);
     }
     metadata_each_queue(m, index_queue, all);
@@ -124,6 +129,50 @@ static struct audience *find_audience(struct service *s, uint64_t queue_id)
 
 /* ---- reports ---- */
 
+static bool is_member(const struct audiences *all, const struct audience *a, const struct interest *interest)
+{
+    return strcmp(interest->key.pattern, a->subject) == 0 && strcmp(interest->key.group, a->group) == 0 &&
+           subject_is_readable(all->subjects->service, &interest->key, a->subject) &&
+           subject_queue_is_readable(all->subjects->service, &interest->key, a->queue);
+}
+
+struct deletion {
+    const struct audiences *all;
+    const struct audience *audience;
+    bool has_successor;
+};
+
+static void on_successor(void *data, struct subject_trie_entry *entry)
+{
+    (void)entry;
+    ((struct deletion *)data)->has_successor = true;
+}
+
+static void on_former_member(void *data, struct subject_trie_entry *entry)
+{
+    const struct deletion *d = data;
+    const struct interest *interest = container_of(entry, struct interest, entry);
+    if (interest->set->link != NULL || !is_member(d->all, d->audience, interest))
+        return;
+    LIST_FOR_EACH (node, &interest->subscriptions) {
+        const struct subject_subscription *s = LIST_ITEM(node, struct subject_subscription, node);
+        if (s->consumer_deleted != NULL)
+            s->consumer_deleted(s->data);
+    }
+}
+
+/* Each node notifies its own members. A client that gets heartbeats notices their end instead, and an error
+ * would keep it from creating the consumer again. */
+static void notify_members(struct audiences *all, const struct audience *a)
+{
+    struct deletion d = {all, a, false};
+    if (!a->is_deleted || a->has_heartbeats)
+        return;
+    subject_trie_match(&all->by_subject, a->subject, on_successor, &d);
+    if (!d.has_successor)
+        subject_trie_match(&all->subjects->trie, a->subject, on_former_member, &d);
+}
+
 static void report_removed(struct audiences *all)
 {
     while (!list_empty(&all->removed)) {
@@ -138,6 +187,8 @@ static void on_report(struct env_task *task)
 {
     struct audiences *all = container_of(task, struct audiences, report);
     update_index(all);
+    LIST_FOR_EACH (node, &all->removed)
+        notify_members(all, LIST_ITEM(node, struct audience, node));
     report_removed(all);
     while (!list_empty(&all->to_report)) {
         struct audience *a = LIST_ITEM(list_first(&all->to_report), struct audience, changed_node);
@@ -157,13 +208,6 @@ static void on_access_changed(struct access_observer *observer)
     struct audiences *all = container_of(observer, struct audiences, access);
     LIST_FOR_EACH (node, &all->all)
         report_later(all, LIST_ITEM(node, struct audience, node));
-}
-
-static bool is_member(const struct audiences *all, const struct audience *a, const struct interest *interest)
-{
-    return strcmp(interest->key.pattern, a->subject) == 0 && strcmp(interest->key.group, a->group) == 0 &&
-           subject_is_readable(all->subjects->service, &interest->key, a->subject) &&
-           subject_queue_is_readable(all->subjects->service, &interest->key, a->queue);
 }
 
 struct interest_change {

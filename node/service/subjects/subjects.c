@@ -107,7 +107,8 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .data = options->data,
                                            .deliver = options->deliver,
                                            .is_full = options->is_full,
-                                           .is_lagging = options->is_lagging};
+                                           .is_lagging = options->is_lagging,
+                                           .consumer_deleted = options->consumer_deleted};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
     bool is_over = interest->count == 0 &&

@@ -46,6 +46,9 @@ struct subject_subscription_options {
     bool (*is_full)(void *data);
     /* Returns true while the publishers on this host should slow down for the subscriber. May be NULL. */
     bool (*is_lagging)(void *data);
+    /* Reports the deletion of a push consumer that has delivered to the subscription (audiences.h). It must
+     * not end a subscription. May be NULL. */
+    void (*consumer_deleted)(void *data);
 };
 
 /* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, ERR_OVERLOADED at the limit on subscriptions, or

@@ -20,6 +20,7 @@ struct subject_subscription {
     void (*deliver)(void *data, const struct subject_message *message);
     bool (*is_full)(void *data);
     bool (*is_lagging)(void *data);
+    void (*consumer_deleted)(void *data);
 };
 
 struct subjects {

@@ -100,7 +100,7 @@ class Client:
             self.version = json.loads(line[len(name):])["version"]
         elif name == "PING":
             self.send("PONG\r\n")
-        elif name == "-ERR":
+        elif name == "-ERR" and b"consumer has been deleted" not in line:  # Only Flotilla reports that.
             raise ConnectionError(line.decode())
         self.pongs += name == "PONG"
         self.input = rest

@@ -123,6 +123,16 @@ static void test_deleted_queue_cancels_consumers_that_accept_it(void **state)
     amqp_client_expect_nothing(other, QUIET_MS);
 }
 
+static void test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
+    fill("");
+    amqp_client_consume(other, "q", "t");
+    amqp_client_call(c, METHOD(QUEUE_DELETE, Q));
+    assert_int_equal(amqp_client_result(other), 404);
+}
+
 /* ---- routing and confirms ---- */
 
 static void test_topic_wildcards_match_zero_or_more_words(void **state)
@@ -740,6 +750,7 @@ int main(void)
         TEST(test_removing_what_is_absent_succeeds),
         TEST(test_exclusive_and_auto_delete_queues_end_with_their_users),
         TEST(test_deleted_queue_cancels_consumers_that_accept_it),
+        TEST(test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel),
         TEST(test_topic_wildcards_match_zero_or_more_words),
         TEST(test_headers_exchange_compares_integers_by_value),
         TEST(test_bcc_routes_and_is_removed),

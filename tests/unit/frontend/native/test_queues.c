@@ -175,6 +175,14 @@ static void test_send_to_a_missing_queue_has_one_result_for_all_messages(void **
     assert_non_null(strstr(m->results[0]->message, "'typo'"));
 }
 
+static void test_deleted_queue_ends_its_receiver(void **state)
+{
+    (void)state;
+    assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1"), 0);
+    assert_int_equal(client_run(&client, NULL, "deleteQueue", "{'queue': 'jobs'}"), 0);
+    assert_int_equal(next_delivery(&client)->status->error, ERR_UNKNOWN_QUEUE);
+}
+
 static void test_connection_limits_its_senders_and_receivers(void **state)
 {
     char fields[128];
@@ -314,6 +322,7 @@ int main(void)
         TEST(test_invalid_requests_fail_and_keep_the_connection),
         TEST(test_send_with_an_invalid_batch_stores_nothing),
         TEST(test_send_to_a_missing_queue_has_one_result_for_all_messages),
+        TEST(test_deleted_queue_ends_its_receiver),
         TEST(test_connection_limits_its_senders_and_receivers),
         cmocka_unit_test_setup_teardown(test_full_publisher_delays_sends_but_not_other_requests,
                                         set_up_with_quota, tear_down),

@@ -344,6 +344,18 @@ static void test_canceled_poll_takes_no_message(void **state)
     sqs_client_close(&poll);
 }
 
+static void test_deleted_queue_fails_its_waiting_poll(void **state)
+{
+    (void)state;
+    create("deleted", "'ReceiveMessageWaitTimeSeconds':'20'");
+    struct sqs_client poll = {.cluster = &cluster};
+    sqs_client_send(&poll, "ReceiveMessage", "{'QueueUrl':'deleted'}");
+    receive(1, "");
+    assert_string_equal(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'deleted'}"), "");
+    assert_string_equal(sqs_client_wait(&poll), "QueueDoesNotExist");
+    sqs_client_close(&poll);
+}
+
 enum { QUOTA_BYTES_PER_S = 10000 };
 
 static void test_quota_delays_a_sender_and_then_throttles(void **state)
@@ -436,6 +448,7 @@ int main(void)
         cmocka_unit_test(test_trace_id_of_the_request_is_the_default_trace_header),
         cmocka_unit_test(test_retried_attempt_gets_the_same_handles_and_a_new_timeout),
         cmocka_unit_test(test_canceled_poll_takes_no_message),
+        cmocka_unit_test(test_deleted_queue_fails_its_waiting_poll),
         cmocka_unit_test(test_quota_delays_a_sender_and_then_throttles),
         cmocka_unit_test(test_record_of_another_protocol_becomes_a_valid_message),
     };

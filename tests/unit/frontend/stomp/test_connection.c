@@ -479,6 +479,17 @@ static void test_equal_id_of_another_client_does_not_delete_a_subscription(void 
     expect_body(&a, "kept");
 }
 
+static void test_deleted_queue_ends_its_subscription_with_an_error(void **state)
+{
+    (void)state;
+    struct client admin;
+    call(&a, "SUBSCRIBE", "id:1\ndestination:/queue/deleted\n\n");
+    local_nodes_connect(&cluster, 1, &admin);
+    assert_int_equal(client_run(&admin, NULL, "deleteQueue", "{'queue': 'deleted'}"), 0);
+    client_close(&admin);
+    expect_error(&a, "queue");
+}
+
 struct kept_binding {
     struct binding_meta meta;
     struct record_header arguments[8];
@@ -623,6 +634,7 @@ int main(void)
         TEST(test_ack_with_content_length_has_no_body),
         TEST(test_cumulative_ack_covers_the_messages_of_an_aborted_transaction),
         TEST(test_equal_id_of_another_client_does_not_delete_a_subscription),
+        TEST(test_deleted_queue_ends_its_subscription_with_an_error),
         TEST(test_late_binding_does_not_reach_a_replaced_subscription),
         TEST(test_temporary_destinations_count_as_client_state),
         TEST(test_error_follows_the_earlier_receipts),

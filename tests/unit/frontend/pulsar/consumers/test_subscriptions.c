@@ -140,6 +140,16 @@ static void test_ordered_consumer_that_loses_a_message_is_disconnected(void **st
     assert_non_null(receive(a)->close_consumer);
 }
 
+static void test_deleted_subscription_closes_its_consumer(void **state)
+{
+    (void)state;
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    local_nodes_connect(cluster, 0, &admin);
+    assert_int_equal(client_run(&admin, NULL, "deleteQueue", "{'queue': 'pulsar:t:s'}"), 0);
+    client_close(&admin);
+    assert_non_null(receive(a)->close_consumer);
+}
+
 static void test_option_that_cannot_be_honoured_is_rejected(void **state)
 {
     (void)state;
@@ -209,6 +219,7 @@ int main(void)
         TEST(test_acknowledgement_counts_from_any_consumer_unless_it_is_early),
         TEST(test_failover_successor_gets_what_a_connected_predecessor_holds),
         TEST(test_ordered_consumer_that_loses_a_message_is_disconnected),
+        TEST(test_deleted_subscription_closes_its_consumer),
         TEST(test_option_that_cannot_be_honoured_is_rejected),
         TEST(test_node_stops_with_pending_requests),
         TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset),
