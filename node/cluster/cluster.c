@@ -156,6 +156,7 @@ static void on_metadata_opened(void *data, int status, const char *message)
         role_start(c);
         leadership_start(c);
         slow_disk_start(c);
+        served_time_start(c);
         cluster_wake(c);
     }
     c->started(c->options.data, status, message);
@@ -280,6 +281,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     clock_stop(c);
     slow_disk_stop(c);
     outage_stop(c);
+    served_time_stop(c);
     metadata_copy_stop(c);
     leadership_stop(c);
     replica_mover_stop(c);

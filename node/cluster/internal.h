@@ -218,6 +218,20 @@ struct readiness {
     uint64_t lost_ns; /* Time at which the controller was lost, or 0 if there is a controller. */
 };
 
+enum { SERVED_GAPS_MAX = 64 };
+
+/* See nodes/served_time.h. Times other than readings are those of env_now_ms. */
+struct served_stopwatch {
+    struct env_timer timer;
+    uint64_t reading_ms;
+    uint64_t judged_ms; /* All earlier time is either in the reading or in a gap. */
+    uint64_t sampled_ms, majority_since_ms;
+    struct served_gap {
+        uint64_t reading_ms, duration_ms;
+    } gaps[SERVED_GAPS_MAX]; /* The periods in which it stood still, oldest first. */
+    unsigned gap_count;
+};
+
 struct outage {
     struct env_timer timer; /* Runs while this node cannot serve queues and other nodes may. */
     const char *cause;      /* NULL until that has lasted long enough to dismiss the clients. */
@@ -309,6 +323,7 @@ struct cluster {
     struct routing_lease lease;
     struct readiness readiness;
     struct outage outage;
+    struct served_stopwatch served;
     struct metadata_copy copy;
     struct cluster_clock *clock;
     struct slow_disk disk;
@@ -444,6 +459,13 @@ void metadata_copy_handle_request(void *data, struct rpc_call *call, const struc
 
 void outage_step(struct cluster *c);
 void outage_stop(struct cluster *c);
+/* Returns true if the node's last process is known to have exited, so that no client waits for it. */
+bool outage_node_has_exited(const struct cluster *c, uint32_t node_id);
+
+/* ---- served_time.c ---- */
+
+void served_time_start(struct cluster *c);
+void served_time_stop(struct cluster *c);
 
 /* ---- reconciler.c ---- */
 

@@ -5,6 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
+#include "node/cluster/nodes/served_time.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
@@ -178,15 +179,21 @@ static void on_process_ended(struct cluster_op *op)
     cluster_wake(c);
 }
 
+/* A link that broke while this node was cut off itself proves nothing about the owner. */
+static bool is_unreachable(struct cluster *c, uint32_t node_id)
+{
+    return cluster_had_majority_for(c, TRANSIENT_OWNER_DOWN_MS) &&
+           cluster_node_down_for(c, node_id, TRANSIENT_OWNER_DOWN_MS * NS_PER_MS);
+}
+
 /* A restarted node reports its former process itself, and the controller reports the nodes that are down. */
 static void end_if_gone(void *data, const struct queue_owner *process)
 {
-    static const uint64_t down_ns = TRANSIENT_OWNER_DOWN_MS * NS_PER_MS;
     struct cluster *c = data;
     bool is_gone = process->node_id == c->self.id
                        ? process->boot != rpc_session(c->options.rpc)
                        : c->metadata_log.is_ready &&
-                             (cluster_node_down_for(c, process->node_id, down_ns) ||
+                             (is_unreachable(c, process->node_id) ||
                               rpc_session_has_ended(c->options.rpc, process->node_id, process->boot));
     if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
         return;

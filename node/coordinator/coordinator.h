@@ -39,6 +39,8 @@ struct groups_options {
     const struct engine_topics *(*topics)(void *data, uint64_t *version);
     bool (*topic_exists)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
     struct groups_role (*role)(void *data); /* May be NULL. */
+    /* Works like cluster_age_for_served. If it is NULL, all time counts. */
+    int64_t (*age_for_served)(void *data, uint64_t served_ms);
     /* Returns the topic's name, or NULL if this node does not know the topic. The result is valid until the
      * cluster metadata changes. */
     const char *(*topic_name)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);

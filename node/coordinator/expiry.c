@@ -112,10 +112,12 @@ void coordinator_expire(struct coordinator *c)
     if (!partition_clock_trusted(c->state->partition) || groups_role_of(c->state).suspends_expiry)
         return;
     int64_t orphan_age_ms = retention_ms < ORPHAN_AGE_MS ? retention_ms : ORPHAN_AGE_MS;
+    int64_t unused_age_ms =
+        o->age_for_served != NULL ? o->age_for_served(o->data, o->offsets_retention_ms) : retention_ms;
     uint64_t version;
     const struct expiry pass = {
         .coordinator = c,
-        .unused_before_ms = now_ms - retention_ms,
+        .unused_before_ms = now_ms - unused_age_ms,
         .orphan_before_ms = o->topics(o->data, &version) != NULL ? now_ms - orphan_age_ms : INT64_MIN,
     };
     offsets_table_each_group(c->state->offsets, expire_group, (void *)(uintptr_t)&pass);

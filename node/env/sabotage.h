@@ -156,6 +156,10 @@
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \
+    X(OUTAGE_IS_INACTIVITY, "the time in which a node is frozen or cut off counts as inactivity")            \
+    X(ONLY_REQUESTS_ARE_USE, "a queue expires although it has a lease or a waiting poll")                    \
+    X(ABSENT_CONSUMER_IGNORED, "a new leader does not wait for the queue's consumers")                       \
+    X(ABANDONED_REVIVES, "an auto-delete queue outlives its last consumer after an election")                \
     X(LINK_NOT_BYPASSED, "nodes whose direct link has failed do not connect through a third")                \
     X(SLOW_DISK_LEADS, "a node with a slow disk keeps its leaderships")                                      \
     X(ELECTIONS_UNLIMITED, "a node starts any number of elections at the same time")                         \

@@ -13,6 +13,7 @@
 
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/nodes/served_time.h"
 #include "node/queue/fate.h"
 #include "node/queue/link.h"
 #include "node/queue/log/queue_log.h"
@@ -49,8 +50,9 @@ struct queue_engine_host {
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
-    bool (*may_route)(void *data);      /* Works like cluster_may_route. */
-    bool (*may_be_cut_off)(void *data); /* Returns true if this node knows no controller. */
+    bool (*may_route)(void *data); /* Works like cluster_may_route. */
+    /* Works like cluster_served_time. */
+    struct served_time (*served_time)(void *data);
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's logs. */
     void (*each_queue)(void *data, uint64_t log_id,
                        void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
@@ -74,6 +76,8 @@ struct queue_engine_host {
     /* Reports, repeatedly, that `auto-delete` or `expires` has come into effect in this log. See
      * cluster_clean_up_queue. */
     void (*delete_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
+    /* Returns the env_now_ns of the last such report that another log has refuted, or 0. */
+    uint64_t (*found_in_use_ns)(void *data, uint64_t queue_id);
     /* Returns true if the queue is transient, and its owner is ending it. */
     bool (*is_ending)(void *data, uint64_t queue_id);
     /* Reports that a rule has removed `count` more messages from a queue in this log, and `total` since its

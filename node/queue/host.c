@@ -208,6 +208,13 @@ void queue_host_expect_deletion(struct queue_host *host, uint64_t queue_id, bool
         k->expects_deletion = is_expected;
 }
 
+void queue_host_note_in_use(struct queue_host *host, uint64_t queue_id, uint64_t reported_ns)
+{
+    struct known_queue *k = host_find_queue(host, queue_id);
+    if (k != NULL)
+        k->found_in_use_ns = reported_ns;
+}
+
 void queue_host_each_of_session(const struct queue_host *host, uint64_t session_id,
                                 void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                                 void *data)
@@ -235,10 +242,10 @@ static bool may_route(void *data)
     return host->cluster != NULL && cluster_may_route(host->cluster);
 }
 
-static bool may_be_cut_off(void *data)
+static struct served_time served_time(void *data)
 {
     const struct queue_host *host = data;
-    return host->cluster == NULL || cluster_controller(host->cluster) == 0;
+    return host->cluster != NULL ? cluster_served_time(host->cluster) : (struct served_time){0};
 }
 
 struct queue_visit {
@@ -353,6 +360,12 @@ static void delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
     host->options.queue_unused(host->options.data, queue_id, cause_version);
 }
 
+static uint64_t found_in_use_ns(void *data, uint64_t queue_id)
+{
+    const struct known_queue *k = host_find_queue(data, queue_id);
+    return k != NULL ? k->found_in_use_ns : 0;
+}
+
 /* ---- frames and peers ---- */
 
 /* Responds to a request for a log that this node does not have: its replica is not open yet, or is gone. */
@@ -416,7 +429,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                    .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
                                    .metadata = get_metadata,
                                    .may_route = may_route,
-                                   .may_be_cut_off = may_be_cut_off,
+                                   .served_time = served_time,
                                    .each_queue = each_queue,
                                    .queue_was_deleted = queue_was_deleted,
                                    .leader = get_leader,
@@ -428,6 +441,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                    .trip_breaker = trip_breaker,
                                    .lift_fence = host_lift_fence,
                                    .delete_unused = delete_unused,
+                                   .found_in_use_ns = found_in_use_ns,
                                    .is_ending = is_ending,
                                    .removed = host_report_removed};
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);

@@ -69,6 +69,8 @@ void queue_host_end_session(struct queue_host *host, uint64_t session_id);
 void queue_host_drain(struct queue_host *host);
 /* Sets whether this process has submitted the queue's deletion, which `exclusive_queue_lost` then omits. */
 void queue_host_expect_deletion(struct queue_host *host, uint64_t queue_id, bool is_expected);
+/* Reports that the deletion which `queue_unused` started at `reported_ns` has found the queue in use. */
+void queue_host_note_in_use(struct queue_host *host, uint64_t queue_id, uint64_t reported_ns);
 /* Calls `each` with the counts of the session's exclusive queues. `session_id` must not be 0. */
 void queue_host_each_of_session(const struct queue_host *host, uint64_t session_id,
                                 void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),

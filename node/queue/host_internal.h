@@ -32,10 +32,11 @@ struct known_queue {
     uint64_t generation; /* The last comparison with the metadata that found the queue. */
     uint64_t *log_ids;
     uint32_t log_count;
-    bool holds_dead_letters; /* True if it is the dead-letter queue of another queue. */
-    bool is_ending;          /* This process has asked for its deletion. */
-    uint64_t session_id;     /* Not 0 if it is exclusive to a session of this process. */
-    bool expects_deletion;   /* This process has submitted a deletion, which may fail. */
+    bool holds_dead_letters;  /* True if it is the dead-letter queue of another queue. */
+    bool is_ending;           /* This process has asked for its deletion. */
+    uint64_t session_id;      /* Not 0 if it is exclusive to a session of this process. */
+    bool expects_deletion;    /* This process has submitted a deletion, which may fail. */
+    uint64_t found_in_use_ns; /* See struct queue_engine_host. */
     UT_hash_handle hh;
 };
 

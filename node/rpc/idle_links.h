@@ -5,6 +5,8 @@
 
 #include "node/rpc/rpc.h"
 
+enum { IDLE_PING_INTERVAL_MS = 3000 };
+
 /* An idle link is pinged every 3 s instead of twice per second, so its failure and its peer's status are
  * noticed that much later. */
 void rpc_set_link_idle(struct rpc *rpc, uint32_t node_id, bool is_idle);

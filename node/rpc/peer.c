@@ -24,7 +24,6 @@ enum {
     HANDSHAKE_TIMEOUT_MS = 2000,
     REFRESH_INTERVAL_MS = 50,
     PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
-    IDLE_PING_INTERVAL_MS = 3000,
     GUEST_EXPIRY_MS = 60000,
     /* These take much longer than a peer needs to notice that this node's previous process is gone. */
     DUPLICATE_REJECTIONS_MAX = 20,

@@ -1,6 +1,7 @@
 /* Starts and stops a partition's coordinator, expires its idle ids, and shows its state. */
 #include "node/transaction/internal.h"
 
+#include "node/cluster/nodes/served_time.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -10,19 +11,24 @@
 
 enum { EXPIRIES_PER_PASS = 2000, NEXT_PASS_MS = 1000 };
 
+static int64_t max_idle_ms(const struct transaction_coordinator *c)
+{
+    return cluster_age_for_served(c->host->cluster, c->host->options.id_expiry_ms);
+}
+
 bool transaction_coordinator_may_expire(const struct transaction_coordinator *c, const struct transaction *t)
 {
     const struct partition *p = c->replica->partition;
     return transaction_exists(t) && !transaction_is_unfinished(t) &&
-           t->update_time_ms < partition_time_ms(p) - (int64_t)c->host->options.id_expiry_ms &&
-           partition_clock_trusted(p) && cluster_is_active(c->host->cluster);
+           t->update_time_ms < partition_time_ms(p) - max_idle_ms(c) && partition_clock_trusted(p) &&
+           cluster_is_active(c->host->cluster);
 }
 
 static void on_expiry(struct env_timer *timer)
 {
     struct transaction_coordinator *c = container_of(timer, struct transaction_coordinator, expiry);
     const struct transaction_host_options *o = &c->host->options;
-    int64_t idle_before_ms = partition_time_ms(c->replica->partition) - (int64_t)o->id_expiry_ms;
+    int64_t idle_before_ms = partition_time_ms(c->replica->partition) - max_idle_ms(c);
     unsigned count = 0;
     for (const struct id_entry *e = cluster_is_active(c->host->cluster) ? c->replica->table.entries : NULL;
          e != NULL && count < EXPIRIES_PER_PASS; e = e->hh.next) {

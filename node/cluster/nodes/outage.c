@@ -11,7 +11,7 @@ enum {
     REPEAT_MS = 250,
 };
 
-static bool has_exited(const struct cluster *c, uint32_t node_id)
+bool outage_node_has_exited(const struct cluster *c, uint32_t node_id)
 {
     uint64_t session = rpc_peer_session(c->options.rpc, node_id);
     return session != 0 && rpc_session_has_ended(c->options.rpc, node_id, session);
@@ -26,7 +26,7 @@ static const char *find_cause(const struct cluster *c)
         bool is_missing = !cluster_node_alive(c, voters->ids[i]);
         others += !nodes_share_host(voters->ids[i], c->self.id);
         missing += is_missing;
-        exited += is_missing && has_exited(c, voters->ids[i]);
+        exited += is_missing && outage_node_has_exited(c, voters->ids[i]);
     }
     if (2 * missing > voters->count && exited < missing && !cluster_node_alive(c, cluster_controller(c)))
         return "this node is cut off from the majority of its cluster; connect to another one";

@@ -77,6 +77,12 @@ uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id)
     return p != NULL ? p->contact_ms : 0;
 }
 
+uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    const struct watched_peer *p = presence_find(c, node_id);
+    return 3 * c->options.heartbeat_ms + (p != NULL && p->is_needed ? 0 : 2u * IDLE_PING_INTERVAL_MS);
+}
+
 /* ---- messages ---- */
 
 void presence_send(struct consensus *c, uint32_t to, const struct quiescence_message *message)

@@ -1,7 +1,7 @@
 #include "node/queue/leader/fence.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/stats.h"
 #include "proto/util/memory.h"
@@ -32,7 +32,7 @@ static unsigned find_uses(struct served_queue *q)
     /* Detached leases sort first. */
     const struct range *lease = range_set_first(&q->state->open, RANGES_BY_HOLDER);
     unsigned findings = unused_findings(q);
-    if (q->holders->consumers > 0 || (lease != NULL && lease->holder.node_id == 0))
+    if (inactivity_has_consumers(q) || (lease != NULL && lease->holder.node_id == 0))
         findings |= FLOTILLA__CHECK_FINDING__FINDING_IN_USE;
     if (q->is_inbox || (q->state->flags & QUEUE_UNSUBSCRIBED) != 0)
         findings |= FLOTILLA__CHECK_FINDING__FINDING_UNSUBSCRIBED;
@@ -51,6 +51,9 @@ struct output *fence_check_queue(struct served_queue *q, const struct recipient 
     uint64_t uncounted =
         served_queue_undecided(q) + (counted == 0 ? queue_state_backlog(q->state, served_queue_end(q)) : 0);
     if (may_wait && counted == 0 && uncounted > 0)
+        return NULL;
+    /* Without current settings, the findings would refute the rule and let a consumer revive the queue. */
+    if (inactivity_of(q) == INACTIVITY_ABANDONED && q->partitions > 1 && !leader_may_discard(q->leader))
         return NULL;
     set_fence(q->leader, q->id, q->state->fence, &q->fence_overdue_ns, check);
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
@@ -85,6 +88,8 @@ static bool is_use(const Flotilla__QueueFrame *frame)
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
         return frame->describe->counts_as_use || frame->describe->is_declaration;
+    case FLOTILLA__QUEUE_FRAME__BODY_WATCH:
+        return !frame->watch->withdraws;
     case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
     case FLOTILLA__QUEUE_FRAME__BODY_CREDIT:
     case FLOTILLA__QUEUE_FRAME__BODY_SETTLE:
@@ -103,16 +108,25 @@ static bool is_doomed(const struct served_queue *q)
     return (q->state->flags & QUEUE_DOOMED) != 0 && unused_is_doomed(q);
 }
 
-int fence_admit(const struct served_queue *q, const Flotilla__QueueFrame *frame)
+static bool announces_consumer(const Flotilla__QueueFrame *frame)
+{
+    return (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_ATTACH && frame->attach->is_consumer) ||
+           (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && frame->describe->is_declaration);
+}
+
+int fence_admit(struct served_queue *q, const Flotilla__QueueFrame *frame)
 {
     if (!is_use(frame))
         return 0;
     if (is_doomed(q))
         return ERR_UNKNOWN_QUEUE;
     /* A standby cannot lift a fence that it has restored, and deletes nothing. */
-    return (q->state->fence.number != 0 && q->leader->is_primary) || unused_awaits_decision(q)
-               ? ERR_QUEUE_LOADING
-               : 0;
+    if (q->state->fence.number == 0 || !q->leader->is_primary)
+        return !announces_consumer(frame) || unused_admit_consumer(q) ? 0 : ERR_QUEUE_LOADING;
+    inactivity_note_use(q); /* A client that waits for the fence is not inactive. */
+    if (announces_consumer(frame))
+        inactivity_note_absence(q);
+    return ERR_QUEUE_LOADING;
 }
 
 bool fence_stops_appends(const struct leader *l)

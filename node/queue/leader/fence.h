@@ -11,13 +11,14 @@
 #include "node/queue/leader/served_queue.h"
 
 /* These two execute a QueueCheck. The first one returns its result. With `may_wait`, it returns NULL and has
- * no effect if the queue may turn out to be empty. */
+ * no effect if the queue may turn out to be empty. It also does while `auto-delete` awaits current settings.
+ */
 struct output *fence_check_queue(struct served_queue *q, const struct recipient *from,
                                  const Flotilla__QueueCheck *check, bool may_wait);
 void fence_check_topic(struct leader *l, const struct recipient *from, const Flotilla__QueueCheck *check);
 
 /* Returns 0 if the queue may execute the router's frame, or ERR_QUEUE_LOADING or ERR_UNKNOWN_QUEUE. */
-int fence_admit(const struct served_queue *q, const Flotilla__QueueFrame *frame);
+int fence_admit(struct served_queue *q, const Flotilla__QueueFrame *frame);
 /* Returns true if the log must not store a client's batch or another log's messages now. */
 bool fence_stops_appends(const struct leader *l);
 /* Ends the fences that are lifted, and reports those that are overdue. Runs in each pass. */

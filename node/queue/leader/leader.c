@@ -6,10 +6,10 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/takes.h"
-#include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
@@ -118,7 +118,7 @@ static void read_clock(struct leader *l)
     const struct archive_meta *archive = metadata_archive(l->replica->host->metadata(l->replica->host->data));
     l->is_primary = archive->role == ROLE_PRIMARY;
     for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
-        unused_resume(l->queues.items[i]);
+        inactivity_resume(l->queues.items[i]);
     l->is_active = archive_is_active(archive);
     l->has_current_settings = l->replica->host->may_route(l->replica->host->data) && !has_stale_queue(l);
 }

@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/metadata_archive.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/fence.h"
@@ -42,16 +43,13 @@ static void destroy_request(struct served_queue *q, struct request *r)
     free(r);
 }
 
-/* Returns ERR_UNKNOWN_QUEUE if it is too late to use the queue, or ERR_QUEUE_LOADING if that is not known
- * yet. */
+/* Returns ERR_UNKNOWN_QUEUE if it is too late to use the queue. */
 static int note_use(struct served_queue *q, const Flotilla__QueueDescribe *describe)
 {
-    if (describe->is_declaration && unused_is_undecided(q))
-        return ERR_QUEUE_LOADING;
     if (describe->counts_as_use)
-        unused_note_use(q);
+        inactivity_note_use(q);
     if (describe->counts_as_use && describe->is_declaration)
-        unused_note_declaration(q);
+        inactivity_note_declaration(q);
     return (describe->counts_as_use || describe->is_declaration) && unused_is_doomed(q) ? ERR_UNKNOWN_QUEUE
                                                                                         : 0;
 }

@@ -5,6 +5,7 @@
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/latest.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
@@ -158,7 +159,7 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
      */
     if (meta->settings.expires_ms != QUEUE_NO_LIMIT &&
         (q->settings.expires_ms == QUEUE_NO_LIMIT || meta->settings.expires_ms < q->settings.expires_ms))
-        unused_note_use(q);
+        inactivity_note_use(q);
     int64_t subjects_hash = q->state->marks.subjects_hash;
     apply_settings(q, meta);
     if (q->state->marks.subjects_hash != subjects_hash)
@@ -259,6 +260,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     requests_plan(q, is_waiting, records);
     totals_report(q);
     replay_check_end(q);
+    inactivity_plan(q);
     unused_check(q);
     if (!q->is_dispatching)
         q->last_pass_ms = q->leader->now_ms;

@@ -63,6 +63,16 @@ struct carry_waits {
     struct bytes producers; /* Of int64_t: the ids of those that have an open transaction from this term. */
 };
 
+/* Only delivery/inactivity.c changes it. The times are readings of served time. */
+struct inactivity_state {
+    enum { USE_ONGOING, USE_COMMITTING, USE_ENDED } phase;
+    uint64_t last_entry;      /* USE_COMMITTING ends with its commit. */
+    uint64_t unused_since_ms; /* The start of USE_ENDED. */
+    uint64_t kept_until_ms, absent_until_ms, redeclared_until_ms;
+    /* The metadata version when the last consumer left, or 0 if it was lost. */
+    uint64_t cause_version;
+};
+
 struct served_queue {
     struct leader *leader;
     uint64_t id;
@@ -94,11 +104,9 @@ struct served_queue {
         int64_t indexed_end;           /* The index must cover the earlier groups, which end here. */
     } timer;
     struct {
-        uint64_t used_ns, kept_until_ns;
-        uint64_t declared_ns;   /* Of a declaration that no new consumer has followed, or 0. */
-        uint64_t cause_version; /* As in cluster_clean_up_queue. */
         uint64_t doomed_entry;
         uint64_t since_ns, next_report_ns; /* Both are 0 while the queue is in use. */
+        uint64_t asked_ns, retried_ns;     /* The first and last try of a client that awaits a check, or 0. */
     } unused;                              /* Private to delivery/unused.c. */
     struct {
         bool is_active;
@@ -115,6 +123,7 @@ struct served_queue {
         uint64_t until_ns;
     } reports;                 /* Private to totals.c. */
     uint64_t fence_overdue_ns; /* Private to fence.c. */
+    struct inactivity_state inactivity;
     struct carry carry;
     struct carry_waits carry_waits;
     struct holders *holders;

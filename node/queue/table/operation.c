@@ -4,11 +4,11 @@
 #include "proto/queue/edit.h"
 
 static const uint8_t argument_counts[OPERATION_TYPES] = {
-    [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
-    [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
-    [OPERATION_PURGE] = 2,  [OPERATION_CARRY] = 2,  [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
-    [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,   [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
-    [OPERATION_FENCE] = 2,
+    [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,    [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
+    [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3,   [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
+    [OPERATION_PURGE] = 2,  [OPERATION_CARRY] = 2,    [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
+    [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,     [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
+    [OPERATION_FENCE] = 2,  [OPERATION_CONSUMER] = 4,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */
@@ -108,7 +108,8 @@ int operation_decode(struct reader *r, struct operation *op)
     op->queue_id = get_number(r, UINT64_MAX);
     if (has_range(op->type))
         decode_range(r, &op->range);
+    bool names_holder = type == OPERATION_OWNER || type == OPERATION_CONSUMER;
     for (unsigned i = 0; i < argument_counts[type]; i++)
-        op->arguments[i] = (int64_t)get_number(r, type == OPERATION_OWNER ? UINT64_MAX : INT64_MAX);
+        op->arguments[i] = (int64_t)get_number(r, names_holder ? UINT64_MAX : INT64_MAX);
     return r->failed ? ERR_CORRUPT : 0;
 }

@@ -28,6 +28,7 @@ enum operation_type {
     OPERATION_ASSIGN,   /* Adds or replaces an entry of the queue's `assignments`. */
     OPERATION_UNASSIGN, /* Removes one. */
     OPERATION_FENCE,    /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
+    OPERATION_CONSUMER, /* Adds a holder to the queue's consumers, or removes it. */
     OPERATION_TYPES,
 };
 
@@ -47,7 +48,7 @@ struct fence {
     int64_t stops_appends; /* A boolean. */
 };
 
-/* No number is negative, except that those of an owner are unsigned. */
+/* No number is negative, except that those of an owner or a consumer are unsigned. */
 struct operation {
     enum operation_type type;
     uint64_t queue_id;
@@ -86,6 +87,9 @@ struct operation {
         struct {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
+        struct {
+            int64_t node_id, boot, number, adds;
+        } consumer;
         struct queue_marks marks;
         struct fence fence;
         int64_t offset;       /* PURGE, SEEK, REWIND and UNASSIGN. */

@@ -5,7 +5,7 @@
 
 enum { RANGE_BYTES = 48 /* The encoded size of a typical lease, which has the most fields. */ };
 
-enum { RETAINED_RUN_BYTES = 16 };
+enum { RETAINED_RUN_BYTES = 16, CONSUMER_BYTES = 20 };
 
 static int compare_id(const void *key, const void *item)
 {
@@ -19,6 +19,7 @@ static void destroy_queue(void *item)
     range_set_clear(&q->open);
     range_set_clear(&q->skipped);
     range_set_clear(&q->assignments);
+    sorted_set_clear(&q->consumers, free);
     offset_set_clear(&q->retained);
     free(q->spans);
     free(q);
@@ -62,7 +63,7 @@ static uint64_t state_size_bytes(const struct queue_state *q)
     uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
     ranges = q->open.count > ranges ? q->open.count : ranges;
     return (ranges + q->skipped.count + q->assignments.count) * RANGE_BYTES + q->open.detail_bytes +
-           q->retained.runs * RETAINED_RUN_BYTES;
+           q->retained.runs * RETAINED_RUN_BYTES + q->consumers.count * CONSUMER_BYTES;
 }
 
 uint64_t queue_table_size_bytes(const struct queue_table *t)
@@ -320,6 +321,32 @@ static int carry(struct queue_state *q, int64_t end, uint64_t deferred)
     return 0;
 }
 
+static int compare_holder(const void *key, const void *item)
+{
+    return holder_id_compare(key, item);
+}
+
+bool queue_state_has_consumer(const struct queue_state *q, const struct holder_id *id)
+{
+    return sorted_set_find(&q->consumers, id, compare_holder) != NULL;
+}
+
+static void set_consumer(struct queue_state *q, const struct operation *op)
+{
+    const struct holder_id id = {(uint32_t)op->consumer.node_id, (uint64_t)op->consumer.boot,
+                                 (uint64_t)op->consumer.number};
+    free(sorted_set_remove(&q->consumers, &id, compare_holder));
+    if (op->consumer.adds)
+        sorted_set_insert(&q->consumers, &id, compare_holder, memory_dup(&id, sizeof id));
+}
+
+struct operation queue_consumer_operation(uint64_t queue_id, struct holder_id consumer, bool adds)
+{
+    return (struct operation){
+        OPERATION_CONSUMER, queue_id,
+        .consumer = {consumer.node_id, (int64_t)consumer.boot, (int64_t)consumer.number, adds}};
+}
+
 struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner, bool is_exclusive)
 {
     return (struct operation){
@@ -392,6 +419,9 @@ static int change(struct queue_state *q, const struct operation *op)
         return 0;
     case OPERATION_CARRY:
         return carry(q, op->carry.end, (uint64_t)op->carry.count);
+    case OPERATION_CONSUMER:
+        set_consumer(q, op);
+        return 0;
     case OPERATION_OWNER:
         q->owner = (struct holder_id){(uint32_t)op->owner.node_id, (uint64_t)op->owner.boot,
                                       (uint64_t)op->owner.number};
@@ -473,6 +503,11 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
     if (q->owner.node_id != 0)
         operation_encode(&owner, out);
+    for (size_t i = 0; i < q->consumers.count; i++) {
+        const struct holder_id *id = q->consumers.items[i];
+        const struct operation consumer = queue_consumer_operation(q->id, *id, true);
+        operation_encode(&consumer, out);
+    }
     snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
     snapshot_ranges(&q->assignments, OPERATION_ASSIGN, q->id, out);

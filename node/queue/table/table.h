@@ -25,7 +25,8 @@ enum queue_flag {
     QUEUE_RESTORED = 16,
     QUEUE_HAS_MARKERS = 32,  /* The private log has had a transaction, so offsets do not count messages. */
     QUEUE_UNSUBSCRIBED = 64, /* A client has given up this partition, and no consumer has come since. */
-    QUEUE_FLAGS_ALL = 127,
+    QUEUE_REDECLARED = 128,  /* `auto-delete` waits for the consumer of a client that has just declared it. */
+    QUEUE_FLAGS_ALL = 255,
 };
 enum queue_total {
     TOTAL_ACKNOWLEDGED,
@@ -73,7 +74,8 @@ struct queue_state {
     struct queue_marks marks;
     struct fence fence;
 
-    struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
+    struct sorted_set consumers; /* struct holder_id. See leader/delivery/inactivity.h. */
+    struct holder_id owner;      /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
     struct range_set assignments; /* The consumers of keys. leader/delivery/affinity.c defines the entries. */
 
@@ -115,6 +117,8 @@ void queue_table_copy(struct queue_table *to, const struct queue_table *from);
 uint64_t queue_table_size_bytes(const struct queue_table *t);
 
 struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner, bool is_exclusive);
+struct operation queue_consumer_operation(uint64_t queue_id, struct holder_id consumer, bool adds);
+bool queue_state_has_consumer(const struct queue_state *q, const struct holder_id *id);
 
 int64_t queue_state_lowest_cursor(const struct queue_state *q);
 int64_t queue_state_highest_cursor(const struct queue_state *q);

@@ -1,5 +1,6 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
+#include "node/cluster/nodes/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
 #include "node/service/access/authorize.h"
@@ -130,6 +131,11 @@ static struct groups_role role(void *data)
                                 .history = cluster_restored_producer_id(cluster)};
 }
 
+static int64_t age_for_served(void *data, uint64_t served_ms)
+{
+    return cluster_age_for_served(((const struct coordinators *)data)->service->cluster, served_ms);
+}
+
 /* ---- rights ---- */
 
 /* Returns true if the member's user is unknown. It gets no assignment before it has joined again as one. */
@@ -185,6 +191,7 @@ struct coordinators *coordinators_create(struct service *s)
         .topic_exists = topic_exists,
         .topic_name = topic_name,
         .role = role,
+        .age_for_served = age_for_served,
         .push = native_members_push,
         .respond = group_req_responded,
         .polled = polling_members_polled,

@@ -355,6 +355,22 @@ static void test_nothing_expires_until_the_pause_ends(void **state)
     assert_false(status_contains("flotilla restore finish"));
 }
 
+static void test_offsets_do_not_age_during_an_outage(void **state)
+{
+    (void)state;
+    run_ms(2 * EXPIRY_MS); /* A younger process expires nothing. */
+    AWAIT(commit_offset() == 0);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_freeze(cluster->hosts[i]);
+    run_ms(LONG_MS);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_thaw(cluster->hosts[i]);
+    run_ms(EXPIRY_MS - 1000);
+    assert_true(has_group());
+    run_ms(EXPIRY_MS);
+    assert_false(has_group());
+}
+
 static unsigned posts;
 
 static struct http_transfer *post(struct http_client *http, const struct http_outbound *request)
@@ -401,6 +417,7 @@ int main(void)
         TEST(test_jetstream_reports_the_role),
         TEST(test_sqs_is_unavailable_with_the_role),
         TEST(test_nothing_expires_until_the_pause_ends),
+        TEST(test_offsets_do_not_age_during_an_outage),
         TEST(test_webhook_fires_only_on_active_primary),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -586,6 +586,12 @@ uint64_t log_size_bytes(const struct log *log)
     abort();
 }
 
+uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    (void)c, (void)node_id;
+    return 0;
+}
+
 bool consensus_in_sync(const struct consensus *c, uint64_t group, uint32_t node_id)
 {
     uint32_t leader = consensus_leader_of(c, group, NULL);
@@ -646,7 +652,8 @@ void consensus_evict_deleted_groups(struct consensus *c,
 }
 
 /* Only nodes with a key for secrets call these two. */
-int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command, void (*cb)(struct proposal *p, int status))
+int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command,
+                               void (*cb)(struct proposal *p, int status))
 {
     (void)g, (void)p, (void)command, (void)cb;
     abort();

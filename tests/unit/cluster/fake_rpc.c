@@ -74,6 +74,12 @@ bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
+uint64_t rpc_peer_received_ms(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc, (void)node_id;
+    return 0;
+}
+
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id)
 {
     (void)rpc;

@@ -431,9 +431,10 @@ static bool host_may_route(void *data)
     return !((struct rig *)data)->metadata_is_stale;
 }
 
-static bool host_may_be_cut_off(void *data)
+static struct served_time host_served_time(void *data)
 {
-    return ((struct rig *)data)->metadata_is_stale;
+    uint64_t now_ms = env_now_ms(((struct rig *)data)->env);
+    return (struct served_time){now_ms, now_ms};
 }
 
 static void host_delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
@@ -542,7 +543,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .has_ended = host_has_ended,
                                          .send = rig_record_frame,
                                          .may_route = host_may_route,
-                                         .may_be_cut_off = host_may_be_cut_off,
+                                         .served_time = host_served_time,
                                          .trip_breaker = host_trip_breaker,
                                          .delete_unused = host_delete_unused,
                                          .is_ending = host_is_ending,

@@ -326,6 +326,41 @@ static void test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_m
     rig_stop(r);
 }
 
+static void test_auto_delete_after_an_election_waits_only_for_recorded_consumers(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("auto-delete=true");
+    rig_consume(r, 1, 1);
+    rig_consume(r, 2, 1);
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    for (uint64_t holder = 1; holder <= 2; holder++) {
+        assert_int_equal(redeclare(r), 0);
+        rig_consume(r, holder, 1);
+        rig_cancel(r, holder);
+        rig_run(r, 5);
+    }
+    assert_int_equal(redeclare(r), ERR_UNKNOWN_QUEUE);
+    assert_int_equal(r->deletions, 1);
+    rig_stop(r);
+}
+
+static void test_election_does_not_revive_a_queue_that_was_not_doomed_yet(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("auto-delete=true");
+    rig_consume(r, 1, 1);
+    r->metadata_is_stale = true;
+    rig_cancel(r, 1);
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    assert_int_equal(redeclare(r), ERR_QUEUE_LOADING);
+    r->metadata_is_stale = false;
+    rig_run(r, 200);
+    assert_int_equal(r->deletions, 1);
+    rig_stop(r);
+}
+
 static void test_expires_restarts_with_each_use(void **state)
 {
     (void)state;
@@ -407,6 +442,8 @@ int main(void)
         cmocka_unit_test(test_scan_discards_and_redrives_selected_messages_of_the_backlog),
         cmocka_unit_test(test_auto_delete_waits_for_a_consumer_and_for_the_grace),
         cmocka_unit_test(test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_metadata),
+        cmocka_unit_test(test_auto_delete_after_an_election_waits_only_for_recorded_consumers),
+        cmocka_unit_test(test_election_does_not_revive_a_queue_that_was_not_doomed_yet),
         cmocka_unit_test(test_expires_restarts_with_each_use),
         cmocka_unit_test(test_deleted_queue_detaches_its_holders_and_releases_the_log),
         cmocka_unit_test(test_log_without_queues_has_no_leader_state_and_no_snapshot),

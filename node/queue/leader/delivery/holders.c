@@ -1,8 +1,8 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/affinity.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
-#include "node/queue/leader/delivery/unused.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -208,7 +208,7 @@ void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64
 }
 
 /* Removes the holder's credit and its status as a consumer. */
-static void stop_serving(struct served_queue *q, struct holder *h, int poll_error, bool is_lost)
+static void stop_serving(struct served_queue *q, struct holder *h, int poll_error)
 {
     struct holders *hs = q->holders;
     holder_end_poll(q, h, poll_error, 0);
@@ -222,14 +222,15 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
         return;
     h->is_consumer = false;
     hs->consumers--;
-    unused_note_consumer_end(q, is_lost);
     if (hs->exclusive == h)
         hs->exclusive = NULL;
 }
 
 static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 {
-    stop_serving(q, h, poll_error, true);
+    if (h->is_consumer)
+        inactivity_note_absence(q);
+    stop_serving(q, h, poll_error);
     h->is_attached = h->has_handed_over = false;
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
@@ -272,6 +273,13 @@ static void remove_holder(struct served_queue *q, struct holder *h)
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
 }
 
+/* Removes a holder that its router will not attach again. */
+static void end_holder(struct served_queue *q, struct holder *h)
+{
+    inactivity_note_consumer_end(q, &h->id, true);
+    remove_holder(q, h);
+}
+
 struct holders *holders_create(struct served_queue *q)
 {
     struct holders *hs = memory_zalloc(sizeof(*hs));
@@ -281,7 +289,7 @@ struct holders *holders_create(struct served_queue *q)
     list_init(&hs->resending);
     list_init(&hs->delivering);
     list_init(&hs->paused);
-    unused_start(q);
+    inactivity_start(q);
     hs->refilled_ns = now_ns(q);
     hs->tokens = 1;
     const struct range_set *open = &q->state->open;
@@ -343,8 +351,6 @@ void holders_link_reset(struct served_queue *q, uint32_t node_id)
         struct holder *h = hs->all.items[i];
         if (h->id.node_id != node_id || !h->is_attached)
             continue;
-        if (h->is_consumer)
-            unused_expect_consumers(q);
         disconnect(q, h, ERR_NOT_LEADER);
         begin_grace(q, hs, h);
     }
@@ -389,7 +395,7 @@ void holders_evict(struct served_queue *q)
             continue;
         if (was_attached) /* It precedes the result of a poll, which would make the router attach again. */
             send_detached(q, &to, ERR_LEASE_LOST);
-        remove_holder(q, h);
+        end_holder(q, h);
     }
 }
 
@@ -403,7 +409,7 @@ void holders_end_stalled(struct served_queue *q)
         struct recipient to = holder_recipient(q, h);
         send_detached(q, &to, ERR_QUEUE_STATE_FULL);
         leader_wake_in(q->leader, 0); /* Another consumer may become the active one. */
-        remove_holder(q, h);
+        end_holder(q, h);
     }
 }
 
@@ -507,8 +513,7 @@ static void become_consumer(struct served_queue *q, struct holder *h, bool is_ex
     served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
     if (is_exclusive)
         q->holders->exclusive = h;
-    if (q->settings.auto_delete || q->settings.expires_ms != QUEUE_NO_LIMIT)
-        served_queue_set_flag(q, QUEUE_HAD_CONSUMER, true);
+    inactivity_note_consumer(q, &h->id);
 }
 
 static uint32_t count_members(const struct holders *hs)
@@ -587,11 +592,8 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         respond(q, from, status, reason);
         return;
     }
-    if (attach->is_consumer && from->attachment == 1)
-        unused_note_new_consumer(q);
     if (h == NULL)
         h = add_holder(hs, id);
-    stop_serving(q, h, ERR_NOT_LEADER, !attach->is_consumer);
     disconnect(q, h, ERR_NOT_LEADER);
     h->is_attached = true;
     h->attachment = from->attachment;
@@ -608,7 +610,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         affinity_join(q, h, (enum key_affinity)attach->affinity, search_scope(search));
     else
         affinity_leave(q, h);
-    unused_note_use(q);
+    inactivity_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     reconcile(q, h, attach, result);
@@ -645,7 +647,7 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
     h->poll.request_id = from->request_id;
     h->poll.after_append = q->leader->replica->appends_received;
     list_push(&q->holders->polling, &h->polling);
-    unused_note_use(q);
+    inactivity_note_use(q);
     holder_update(q, h);
 }
 
@@ -689,7 +691,7 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__QueueCancel *cancel)
 {
     h->has_handed_over = cancel->hands_over;
-    stop_serving(q, h, 0, cancel->is_lost);
+    stop_serving(q, h, 0);
     set_failover(q->holders, h, false);
     affinity_leave(q, h);
     if (q->holders->absent_owner == h)
@@ -729,11 +731,12 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
     case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:
         if (h != NULL)
             on_cancel(q, h, frame->cancel);
+        inactivity_note_consumer_end(q, &id, frame->cancel->is_lost);
         respond(q, from, 0, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_DETACH:
         if (h != NULL)
-            remove_holder(q, h);
+            end_holder(q, h);
         respond(q, from, 0, NULL);
         break;
     default:

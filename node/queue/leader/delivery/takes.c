@@ -1,11 +1,11 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
+#include "node/queue/leader/delivery/inactivity.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/delivery/suspects.h"
-#include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/stats.h"
 #include "proto/util/memory.h"
@@ -111,14 +111,15 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->is_attempt = request->attempt != 0 && !env_sabotaged(q->leader->log->env, SABOTAGE_ATTEMPT_IGNORED);
     if (t->is_attempt)
         t->terms.holder = (struct holder_id){.number = request->attempt};
-    unused_note_use(q);
+    inactivity_note_use(q);
     return 0;
 }
 
 static int on_watch(struct served_queue *q, const struct recipient *from, const Flotilla__QueueWatch *request)
 {
     drop_from_node(q, &q->watches, from->peer.node_id);
-    add_take(q, &q->watches, from)->terms.is_visibility = request->is_visibility;
+    if (!request->withdraws)
+        add_take(q, &q->watches, from)->terms.is_visibility = request->is_visibility;
     return 0;
 }
 
@@ -177,7 +178,7 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
         plan_checkpoint(plan);
     }
     outputs_push(&q->leader->outputs, result);
-    unused_note_use(q);
+    inactivity_note_use(q);
     plan->is_urgent = is_urgent;
     return 0;
 }

@@ -247,6 +247,13 @@ static void test_detach_during_a_message_does_not_complete_it(void **state)
     assert_int_equal(ready_messages(), 1);
 }
 
+static void test_deleted_queue_detaches_its_consumer(void **state)
+{
+    (void)state;
+    amqp_client_call(&node.client, METHOD(QUEUE_DELETE, .queue = TEXT("q")));
+    EXPECT(DETACH, "amqp:resource-deleted");
+}
+
 static void test_transaction_outlives_its_consumer(void **state)
 {
     (void)state;
@@ -437,7 +444,7 @@ static void test_shared_subscription_ends_with_its_last_consumer(void **state)
 }
 
 /* To its peers, a frozen node is one that has lost its power. */
-static void test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer(void **state)
+static void test_shared_subscription_outlives_the_freeze_of_its_last_consumers_node(void **state)
 {
     struct amqp1_client members[2] = {0};
     (void)state;
@@ -448,13 +455,15 @@ static void test_shared_subscription_outlives_a_node_unless_it_had_the_last_cons
     for (unsigned i = 0; i < 2; i++) {
         sim_host_freeze(node.cluster.hosts[i + 1]);
         run_loop_for(node.cluster.env, 25000);
-        assert_int_equal(has_shared_queue(), i == 0);
+        assert_true(has_shared_queue());
         if (i == 0)
             take_shared(&members[1], 0, "held");
         sim_host_thaw(node.cluster.hosts[i + 1]);
         amqp1_client_close(&members[i]);
         run_loop_for(node.cluster.env, 3000);
     }
+    run_loop_for(node.cluster.env, 5000);
+    assert_false(has_shared_queue());
 }
 
 static void declare_transaction(void)
@@ -805,12 +814,13 @@ int main(void)
         ON_ONE_NODE(test_parts_are_joined_unless_aborted_or_too_large),
         ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
         ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
+        ON_ONE_NODE(test_deleted_queue_detaches_its_consumer),
         ON_ONE_NODE(test_transaction_outlives_its_consumer),
         ON_ONE_NODE(test_commits_that_fail_on_a_full_disk_use_only_one_attempt),
         ON_ONE_NODE(test_quotas_delay_a_sender_and_a_receiver),
         ON_ONE_NODE(test_transaction_takes_more_messages_than_one_credit),
         ON_THREE_NODES(test_shared_subscription_ends_with_its_last_consumer),
-        ON_THREE_NODES(test_shared_subscription_outlives_a_node_unless_it_had_the_last_consumer),
+        ON_THREE_NODES(test_shared_subscription_outlives_the_freeze_of_its_last_consumers_node),
         ON_ONE_NODE(test_acknowledgement_after_detach_fails_its_transaction),
         ON_ONE_NODE(test_repeated_acknowledgement_does_not_fail_its_transaction),
         ON_ONE_NODE(test_message_that_an_exchange_cannot_route_fails_its_transaction),

@@ -316,6 +316,36 @@ static void test_ephemeral_consumer_lives_while_it_has_a_subscriber(void **state
     assert_int_equal(describe(), 10014);
 }
 
+static void test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node(void **state)
+{
+    (void)state;
+    subscribe(last, "d 1");
+    CREATE(UNACKED);
+    pass_ms(1000);
+    sim_host_freeze(cluster.hosts[NODES - 1]);
+    sim_run_for(cluster.sim, 20 * NS_PER_S);
+    sim_host_thaw(cluster.hosts[NODES - 1]);
+    pass_ms(15000);
+    publish("a");
+    assert_string_equal(nats_client_message(last), "a");
+}
+
+static void test_deletion_is_reported_to_subscribers_without_heartbeats(void **state)
+{
+    (void)state;
+    subscribe(first, "d 1");
+    subscribe(last, "d 1");
+    subscribe(&subscribers[1], "e 1");
+    CREATE(UNACKED);
+    assert_int_equal(configure_named("e", "'deliver_subject':'e','idle_heartbeat':60000" MS), 0);
+    assert_int_equal(request(text("$JS.API.CONSUMER.DELETE.%s.e", stream), ""), 0);
+    assert_int_equal(request(text("$JS.API.CONSUMER.DELETE.%s.c", stream), ""), 0);
+    assert_non_null(strstr(nats_client_receive(first), "consumer has been deleted"));
+    assert_non_null(strstr(nats_client_receive(last), "consumer has been deleted"));
+    for (unsigned i = 0; i < NODES; i++)
+        nats_client_flush(&subscribers[i]);
+}
+
 static void test_deliver_subject_changes_only_without_subscribers(void **state)
 {
     (void)state;
@@ -399,6 +429,8 @@ int main(void)
         TEST(test_flow_control_stalls_until_a_response_at_any_node),
         TEST(test_rate_limit_follows_its_burst),
         TEST(test_ephemeral_consumer_lives_while_it_has_a_subscriber),
+        TEST(test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node),
+        TEST(test_deletion_is_reported_to_subscribers_without_heartbeats),
         TEST(test_deliver_subject_changes_only_without_subscribers),
         TEST(test_captured_or_reserved_deliver_subject_is_rejected),
         TEST(test_stream_has_more_watchers_than_a_page),

@@ -1,4 +1,5 @@
 /* Tests detached leases on three simulated nodes. */
+#include "node/cluster/nodes/served_time.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/queues/leases.h"
 #include "node/service/queues/router/router.h"
@@ -159,6 +160,57 @@ static void test_lease_of_zero_ends_immediately(void **state)
     }
 }
 
+static bool exists_after(uint64_t ms)
+{
+    router_fixture_run(&f, ms);
+    return view_queue(&f.at[f.leader].session, f.queue_id) != NULL;
+}
+
+static void test_expires_begins_after_the_last_lease_and_waiting_poll(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "expires=1s");
+    publish(1);
+    receive(request(1, 0));
+    assert_true(exists_after(4000));
+    assert_int_equal(acknowledge(&f.at[f.follower], messages[0].ref, NULL), 0);
+    receive(request(1, 4000));
+    assert_true(exists_after(900));
+    assert_false(exists_after(600));
+}
+
+static void test_expires_pauses_while_any_node_is_frozen(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "expires=3s");
+    for (unsigned i = 0; i < cluster->count; i++) {
+        sim_host_freeze(cluster->hosts[i]);
+        router_fixture_run(&f, 12000);
+        sim_host_thaw(cluster->hosts[i]);
+        assert_true(exists_after(2000));
+        receive(request(1, 0));
+    }
+    assert_false(exists_after(10000));
+}
+
+static void test_expires_continues_without_a_node_that_has_exited(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "expires=1s");
+    local_nodes_kill_node(cluster, f.other_follower);
+    assert_false(exists_after(3000));
+}
+
+static void test_expires_continues_without_a_node_that_stays_silent(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "expires=1s");
+    sim_host_isolate(cluster->hosts[f.other_follower]);
+    assert_true(exists_after(SILENT_NODE_WAIT_MS));
+    assert_false(exists_after(10000));
+    sim_heal_all(cluster->sim);
+}
+
 static void on_rule_added(struct admin_req *req, int status)
 {
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
@@ -234,6 +286,10 @@ int main(void)
         CLUSTER_TEST(test_message_wakes_one_of_many_waiters),
         CLUSTER_TEST(test_abandoned_and_declined_messages_return_uncounted),
         CLUSTER_TEST(test_lease_of_zero_ends_immediately),
+        CLUSTER_TEST(test_expires_begins_after_the_last_lease_and_waiting_poll),
+        CLUSTER_TEST(test_expires_pauses_while_any_node_is_frozen),
+        CLUSTER_TEST(test_expires_continues_without_a_node_that_has_exited),
+        CLUSTER_TEST(test_expires_continues_without_a_node_that_stays_silent),
         CLUSTER_TEST(test_revoked_right_ends_a_waiter_and_rejects_calls),
         CLUSTER_TEST(test_requests_without_a_leader_are_bounded_and_time_out),
         cmocka_unit_test(test_receipt_parses_only_in_its_own_form),

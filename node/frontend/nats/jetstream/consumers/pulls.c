@@ -204,7 +204,7 @@ static int receive(struct pull *p, uint64_t now_ns)
 {
     const struct queue_meta *q = queue_of(p);
     uint64_t wait_ms = min_u64(RECEIVE_WAIT_MS, (p->expiry_ns - now_ns) / NS_PER_MS + 1);
-    if (q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT) /* The start of a receive counts as a use. */
+    if (q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT) /* An abandoned pull must not keep it. */
         wait_ms = min_u64(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
     if (q != NULL)
         js_delivery_configure(&p->delivery, q);

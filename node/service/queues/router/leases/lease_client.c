@@ -103,6 +103,7 @@ static void destroy_client(struct lease_client *c, int status)
     polls_fail(c, status);
     on_flush(&c->flush);
     for (uint32_t i = 0; i < c->logs.count; i++) {
+        polls_withdraw_watch(c->partitions[i]);
         log_client_close(&c->partitions[i]->log);
         settlements_fail(c->partitions[i], status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status);
         free(c->partitions[i]);

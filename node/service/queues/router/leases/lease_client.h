@@ -19,8 +19,9 @@ struct lease_partition {
     struct queue_log_ref ref;
     struct log_client log;
     struct log_request watch;
-    bool watches_visibility;                /* The flag of the latest watch. */
-    bool is_stalled;                        /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
+    bool has_watched;        /* The leader may have a watch, even if the request has been dropped. */
+    bool watches_visibility; /* The flag of the latest watch. */
+    bool is_stalled;         /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
     uint64_t ready, undelivered, delivered; /* According to the last response. */
     struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
@@ -51,8 +52,10 @@ void lease_client_wake(struct lease_client *c);
 
 void polls_connected(struct lease_partition *p);
 void polls_disconnected(struct lease_partition *p);
-/* Sends a watch if one is needed. The partition must be connected. */
+/* Sends or withdraws a watch as needed. The partition must be connected. */
 void polls_watch(struct lease_partition *p);
+/* Ends the watch at the leader, where it keeps the queue from expiring. */
+void polls_withdraw_watch(struct lease_partition *p);
 void polls_check_access(struct lease_client *c);
 void polls_fail(struct lease_client *c, int status);
 /* Reports the client of each pending poll, with the take number 0. */

@@ -122,6 +122,8 @@ static void destroy_poll(struct lease_poll *poll)
     list_remove(&poll->node);
     poll->client->router->poll_count--;
     poll->client->visibility_polls -= poll->req->is_visibility;
+    if (list_empty(&poll->client->polls))
+        lease_client_wake(poll->client);
     poll->req->poll = NULL;
     free(poll);
 }
@@ -430,8 +432,39 @@ static void on_watched(struct log_request *request, const Flotilla__QueueResult 
     polls_watch(p);
 }
 
+static Flotilla__QueueFrame watch_frame(const struct lease_partition *p, Flotilla__QueueWatch *watch)
+{
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = p->client->queue_id;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_WATCH;
+    frame.watch = watch;
+    return frame;
+}
+
+void polls_withdraw_watch(struct lease_partition *p)
+{
+    if (!p->has_watched || !log_client_is_connected(&p->log))
+        return;
+    Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
+    watch.withdraws = true;
+    Flotilla__QueueFrame frame = watch_frame(p, &watch);
+    log_client_cancel(&p->log, &p->watch);
+    log_client_send(&p->log, &frame, NULL);
+    p->has_watched = false;
+}
+
+static bool can_expire(const struct lease_client *c)
+{
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(c->router), c->queue_id);
+    return q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT;
+}
+
 void polls_watch(struct lease_partition *p)
 {
+    /* The watch of any other queue stays for the next poll. */
+    if (p->has_watched && list_empty(&p->client->polls) && !p->client->router->is_stopped &&
+        can_expire(p->client))
+        polls_withdraw_watch(p);
     bool wants_visibility = p->client->visibility_polls > 0;
     if (log_request_is_pending(&p->watch) && wants_visibility && !p->watches_visibility)
         log_client_cancel(&p->log, &p->watch);
@@ -439,10 +472,8 @@ void polls_watch(struct lease_partition *p)
         return;
     Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
     watch.is_visibility = p->watches_visibility = wants_visibility;
-    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
-    frame.queue_id = p->client->queue_id;
-    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_WATCH;
-    frame.watch = &watch;
+    Flotilla__QueueFrame frame = watch_frame(p, &watch);
+    p->has_watched = true;
     log_client_request(&p->log, &p->watch, &frame, NULL, on_watched);
 }
 

@@ -496,6 +496,7 @@ void removals_stop(struct queue_router *router)
 
 struct unused_queue {
     uint64_t id;
+    uint64_t reported_ns;
     struct cluster_op op;
     UT_hash_handle hh;
 };
@@ -505,6 +506,8 @@ static void on_unused_removed(struct cluster_op *op)
 {
     struct queue_router *router = op->data;
     struct unused_queue *u = container_of(op, struct unused_queue, op);
+    if (op->status == ERR_IN_USE && !router->is_stopped)
+        queue_host_note_in_use(router->service->queue_host, u->id, u->reported_ns);
     HASH_DEL(router->unused_queues, u);
     free(u);
 }
@@ -518,6 +521,7 @@ void removal_note_unused(struct service *s, uint64_t queue_id, uint64_t cause_ve
         return;
     u = memory_zalloc(sizeof *u);
     u->id = queue_id;
+    u->reported_ns = env_now_ns(s->env);
     u->op.data = router;
     HASH_ADD(hh, router->unused_queues, id, sizeof u->id, u);
     const struct removal_spec spec = {REMOVE_QUEUE, queue_id, .conditions = IF_INACTIVE,

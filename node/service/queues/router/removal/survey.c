@@ -100,8 +100,7 @@ bool survey_needs_fence(const struct survey *s)
 
 /* ---- judging ---- */
 
-/* Returns 0, the error of a condition that the log rules out, or ERR_QUEUE_LOADING if it must be asked again.
- */
+/* Returns 0, or the error of a condition that the log rules out. */
 static int judge_log(unsigned conditions, const Flotilla__QueueResult *r)
 {
     if (((conditions & IF_UNUSED) && FOUND(r->findings, IN_USE)) ||
@@ -109,7 +108,7 @@ static int judge_log(unsigned conditions, const Flotilla__QueueResult *r)
         return ERR_IN_USE;
     if ((conditions & IF_EMPTY) && r->count > 0)
         return ERR_QUEUE_NOT_EMPTY;
-    return (conditions & IF_UNUSED) && FOUND(r->findings, EXPECTS_CONSUMERS) ? ERR_QUEUE_LOADING : 0;
+    return 0;
 }
 
 /* `auto-delete` needs a consumer that has left one log, and `expires` needs the timers of all. */
