@@ -11,6 +11,7 @@
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
+#include "tests/sim/removals/removal_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -65,6 +66,7 @@ bool run_step(struct run *r)
     workload_step(&r->workload);
     members_step(&r->members);
     queue_workload_step(r->queues);
+    removal_workload_step(r->removals);
     webhook_workload_step(r->webhooks);
     checked_queues_step(r->checked_queues);
     subject_workload_step(r->subjects);

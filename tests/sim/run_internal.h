@@ -41,6 +41,7 @@ struct run {
     struct protocol_workload *protocols;    /* NULL if the run has none. */
     struct archive_workload *archive;       /* NULL if the run has no backup. */
     struct remote_workload *remote;         /* NULL if the run has no remote storage. */
+    struct removal_workload *removals;      /* NULL if the run has none. */
     struct relay_workload *relay;           /* NULL if the run has none. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;

@@ -123,6 +123,18 @@ bool run_has_queues(const struct run_options *o)
     return o->seed / 4 % 2 == 0 && takes_part(o, QUEUES);
 }
 
+/* Returns true if queues are deleted and purged under their clients, as in half of the full-length runs that
+ * have neither the queue workload nor a deliberate bug. */
+bool run_has_removals(const struct run_options *o)
+{
+    if (run_has_queues(o) || run_is_short(o) || o->judges_pauses)
+        return false;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_OUTAGE_IS_INACTIVITY, SABOTAGE_ABANDONED_REVIVES) ||
+               is_between(o->sabotage, SABOTAGE_REMOVAL_UNFENCED, SABOTAGE_REMOVAL_IGNORES_LEASES);
+    return o->seed / 2 % 2 == 1;
+}
+
 /* Returns true if the run has webhooks. By default, half of the runs that have neither queues nor a
  * deliberate bug do. */
 bool run_has_webhooks(const struct run_options *o)

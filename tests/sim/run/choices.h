@@ -14,6 +14,7 @@ bool run_has_remote(const struct run_options *o);
 bool run_is_short(const struct run_options *o);
 bool run_has_kafka_clients(const struct run_options *o);
 bool run_has_queues(const struct run_options *o);
+bool run_has_removals(const struct run_options *o);
 bool run_has_webhooks(const struct run_options *o);
 bool run_has_checked_queues(const struct run_options *o);
 bool run_has_subjects(const struct run_options *o);

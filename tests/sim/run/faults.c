@@ -10,6 +10,7 @@
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
+#include "tests/sim/removals/removal_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -69,6 +70,8 @@ static void start_load(struct run *r)
         r->checked_queues = checked_queues_create(&r->cluster, &r->history);
     if (run_has_subjects(r->options))
         r->subjects = subject_workload_create(&r->cluster, &r->history);
+    if (run_has_removals(r->options))
+        r->removals = removal_workload_create(&r->cluster, &r->history, r->transactions != NULL);
     if (run_has_schemas(r->options))
         r->schemas = schema_workload_create(&r->cluster, &r->history);
     if (run_has_migration(r->options))
@@ -99,6 +102,7 @@ bool run_inject_faults(struct run *r, uint64_t duration_ms)
             access_changes_step(&r->access_changes);
         crash_unsynced_voter(r);
         compaction_workload_inject(r->compaction, &r->nemesis);
+        removal_workload_inject(r->removals, &r->nemesis);
         txn_workload_interrupt_coordinator(r->transactions, &r->nemesis);
         nemesis_step(&r->nemesis);
         cluster_operator_step(r->cluster_operator);

@@ -10,6 +10,7 @@
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
+#include "tests/sim/removals/removal_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -60,6 +61,7 @@ static void heal(struct run *r)
     access_workload_end(&r->security);
     compaction_workload_end(r->compaction);
     api_workload_end(r->api);
+    removal_workload_end(r->removals);
     protocol_workload_end(r->protocols);
     run_restart_failed(r);
     uint64_t end_ms = run_now_ms(r) + (run_is_short(r->options) ? HEAL_MS / 10 : HEAL_MS);
@@ -135,6 +137,7 @@ static void converge(struct run *r)
                  checked_queues_are_settled(r->checked_queues, why, sizeof(why)) &&
                  protocol_workload_is_settled(r->protocols, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
+                 removal_workload_is_settled(r->removals, why, sizeof(why)) &&
                  relay_workload_is_settled(r->relay, why, sizeof(why)) &&
                  migration_workload_is_settled(r->migration, why, sizeof(why)) &&
                  remote_workload_is_settled(r->remote, why, sizeof(why)) &&
