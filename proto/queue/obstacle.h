@@ -8,9 +8,8 @@
 /* X(NAME, cause, remedy). Nodes exchange the position of a row. */
 #define MOVE_OBSTACLE_TABLE(X)                                                                               \
     X(TARGET_FULL, "the target is full",                                                                     \
-      "consume or purge its messages, or raise its max-length or max-bytes")                                 \
-    X(TARGET_OVERLOADED, "the target is overloaded, or is a stream at its limits",                           \
-      "consume its messages, or raise its limits")                                                           \
+      "consume or purge its messages, or raise its max-length, max-bytes or retention limits")               \
+    X(TARGET_OVERLOADED, "the target is overloaded", "consume its messages, or publish less to it")          \
     X(TARGET_DISK_FULL, "the target's disks are full", "free disk space on its nodes")                       \
     X(TARGET_OVER_QUOTA, "the target's owner has reached the storage quota",                                 \
       "consume that user's messages, or raise the limit with flotilla quota set")                            \

@@ -270,8 +270,6 @@ static int op_propose(struct queue_log *log, const void *entry, size_t size)
 static int op_propose_tied(struct queue_log *log, const void *entry, size_t size, const struct slice *batch)
 {
     ASSERT(size <= QUEUE_STATE_ENTRY_MAX);
-    if (log->index != NULL && !stream_index_has_room(log->index, batch))
-        return ERR_OVERLOADED;
     return partition_propose_tied(partition_of(log), entry, size, batch);
 }
 

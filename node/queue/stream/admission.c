@@ -174,18 +174,29 @@ static bool prepare(struct partition_gate *gate, struct produce_req *req, const 
     return true;
 }
 
-bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
+static int64_t doubled(int64_t limit)
+{
+    return limit > 0 && limit <= INT64_MAX / 2 ? 2 * limit : limit;
+}
+
+int stream_index_admit_move(struct stream_index *x, const struct slice *batch, bool breaks_cycle)
 {
     if (!x->is_open)
-        return true;
+        return 0;
     if (!append_screen_needs_index(NULL, x->config))
-        return !index_follow_term(x) || !is_behind(x);
+        return index_follow_term(x) && is_behind(x) ? ERR_OVERLOADED : 0;
     if (!x->is_loaded || x->pager.is_damaged || !index_follow_term(x) ||
         !index_has_reached(x, raft_group_next_offset(partition_group(x->partition))))
-        return false;
+        return ERR_OVERLOADED;
+    /* The excess needs a limit, because a record can outlast its move: another queue may need it. */
+    struct topic_config config = *x->config;
+    if (breaks_cycle) {
+        config.retention_messages = doubled(config.retention_messages);
+        config.retention_bytes = doubled(config.retention_bytes);
+    }
     struct append_screen result = {0};
     struct screen *screen = screen_create(batch->data, batch->size, DECOMPRESSED_BYTES_MAX, &result);
-    const struct screen_view view = {.config = x->config,
+    const struct screen_view view = {.config = &config,
                                      .topic = partition_topic(x->partition),
                                      .messages = x->catalog.messages,
                                      .bytes = x->catalog.bytes,
@@ -194,7 +205,7 @@ bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
                                      .data = x};
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;
-    bool has_room = result.is_done && result.verdicts.size == 0;
+    int status = !result.is_done ? ERR_OVERLOADED : result.verdicts.size > 0 ? ERR_QUEUE_FULL : 0;
     /* The source holds back a letter that is too large, but the limit may have been lowered since. */
     if (result.verdicts.size > 0 && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
@@ -203,7 +214,7 @@ bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
     if (screen != NULL)
         screen_destroy(screen);
     append_screen_close(&result);
-    return has_room;
+    return status;
 }
 
 /* ---- responses ---- */

@@ -634,6 +634,43 @@ static void test_cycle_of_full_ordered_queues_drains(void **state)
     }
 }
 
+/* Gives "a" and "b" a message that moves to the other one, and fills them with another of the same key. The
+ * first `redrives` of them redrive it, and the others reject it. Policies set the limits and the routes. */
+static void fill_pair_with_policies(struct world *w, unsigned redrives)
+{
+    static const char *const names[] = {"a", "b"};
+    char settings[200];
+    for (unsigned i = 0; i < 2; i++) {
+        world_create_queue(w, names[i], "order=key");
+        snprintf(settings, sizeof(settings),
+                 "max-length=1;overflow=reject-publish;dead-letter-exchange=;dead-letter-routing-key=%s",
+                 names[1 - i]);
+        world_put_policy(w, names[i], settings);
+        world_log(w, names[i], 0)->has_no_leader = true;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        world_publish(w, names[i], 7, 1, true);
+        if (i < redrives)
+            assert_int_equal(world_redrive(w, names[i], names[1 - i]), 1);
+        else
+            world_reject(w, names[i], "");
+        world_publish(w, names[i], 7, 1, true);
+    }
+    for (unsigned i = 0; i < 2; i++)
+        world_log(w, names[i], 0)->has_no_leader = false;
+}
+
+static void test_cycle_through_policies_and_redrives_drains(void **state)
+{
+    (void)state;
+    for (unsigned redrives = 0; redrives <= 2; redrives++) {
+        struct world *w = world_start(1);
+        fill_pair_with_policies(w, redrives);
+        assert_int_equal(drain_chain(w, 2), 4);
+        world_stop(w);
+    }
+}
+
 static void test_cycle_that_consumers_can_drain_keeps_its_limits(void **state)
 {
     fill_chain(*state, 2, "a", "overflow=reject-publish;dead-letter-queue");
@@ -700,6 +737,7 @@ int main(void)
         TEST(test_settings_changed_after_routing_do_not_change_the_letter),
         TEST(test_target_full_keeps_messages_moving_until_it_has_capacity),
         TEST(test_cycle_of_full_ordered_queues_drains),
+        TEST(test_cycle_through_policies_and_redrives_drains),
         TEST(test_cycle_that_consumers_can_drain_keeps_its_limits),
         TEST(test_cycle_does_not_grow_by_rejected_publishes),
         TEST(test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle),

@@ -1,5 +1,6 @@
 #include "tests/unit/queue/move/world.h"
 
+#include "node/cluster/metadata/queues/policies.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -284,6 +285,18 @@ void world_alter_queue(struct world *w, const char *name, const char *settings)
     Flotilla__AlterQueue alter = RECORD(AlterQueue, alter_queue, .id = world_queue_id(w, name),
                                         .settings = set.pointers, .n_settings = set.count);
     change(w, &CHANGE(ALTER_QUEUE, alter_queue, &alter));
+    report_definitions(w);
+}
+
+void world_put_policy(struct world *w, const char *pattern, const char *settings)
+{
+    struct setting_list set;
+    split_settings(&set, settings);
+    Flotilla__PolicyRecord policy =
+        RECORD(PolicyRecord, policy_record, .vhost = VHOST_DEFAULT, .name = (char *)pattern,
+               .pattern = (char *)pattern, .targets = POLICY_QUEUES, .settings = set.pointers,
+               .n_settings = set.count);
+    change(w, &CHANGE(PUT_POLICY, put_policy, &policy));
     report_definitions(w);
 }
 

@@ -46,6 +46,7 @@ void world_create_queue(struct world *w, const char *name, const char *settings)
 /* Creates the inbox that a mover has requested. */
 void world_create_inbox(struct world *w, const char *queue);
 void world_alter_queue(struct world *w, const char *name, const char *settings);
+void world_put_policy(struct world *w, const char *pattern, const char *settings);
 void world_delete_queue(struct world *w, const char *name);
 void world_bind(struct world *w, const char *exchange, const char *queue, const char *routing_key);
 uint64_t world_queue_id(const struct world *w, const char *queue);

@@ -280,6 +280,50 @@ static void test_dead_letters_enter_as_far_as_they_fit(void **state)
     assert_int_equal(partition_high_watermark(leader()), 8);
 }
 
+/* Fills the stream with one message, which the attached queue "q" delivers to `r`. */
+static void fill_stream(const char *policy, const char *queue_settings)
+{
+    configure("retention.messages", "1");
+    configure("retention.discard", "new");
+    configure("retention.policy", policy);
+    test_consume(r, &f.at[0], visitor_declare(&f.at[0], "q", queue_settings), 0);
+    put("a", false);
+    test_publisher_confirm(p);
+    test_receiver_expect(r, 1);
+}
+
+static void test_cycle_of_full_stream_and_full_queue_drains(void **state)
+{
+    (void)state;
+    struct test_receiver *other = &f.receivers[1];
+    uint64_t id = visitor_declare(&f.at[0], "other",
+                                  "order=key max-length=1 overflow=reject-publish dead-letter-queue=t");
+    fill_stream("workqueue", "topic=t dead-letter-queue=other");
+    test_consume(other, &f.at[0], id, 0);
+    for (unsigned i = 0; i < 2; i++) {
+        test_publish_one(p, (struct publication){.exchange = "",
+                                                 .routing_key = "other",
+                                                 .record = {.key = (const void *)"k", .key_size = 1}});
+        test_publisher_confirm(p);
+        test_receiver_expect(other, 1);
+    }
+    test_settle(other, 1, OUTCOME_DEAD);
+    test_settle(r, 1, OUTCOME_DEAD);
+    AWAIT(partition_high_watermark(leader()) == 2);
+}
+
+static void test_cycle_at_most_doubles_a_stream(void **state)
+{
+    (void)state;
+    visitor_declare(&f.at[0], "idle", "topic=t");
+    fill_stream("interest", "topic=t dead-letter-queue=t");
+    test_settle(r, 1, OUTCOME_DEAD);
+    test_receiver_expect(r, 2);
+    test_settle(r, 1, OUTCOME_DEAD);
+    router_fixture_run(&f, 3000);
+    assert_int_equal(partition_high_watermark(leader()), 2);
+}
+
 /* ---- an index that is behind ---- */
 
 static void test_stalled_index_confirms_nothing_beyond_a_limit(void **state)
@@ -513,6 +557,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_only_committed_transactions_displace_messages),
         TEST(test_dead_letters_enter_as_far_as_they_fit),
+        TEST(test_cycle_of_full_stream_and_full_queue_drains),
+        TEST(test_cycle_at_most_doubles_a_stream),
         TEST(test_stalled_index_confirms_nothing_beyond_a_limit),
         TEST(test_nothing_is_appended_during_a_rebuild),
         TEST(test_fetch_gets_no_expired_message_before_its_removal),
