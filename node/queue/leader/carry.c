@@ -21,7 +21,7 @@ enum {
     WATCHES_PER_WAIT = 5,    /* Most messages are settled while they are watched, and so are never copied. */
     KEPT_OFFSETS_MAX = 4096, /* A carry opens delayed messages until the queue has this many open ones. */
     WAITS_FOR_SCANS = 3,
-    WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that misses a message leaves its work undone. */
+    WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that fails leaves its work half done. */
 };
 
 static const struct carry_limits *limits_of(const struct served_queue *q)
@@ -70,7 +70,7 @@ void carry_note_scan(struct served_queue *q, bool has_removed)
     }
 }
 
-/* Returns true if the message must not get a new offset yet, because a scan would miss it. One wait covers
+/* Returns true if the message must not get a new offset yet, because a scan would then fail. One wait covers
  * all records that exist at its end, so scans delay the carries but do not lower their rate. */
 static bool awaits_scans(struct served_queue *q, int64_t offset)
 {
@@ -272,6 +272,7 @@ struct step {
     struct bytes opened; /* Of struct opened_copy. */
     int64_t deferred;    /* Number of the voided records that the timer has yet to pass. */
     uint64_t taken_up;   /* Number of the deferred messages that the step opens. */
+    struct renumbering renumbered;
 };
 
 struct opened_copy {
@@ -322,8 +323,10 @@ static void add_copy(struct served_queue *q, struct step *step, const struct cac
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
     add_record(step, &record);
-    if (open == NULL)
+    if (open == NULL) {
+        step->renumbered = (struct renumbering){record.offset + 1, copy.offset + 1};
         return;
+    }
     struct operation skip = {OPERATION_SKIP, q->id, .range = backlog_skip_range(q, copy.offset, &copy.facts)};
     struct operation put = {OPERATION_PUT, q->id, .range = *open};
     put.range.first = record.offset - open->carried_by;
@@ -366,7 +369,8 @@ static bool fill_step(struct served_queue *q, struct step *step)
 static int propose_step(struct served_queue *q, struct step *step)
 {
     struct leader *l = q->leader;
-    struct operation op = {OPERATION_CARRY, q->id, .carry = {q->carry.offset, step->deferred}};
+    struct operation op = {OPERATION_CARRY, q->id,
+                           .carry = {q->carry.offset, step->deferred, step->renumbered}};
     if (step->copies.count == 0) {
         plan_add(&l->plan, &op);
         return 0;

@@ -15,7 +15,7 @@ enum {
 
 struct scan {
     Flotilla__ScanAction action;
-    int64_t from_offset, end_offset;
+    int64_t from_offset, end_offset, horizon;
     uint64_t max_messages;
     uint64_t target_queue_id;
     struct filter *filter; /* May be NULL. */
@@ -55,6 +55,7 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
     s->action = request->action;
     s->from_offset = request->from_offset;
     s->end_offset = request->end_offset;
+    s->horizon = request->horizon;
     s->max_messages = request->max_messages > 0 ? request->max_messages : UINT64_MAX;
     s->target_queue_id = request->target_queue_id;
     s->filter = filter;
@@ -220,7 +221,18 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
     int64_t stable_end =
         q->records == q->leader->uncommitted ? log->ops->high_watermark(log) : log->ops->stable_offset(log);
     int64_t end = scan->end_offset > 0 ? min_i64(scan->end_offset, stable_end) : stable_end;
+    const struct renumbering *renumbered = &q->state->renumbered;
+    if (stable_end < renumbered->new_end) { /* The originals are void, and the copies are not committed. */
+        carry_note_scan(q, false);
+        return NULL;
+    }
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    if (scan->horizon > 0 && scan->horizon < renumbered->new_end && scan->from_offset < renumbered->old_end) {
+        o->result.error = ERR_CONFLICT;
+        o->message =
+            memory_strdup("delayed messages got new offsets meanwhile and would be missed; start again");
+        return o;
+    }
     int64_t first = next_offset(q, scan, scan->from_offset, end, o), offset = first;
     size_t examined_bytes = 0;
     int status = 0;

@@ -32,6 +32,11 @@ enum operation_type {
     OPERATION_TYPES,
 };
 
+/* The offsets after the original and after the copy of the last message that a carry gave a new offset. */
+struct renumbering {
+    int64_t old_end, new_end;
+};
+
 /* How far the consumers of a queue have come. A cursor does not show that, because it passes the excluded
  * records without them. Only JetStream consumers and queues with `subjects` have the first three. */
 struct queue_marks {
@@ -80,6 +85,7 @@ struct operation {
         } count;
         struct {
             int64_t end, count;
+            struct renumbering renumbered; /* Zeroed if all messages keep their offsets. */
         } carry;
         struct {
             int64_t offset, count; /* `count` is the number of messages that it removes from the backlog. */

@@ -61,6 +61,7 @@ struct queue_state {
     /* The start offset plus the number of records that their own level's cursor has passed. With one level it
      * equals that cursor. */
     int64_t passed;
+    struct renumbering renumbered;
 
     struct due_position timer;
     uint64_t deferred;           /* Number of records that a cursor has passed and the timer has not. */

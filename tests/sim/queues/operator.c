@@ -288,7 +288,7 @@ static json_t *select_messages(struct queue_operator *o, const struct definition
 static void scan(struct queue_operator *o, const struct definition *d, bool discards)
 {
     json_t *arguments = select_messages(o, d);
-    json_object_set_new(arguments, "cursor", json_sprintf("%u-0-0", draw(o, d->partitions)));
+    json_object_set_new(arguments, "cursor", json_sprintf("%u-0-0-0", draw(o, d->partitions)));
     unsigned limit = 1 + draw(o, 40);
     json_object_set_new(arguments, "limit", json_integer(limit));
     if (discards)

@@ -309,6 +309,35 @@ static void test_scans_delay_new_offsets_for_a_limited_time(void **state)
     assert_scans_delay_new_offsets(SCAN(DISCARD, .max_messages = 1), 600000);
 }
 
+static void test_scan_fails_instead_of_missing_renumbered_messages(void **state)
+{
+    (void)state;
+    enum { DELAYED = 4096 + 200 };
+    struct rig *r = start("");
+    rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
+    for (int i = 0; i < 12; i++)
+        add_settled(r);
+    int64_t end = rig_scan(r, SCAN(LIST, .max_messages = 1))->end_offset;
+    Flotilla__QueueScan scan = SCAN(DISCARD, .from_offset = DELAYED - 1, .end_offset = end, .horizon = end);
+    rig_run(r, CARRY_MS);
+    assert_int_equal(rig_scan(r, scan)->error, ERR_CONFLICT);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    assert_int_equal(rig_scan(r, scan)->error, ERR_CONFLICT);
+    scan.from_offset = DELAYED; /* This scan has passed them all. */
+    assert_int_equal(rig_scan(r, scan)->error, 0);
+
+    uint64_t count = 0;
+    for (scan = SCAN(COUNT, .horizon = r->end_offset); scan.from_offset < scan.horizon;) {
+        const Flotilla__QueueResult *page = rig_scan(r, scan);
+        assert_int_equal(page->error, 0);
+        count += page->count;
+        scan.from_offset = page->next_offset;
+    }
+    assert_int_equal(count, DELAYED);
+    rig_stop(r);
+}
+
 static void test_carried_and_other_delayed_messages_stay_in_due_order(void **state)
 {
     (void)state;
@@ -376,6 +405,7 @@ int main(void)
         cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried),
         cmocka_unit_test(test_slow_browser_delays_no_carry_and_sees_each_message_once),
         cmocka_unit_test(test_scans_delay_new_offsets_for_a_limited_time),
+        cmocka_unit_test(test_scan_fails_instead_of_missing_renumbered_messages),
         cmocka_unit_test(test_carried_and_other_delayed_messages_stay_in_due_order),
         cmocka_unit_test(test_overlapping_transactions_delay_a_carry_for_a_limited_time),
         cmocka_unit_test(test_shared_log_is_not_carried),

@@ -49,10 +49,13 @@ struct scanning {
 static void on_step(struct inspect_req *req, int status)
 {
     struct scanning *s = req->data;
-    if (status != 0)
+    if (status != 0) {
         api_fail(s->call, status, req->message);
-    else
-        s->after_step(s);
+        return;
+    }
+    if (s->scan.cursor.end_offset == 0)
+        s->scan.horizon = req->end_offset;
+    s->after_step(s);
 }
 
 static void after_range(struct scanning *s);
@@ -61,6 +64,8 @@ static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_mes
                  void (*after)(struct scanning *s))
 {
     s->scan.cursor = cursor;
+    if (cursor.end_offset == 0)
+        s->scan.horizon = 0;
     s->scan.max_messages = (uint32_t)MIN(max_messages, API_PAGE_MAX);
     s->after_step = after;
     s->steps++;
@@ -83,8 +88,8 @@ static void respond(struct scanning *s)
                                           : json_pack("{sI}", "count", (json_int_t)s->count);
     if (!s->is_complete)
         json_object_set_new(result, "cursor",
-                            json_sprintf("%" PRIu32 "-%" PRId64 "-%" PRId64, s->rest.partition,
-                                         s->rest.offset, s->rest.end_offset));
+                            json_sprintf("%" PRIu32 "-%" PRId64 "-%" PRId64 "-%" PRId64, s->rest.partition,
+                                         s->rest.offset, s->rest.end_offset, s->scan.horizon));
     if (s->sieve.warning != NULL)
         json_object_set_new(result, "warning", json_string(s->sieve.warning));
     consumers_respond_messages(s->call, s->queue_id, result);
@@ -287,11 +292,11 @@ static void on_queue_found(struct definition_req *req, int status)
         s->start(s);
 }
 
-static bool parse_cursor(const char *text, struct scan_cursor *c)
+static bool parse_cursor(const char *text, struct scan_cursor *c, int64_t *horizon)
 {
     int size = 0;
-    return sscanf(text, "%9" SCNu32 "-%18" SCNd64 "-%18" SCNd64 "%n", &c->partition, &c->offset,
-                  &c->end_offset, &size) == 3 &&
+    return sscanf(text, "%9" SCNu32 "-%18" SCNd64 "-%18" SCNd64 "-%18" SCNd64 "%n", &c->partition, &c->offset,
+                  &c->end_offset, horizon, &size) == 4 &&
            text[size] == '\0' && c->offset >= 0 && c->end_offset >= 0;
 }
 
@@ -315,7 +320,7 @@ static void start_scan(struct scanning *s, enum acl_operation right)
     if (selector == NULL) /* The call has ended, which has freed `s`. */
         return;
     s->scan.selector = selector;
-    if (!parse_cursor(api_string(call, "cursor", "0-0-0"), &s->rest))
+    if (!parse_cursor(api_string(call, "cursor", "0-0-0-0"), &s->rest, &s->scan.horizon))
         api_fail(call, ERR_INVALID_ARGUMENT, "cursor must come from an earlier response");
     else if (listed > 0 && (api_string(call, "cursor", NULL) != NULL ||
                             api_integer(call, "limit", API_PAGE_MAX) < (int64_t)listed))

@@ -58,6 +58,7 @@ struct run {
     uint64_t total, arrival_poll_ms;
     size_t range; /* An index into the task's messages if it lists any, and otherwise into its end offsets. */
     int64_t search_offset, pass_offset;
+    int64_t horizon;                 /* For the scans of that range. */
     char origin[QUEUE_NAME_MAX + 1]; /* The result of the search. Empty between passes. */
     uint64_t target_id;              /* Of the last pass. */
     uint64_t step_started_ns;
@@ -225,6 +226,7 @@ static bool find_range(struct run *r, const Flotilla__MoveTaskRecord *task, stru
     size_t listed = MIN(task->n_partitions, task->n_offsets);
     for (; r->range < (listed > 0 ? listed : task->n_end_offsets); next_range(r)) {
         *range = listed > 0 ? range_of_message(task, r->range) : range_of_log(task, r->range);
+        r->horizon = listed > 0 ? 0 : range->end_offset;
         if (range->end_offset > 0)
             return true;
     }
@@ -236,7 +238,7 @@ static struct scan scan_of(const struct run *r, enum scan_action action, struct 
 {
     range.offset = MAX(range.offset, from);
     return (struct scan){action, range, r->selector,
-                         .dead_queue = r->origin[0] != '\0' ? r->origin : r->source};
+                         .dead_queue = r->origin[0] != '\0' ? r->origin : r->source, .horizon = r->horizon};
 }
 
 static void on_counted(struct inspect_req *inspection, int status)

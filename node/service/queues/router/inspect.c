@@ -448,6 +448,7 @@ static Flotilla__QueueScan encode_scan(const struct scan *scan, int64_t first_of
     wire.action = actions[scan->action];
     wire.from_offset = scan->cursor.offset - first_offset;
     wire.end_offset = scan->cursor.end_offset > 0 ? scan->cursor.end_offset - first_offset : 0;
+    wire.horizon = scan->horizon > 0 ? scan->horizon - first_offset : 0;
     wire.max_messages = scan->max_messages;
     wire.includes_settled = scan->includes_settled;
     wire.target_queue_id = scan->target_queue_id;
