@@ -454,6 +454,7 @@ static void check_fence(struct run *old, struct run *promoted)
     while (!is_superseded(&old->cluster) && run_now_ms(old) < end_ms)
         step_nodes(old);
     bool has_noticed = is_superseded(&old->cluster);
+    archive_workload_step(old->archive); /* Until now, it may have swept by its own, later time. */
     history_init(writes, old->counters);
     add_producer(old, writes);
     for (end_ms = run_now_ms(old) + REJECTION_MS; run_now_ms(old) < end_ms;)
