@@ -176,7 +176,7 @@ bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 
 static void top_up(struct holder *h, size_t messages, size_t bytes)
 {
-    if (!h->is_attached || log_request_is_pending(&h->poll))
+    if (!holder_may_ask(h))
         return;
     int64_t more_messages = (int64_t)messages - h->credit_messages;
     int64_t more_bytes = (int64_t)bytes - h->credit_bytes;
@@ -187,8 +187,7 @@ static void top_up(struct holder *h, size_t messages, size_t bytes)
 
 static bool can_poll(const struct receiver *r, const struct holder *h)
 {
-    return h->is_attached && (r->drain != NULL ? !h->is_drained : h->has_work) &&
-           !log_request_is_pending(&h->poll);
+    return holder_may_ask(h) && (r->drain != NULL ? !h->is_drained : h->has_work);
 }
 
 /* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */

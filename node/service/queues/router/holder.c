@@ -1,5 +1,6 @@
 #include "node/service/queues/router/holder.h"
 
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
@@ -171,6 +172,8 @@ static void add_settlement(struct holder *h, struct lease_range range, enum mess
             (struct settlement){.outcome = outcome, .delay_ms = delay_ms, .error = copy_error(error)};
     }
     lease_set_add(&r->settlements[r->count - 1].leases, range);
+    if (outcome == OUTCOME_UNSENT)
+        h->unsent_position = r->position;
 }
 
 static void remove_settle_request(struct holder *h, struct settle_request *r)
@@ -544,8 +547,17 @@ void holder_release_excusable(struct holder *h)
 
 /* ---- asking for messages ---- */
 
+/* OUTCOME_UNSENT frees a delivery number, so the message's next lease looks like the returned one. If the
+ * result were lost, the next attachment would claim that lease, and the leader would resend only the later
+ * messages. */
+bool holder_may_ask(const struct holder *h)
+{
+    return h->is_attached && !log_request_is_pending(&h->poll) && holder_has_settled(h, h->unsent_position);
+}
+
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
 {
+    ASSERT(holder_may_ask(h));
     Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
     credit.messages = messages;
     credit.bytes = bytes;
@@ -594,6 +606,7 @@ static void send_poll(struct holder *h, Flotilla__QueuePoll *poll)
 
 void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify)
 {
+    ASSERT(holder_may_ask(h));
     Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
     poll.messages = messages;
     poll.bytes = bytes;

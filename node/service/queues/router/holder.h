@@ -84,7 +84,8 @@ struct holder {
     struct lease_set excusable;  /* Those of `held` and `lost` to which attempt_is_excusable applies. */
     struct delivery_times times; /* Of `buffered` and `held`. */
 
-    struct list settlements; /* Requests that are not committed yet, oldest first. */
+    struct list settlements;  /* Requests that are not committed yet, oldest first. */
+    uint64_t unsent_position; /* The `settle_position` of the last one with OUTCOME_UNSENT. */
     size_t settle_count;
     size_t foreign_acks; /* The calls of holder_acknowledge_any in them. */
     bool is_awaited;     /* True if the leader knows that the last settlement is awaited. */
@@ -96,6 +97,10 @@ void holder_destroy(struct holder *h);
 void holder_end(struct holder *h);
 /* Attaches again, which withdraws the credit and applies the owner's current terms. */
 void holder_reattach(struct holder *h);
+
+/* Returns true if holder_add_credit and holder_poll are allowed: the holder is attached, and awaits the
+ * result of neither a poll nor an OUTCOME_UNSENT. */
+bool holder_may_ask(const struct holder *h);
 
 /* These three need an attachment. Only one poll may be pending. */
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);

@@ -272,14 +272,14 @@ static void advance_poll(struct receiver *r)
     }
     for (uint32_t i = 0; i < r->logs.count && wants_delivery(r); i++) {
         struct holder *h = r->holders[r->next_poll++ % r->logs.count];
-        if (h->is_attached && !h->was_polled) {
+        if (holder_may_ask(h) && !h->was_polled) {
             size_t bytes = credit_window_bytes(r);
             holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
                         r->options.available != NULL);
             return;
         }
     }
-    /* Only an empty result has to wait for the quota, or for partitions without a leader. */
+    /* Only an empty result has to wait for the quota, or for partitions that cannot be polled yet. */
     if (delivered > 0)
         complete_poll(r, 0);
 }

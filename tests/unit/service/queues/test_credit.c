@@ -129,6 +129,50 @@ static void test_credit_outlives_the_leader(void **state)
     assert_int_equal(in_flight(), 5);
 }
 
+/* The resets cover the time from a return until the next delivery. */
+enum { RESET_STEPS = 24, RESET_STEP_NS = 125000 };
+
+static void reset_link_at(unsigned step)
+{
+    sim_run_for(cluster->sim, (uint64_t)step * RESET_STEP_NS);
+    sim_link_reset(cluster->hosts[f.leader], cluster->hosts[f.follower]);
+}
+
+static void test_rewind_keeps_the_order_if_its_result_is_lost(void **state)
+{
+    (void)state;
+    for (unsigned step = 0; step < RESET_STEPS; step++) {
+        receiver_set_credit(r->receiver, 1);
+        router_fixture_run(&f, SETTLE_MS);
+        receiver_pause(r->receiver, true);
+        publish(2); /* The first is buffered. */
+        receiver_rewind(r->receiver);
+        receiver_set_credit(r->receiver, 2);
+        receiver_pause(r->receiver, false);
+        reset_link_at(step);
+        AWAIT(r->count == p->sent);
+        test_receiver_expect_in_order(r, p->sent);
+        test_settle(r, 2, OUTCOME_DONE);
+    }
+}
+
+static void test_poll_keeps_the_order_if_the_result_of_a_return_is_lost(void **state)
+{
+    (void)state;
+    test_receiver_open(second, &f.at[f.follower], (struct receiver_options){.queue_id = f.queue_id});
+    for (unsigned step = 0; step < RESET_STEPS; step++) {
+        publish(2);
+        test_poll(second, 1);
+        test_settle(second, 1, OUTCOME_UNSENT);
+        receiver_poll(second->receiver, &req, 2, on_receiver_done);
+        reset_link_at(step);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+        assert_int_equal(second->messages[second->settled].number, 2 * step);
+        assert_int_equal(req.delivered, 2);
+        test_settle(second, 2, OUTCOME_DONE);
+    }
+}
+
 static void test_drain_does_not_wait_for_a_last_attempt(void **state)
 {
     (void)state;
@@ -165,6 +209,8 @@ int main(void)
         TEST_BOTH(test_drain_beyond_the_window_delivers_everything),
         TEST_BOTH(test_drain_during_an_election_waits_for_the_leader),
         TEST_BOTH(test_credit_outlives_the_leader),
+        TEST(test_rewind_keeps_the_order_if_its_result_is_lost, ""),
+        TEST(test_poll_keeps_the_order_if_the_result_of_a_return_is_lost, ""),
         TEST(test_drain_does_not_wait_for_a_last_attempt, "max-attempts=2"),
         TEST(test_drain_pending_at_close_is_canceled, ""),
     };
