@@ -62,6 +62,10 @@ struct stream {
     bool is_pending;
 };
 
+struct offset_span {
+    int64_t first, end;
+};
+
 struct record_cache {
     struct cached_batch *current; /* The batch of the last successful lookup, or NULL. */
     struct queue_log *log;
@@ -72,7 +76,7 @@ struct record_cache {
     struct stream streams[STREAMS];
     unsigned next_stream;
     unsigned decompressions;
-    int64_t released_offset;
+    struct offset_span released; /* The batches whose last offset is in it await `evict`. */
     struct env_task evict;
     struct env_timer retry;
     struct run_reader reader;
@@ -123,15 +127,21 @@ static int match_containing(const void *key, const void *item)
     return offset < batch->view.run.first_offset ? -1 : offset >= end_of(batch);
 }
 
-static int match_below(const void *key, const void *item)
+static int match_ending_in(const void *key, const void *item)
 {
-    return end_of(item) <= *(const int64_t *)key ? 0 : -1;
+    const struct offset_span *span = key;
+    return end_of(item) > span->end ? -1 : end_of(item) <= span->first;
 }
 
-static struct cached_batch *find(const struct record_cache *cache, int64_t offset,
-                                 int (*match)(const void *key, const void *item))
+static struct cached_batch *find(const struct record_cache *cache, int64_t offset)
 {
-    struct cached_batch **found = tfind(&offset, &cache->batches, match);
+    struct cached_batch **found = tfind(&offset, &cache->batches, match_containing);
+    return found != NULL ? *found : NULL;
+}
+
+static struct cached_batch *find_ending_in(const struct record_cache *cache, struct offset_span span)
+{
+    struct cached_batch **found = tfind(&span, &cache->batches, match_ending_in);
     return found != NULL ? *found : NULL;
 }
 
@@ -151,9 +161,9 @@ static void evict(struct cached_batch *batch)
     free(batch);
 }
 
-static void evict_below(struct record_cache *cache, int64_t offset)
+static void evict_ending_in(struct record_cache *cache, struct offset_span span)
 {
-    for (struct cached_batch *batch; (batch = find(cache, offset, match_below)) != NULL;)
+    for (struct cached_batch *batch; (batch = find_ending_in(cache, span)) != NULL;)
         evict(batch);
 }
 
@@ -170,8 +180,8 @@ static void on_evict(struct env_task *task)
     struct record_cache *cache = container_of(task, struct record_cache, evict);
     struct record_budget *budget = cache->budget;
     unsigned decompressions = cache->decompressions;
-    evict_below(cache, cache->released_offset);
-    cache->released_offset = 0;
+    evict_ending_in(cache, cache->released);
+    cache->released.first = cache->released.end;
     run_reader_close(&cache->reader);
     /* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it
      * again. */
@@ -400,7 +410,7 @@ static void read_ahead(struct record_cache *cache, struct cached_batch *batch)
 {
     int64_t offset = batch->read_ahead_offset;
     batch->read_ahead_offset = 0;
-    if (offset != 0 && offset < readable_end(cache) && find(cache, offset, match_containing) == NULL)
+    if (offset != 0 && offset < readable_end(cache) && find(cache, offset) == NULL)
         start_read(cache, offset);
 }
 
@@ -408,7 +418,7 @@ static void read_ahead(struct record_cache *cache, struct cached_batch *batch)
 static int await_decompression(struct record_cache *cache, struct cached_batch *batch, int64_t offset)
 {
     start_decompression(batch);
-    struct cached_batch *next = find(cache, end_of(batch), match_containing);
+    struct cached_batch *next = find(cache, end_of(batch));
     if (next != NULL && offset == batch->view.run.first_offset)
         start_decompression(next);
     cache->is_awaited = true;
@@ -419,7 +429,7 @@ static int await_decompression(struct record_cache *cache, struct cached_batch *
 
 static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_record *record)
 {
-    struct cached_batch *batch = find(cache, offset, match_containing);
+    struct cached_batch *batch = find(cache, offset);
     if (batch == NULL)
         return load(cache, offset);
     if (batch->is_corrupt)
@@ -468,10 +478,11 @@ void record_cache_committed(struct record_cache *cache)
 
 void record_cache_release_below(struct record_cache *cache, int64_t offset)
 {
-    if (find(cache, offset, match_below) == NULL)
-        return;
-    cache->released_offset = offset;
-    env_defer(cache->log->env, &cache->evict, on_evict);
+    cache->released.end = offset;
+    if (find_ending_in(cache, cache->released) != NULL)
+        env_defer(cache->log->env, &cache->evict, on_evict);
+    else
+        cache->released.first = offset;
 }
 
 static void clear(struct record_cache *cache)
@@ -481,7 +492,7 @@ static void clear(struct record_cache *cache)
             cache->log->ops->cancel_read(cache->log, &s->read);
         *s = (struct stream){0};
     }
-    evict_below(cache, INT64_MAX);
+    evict_ending_in(cache, (struct offset_span){INT64_MIN, INT64_MAX});
 }
 
 void record_cache_invalidate(struct record_cache *cache)

@@ -31,7 +31,8 @@ void record_cache_add(struct record_cache *cache, const struct batch_header *hea
                       const struct slice *batch);
 /* Reports that the stable offset may have advanced, so evicted batches below it can be read again. */
 void record_cache_committed(struct record_cache *cache);
-/* Evicts the batches that end at or below `offset`, because no queue needs them. */
+/* Evicts the batches that `offset` has passed since the last call. One that is loaded again stays until the
+ * budget evicts it, because its reader may have to wait for a turn before it can use the record. */
 void record_cache_release_below(struct record_cache *cache, int64_t offset);
 /* Evicts all batches immediately and cancels the reads. No cached record may be in use. */
 void record_cache_invalidate(struct record_cache *cache);

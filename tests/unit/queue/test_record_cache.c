@@ -139,6 +139,28 @@ static void test_add_small_part_of_large_buffer_does_not_pin_it(void **state)
     stop(&f);
 }
 
+/* A delayed record lies below the cursors, and its reader may have to wait for a turn after the load. */
+static void test_release_keeps_batch_that_was_loaded_again(void **state)
+{
+    (void)state;
+    struct fixture f;
+    start(&f, MIB);
+    for (int i = 0; i < 10; i++)
+        append(&f, 1, 10, BATCH_NONE);
+    for (int64_t cursor = 1; cursor <= 10; cursor++) {
+        assert_int_equal(get(&f, 0), 0);
+        record_cache_release_below(f.cache, cursor);
+        array_log_run(&f.log, 1);
+    }
+    assert_int_equal(f.log.reads, 2);
+
+    record_cache_release_below(f.cache, 0); /* A seek. */
+    record_cache_release_below(f.cache, 10);
+    array_log_run(&f.log, 1);
+    assert_int_equal(record_budget_used_bytes(f.budget), 0);
+    stop(&f);
+}
+
 static void test_get_evicted_uncommitted_record_waits_for_commit(void **state)
 {
     (void)state;
@@ -206,6 +228,7 @@ int main(void)
         cmocka_unit_test(test_get_random_offsets_with_tiny_budget_makes_progress),
         cmocka_unit_test(test_get_batch_of_many_tiny_records_limits_parsed_memory),
         cmocka_unit_test(test_add_small_part_of_large_buffer_does_not_pin_it),
+        cmocka_unit_test(test_release_keeps_batch_that_was_loaded_again),
         cmocka_unit_test(test_get_evicted_uncommitted_record_waits_for_commit),
         cmocka_unit_test(test_get_deleted_or_malformed_record_returns_error),
         cmocka_unit_test(test_destroy_during_read_and_decompression_reports_nothing),
