@@ -128,7 +128,7 @@ static bool awaits_expiry(struct fetch_req *req)
         batch_header_decode(first->data, first->size, first->size, &header) != 0)
         return false;
     if (req->expiry_checks == 0)
-        req->read_ms = partition_time_ms(p);
+        req->read_ms = partition_time_ms(p) - partition_age_margin_ms(p);
     int64_t timestamp_ms =
         batch_is_log_append_time(&header) ? header.max_timestamp_ms : header.base_timestamp_ms;
     if (timestamp_ms > req->read_ms - p->config.retention_ms)

@@ -3,6 +3,7 @@
  */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
+#include "proto/queue/expiry.h"
 #include "proto/queue/message.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
@@ -373,6 +374,97 @@ static void test_queues_keep_time_when_the_only_clock_is_corrected(void **state)
     assert_false(cluster_clock_skewed(cluster.nodes[0]->cluster));
 }
 
+/* ---- a step of the majority ---- */
+
+static void step_majority(int64_t step_ms)
+{
+    set_clock_error(error_ms + step_ms);
+    sim_host_step_wall_clock(cluster.hosts[1], step_ms);
+    run_for_ms(SEVERAL_CHECKS_MS);
+    for (unsigned i = 0; i < cluster.count; i++)
+        assert_in_range(cluster_time_lead_ms(cluster.nodes[i]->cluster) + error_ms + 1000, 0, 2000);
+}
+
+static void test_expiry_times_follow_the_majority_of_clocks(void **state)
+{
+    open_queues(state, 3);
+    for (int64_t ms = 2 * HOUR_MS; ms >= -2 * HOUR_MS; ms -= 4 * HOUR_MS) {
+        char fields[80];
+        step_majority(ms - error_ms);
+        snprintf(fields, sizeof fields, "'headers': {'" HEADER_EXPIRES "': '%" PRId64 "'}",
+                 true_time_ms() + error_ms + SHORT_MS / 2); /* Before the queues' own TTL. */
+        send_to_all(fields);
+        run_for_ms(SHORT_MS / 4);
+        assert_int_equal(count_each("ready"), 1);
+        run_for_ms(SHORT_MS / 2);
+        assert_int_equal(count_each("ready"), 0);
+    }
+}
+
+enum { AGE_MS = 12000 };
+
+/* A record ages by retention, by a stream's maximum age, and by the TTL of the queues on the last topic. */
+static const char *const aging_topics[] = {"plain", "stream", "queued"};
+
+static void open_aging_topics(void **state, const char *timestamp_type)
+{
+    *state = &cluster;
+    error_ms = 0;
+    local_nodes_open_simulated(&cluster, 1, 3, configure);
+    local_nodes_connect(&cluster, 0, &client);
+    for (unsigned i = 0; i < 3; i++) {
+        create_topic(&client, aging_topics[i], 1, 3, topic_id);
+        CALL("alterTopic",
+             "{'topic': '%s', 'settings': {'message.timestamp.type': '%s', 'retention.ms': '%d', "
+             "'retention.messages': '%d'}}",
+             aging_topics[i], timestamp_type, i < 2 ? AGE_MS : -1, i == 1 ? 100 : -1);
+    }
+    for (unsigned q = 0; q < QUEUES; q++)
+        CALL("putQueue",
+             "{'queue': 'q%u', 'settings': {'topic': 'queued', 'ttl': '%dms', 'dead-letter': 'drop'}}", q,
+             AGE_MS);
+}
+
+static void assert_readable(size_t count)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        json_t *page;
+        assert_int_equal(
+            client_run(&client, &page, "readRecords", "{'topic': '%s', 'partition': 0}", aging_topics[i]), 0);
+        assert_int_equal(json_array_size(json_object_get(page, "records")), count);
+        json_decref(page);
+    }
+    assert_int_equal(count_each("ready"), count);
+}
+
+/* The majority steps by `step_ms` after the records are written. */
+static void assert_records_age_on_time(int64_t step_ms)
+{
+    for (unsigned i = 0; i < 3; i++)
+        CALL("produceRecord", "{'topic': '%s', 'value': 'v'}", aging_topics[i]);
+    step_majority(step_ms);
+    run_for_ms(AGE_MS - SEVERAL_CHECKS_MS - SHORT_MS / 2);
+    assert_readable(1);
+    run_for_ms(SHORT_MS);
+    assert_readable(0);
+}
+
+static void test_append_times_age_by_the_cluster_time(void **state)
+{
+    open_aging_topics(state, "LogAppendTime");
+    assert_records_age_on_time(2 * HOUR_MS);
+    assert_records_age_on_time(-4 * HOUR_MS);
+    assert_records_age_on_time(0);
+}
+
+static void test_producers_times_age_by_the_earlier_time(void **state)
+{
+    open_aging_topics(state, "CreateTime");
+    assert_records_age_on_time(2 * HOUR_MS);
+    step_majority(-4 * HOUR_MS);
+    assert_records_age_on_time(0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -394,6 +486,9 @@ int main(void)
         cmocka_unit_test_teardown(test_queues_keep_time_when_all_restart_in_doubt, tear_down),
         cmocka_unit_test_teardown(test_new_cores_ignore_the_wrong_clock_of_their_host, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
+        cmocka_unit_test_teardown(test_expiry_times_follow_the_majority_of_clocks, tear_down),
+        cmocka_unit_test_teardown(test_append_times_age_by_the_cluster_time, tear_down),
+        cmocka_unit_test_teardown(test_producers_times_age_by_the_earlier_time, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
