@@ -10,22 +10,24 @@ NODE = pathlib.Path(__file__).resolve().parents[2] / "node"
 ROUTER, METADATA = "service/queues/router/", "cluster/metadata/"
 
 RULES = {
-    r"cluster_(delete_(queue|topic|session_queues)|clean_up_queue)\b": [ROUTER + "removal/removal.c"],
-    r"CHANGE[(_](DELETE_QUEUE|END_OWNER)\b": ["cluster/queue_changes.c"],
-    r"REQUEST_DELETE_TOPIC\b": ["cluster/controller/operations.c"],
+    r"cluster_(delete_(queue|topic|session_queues|records|exchange)|remove_binding|clean_up_queue)\b": [ROUTER + "removal/removal.c"],
+    r"CHANGE[(_](DELETE_QUEUE|END_OWNER|DELETE_EXCHANGE|REMOVE_BINDING)\b": ["cluster/queue_changes.c"],
+    r"REQUEST_DELETE_(TOPIC|RECORDS)\b": ["cluster/controller/operations.c"],
     r"= \w+COMMAND_DELETE_TOPIC\b": ["cluster/controller/controller.c"],
     r"tables_delete_topic\b": [METADATA + "queues/removals.c"],
     # An archive has no messages of transient queues.
     r"tables_remove_queue\b": [METADATA + "queues/removals.c", "cluster/recovery/restored_metadata.c"],
     # A copy takes back only the topics that it has failed to add.
     r"tables_remove_topic\b": [METADATA + "metadata_apply.c", METADATA + "queues/queue_tables.c", METADATA + "archive/copy_job.c"],
-    r"QUEUE_(PURGE|CHECK)__INIT": [ROUTER + "removal/survey.c"],
+    r"(?i)QUEUE_(PURGE|CHECK)__INIT|QUEUE_FRAME__BODY_(PURGE|CHECK)\b": [ROUTER + "removal/survey.c"],
+    r"OPERATION_(PURGE|SEEK)\b": ["queue/leader/requests.c", "queue/table/operation.h"],
+    r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c"],
+    r"stream_call_start\b": ["service/data/stream_execution.c", "queue/log/partition_log.c"],  # The second only lists.
     r"QUEUE_DOOMED, true": ["queue/leader/delivery/unused.c"],
 }
 # These remove selected messages without a condition, so their files need only log them.
 LOGGED = {
-    r"QUEUE_(SCAN|SEEK)__INIT": [ROUTER + "inspect.c"],
-    r"cluster_delete_records\b": ["service/admin/admin.c"],
+    r"(?i)QUEUE_(SCAN|SEEK)__INIT|QUEUE_FRAME__BODY_(SCAN|SEEK)\b": [ROUTER + "inspect.c"],
     r"query__stream_request__init|QUERY__STREAM_REQUEST__INIT": ["service/data/partition_query.c"],
 }
 

@@ -130,9 +130,11 @@ static void complete_removal(struct amqp_call *call, int status, uint64_t count,
         amqp_call_respond(
             call, &(struct amqp_method){.kind = is_delete ? AMQP_QUEUE_DELETE_OK : AMQP_QUEUE_PURGE_OK,
                                         .message_count = status == 0 ? amqp_count(count) : 0});
-    else if (status == ERR_IN_USE || status == ERR_QUEUE_NOT_EMPTY)
-        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "queue '%s' in vhost '%s' %s", call->queue,
-                       call->vhost, status == ERR_IN_USE ? "in use" : "not empty");
+    else if (status == ERR_IN_USE)
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "%s", message);
+    else if (status == ERR_QUEUE_NOT_EMPTY)
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "queue '%s' in vhost '%s' not empty", call->queue,
+                       call->vhost);
     else
         amqp_call_fail_with(call, status, message);
 }

@@ -27,12 +27,33 @@ static void set_fence(struct leader *l, uint64_t queue_id, struct fence fence, u
     l->may_have_fences = true;
 }
 
-static unsigned find_uses(struct served_queue *q)
+static bool has_detached_lease(const struct served_queue *q)
 {
     /* Detached leases sort first. */
     const struct range *lease = range_set_first(&q->state->open, RANGES_BY_HOLDER);
+    return lease != NULL && lease->holder.node_id == 0;
+}
+
+static void report_absence(const struct served_queue *q, struct output *o)
+{
+    const struct holder_id *absent = inactivity_awaited_consumer(q);
+    if (absent == NULL || has_detached_lease(q))
+        return;
+    uint64_t absent_ms = (env_now_ns(q->leader->log->env) - q->inactivity.absent_since_ns) / NS_PER_MS;
+    (void)output_add_holder(o, &(struct range){.holder = *absent, .time_ms = (int64_t)absent_ms}, false);
+}
+
+/* Returns true if the deleting node has seen a change of the settings or policies that this node lacks. */
+static bool is_behind(const struct served_queue *q, const Flotilla__QueueCheck *check)
+{
+    const struct queue_engine_host *host = q->leader->replica->host;
+    return check->fence > metadata_lifted_fence(host->metadata(host->data), NULL, q->id) + 1;
+}
+
+static unsigned find_uses(struct served_queue *q)
+{
     unsigned findings = unused_findings(q);
-    if (inactivity_has_consumers(q) || (lease != NULL && lease->holder.node_id == 0))
+    if (inactivity_has_consumers(q) || has_detached_lease(q))
         findings |= FLOTILLA__CHECK_FINDING__FINDING_IN_USE;
     if (q->is_inbox || (q->state->flags & QUEUE_UNSUBSCRIBED) != 0)
         findings |= FLOTILLA__CHECK_FINDING__FINDING_UNSUBSCRIBED;
@@ -42,6 +63,10 @@ static unsigned find_uses(struct served_queue *q)
 struct output *fence_check_queue(struct served_queue *q, const struct recipient *from,
                                  const Flotilla__QueueCheck *check, bool may_wait)
 {
+    if (is_behind(q, check)) {
+        leader_wake_in(q->leader, LIFT_POLL_MS * NS_PER_MS);
+        return NULL;
+    }
     struct queue_stats stats;
     stats_collect(q, &stats);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_REMOVAL_IGNORES_LEASES))
@@ -60,6 +85,7 @@ struct output *fence_check_queue(struct served_queue *q, const struct recipient 
     o->stats = memory_dup(&stats, sizeof stats);
     o->result.count = counted + uncounted;
     o->result.findings = find_uses(q);
+    report_absence(q, o);
     if (uncounted > 0 || (stats.is_estimate && counted > 0))
         o->result.findings |= FLOTILLA__CHECK_FINDING__FINDING_ESTIMATE;
     return o;
@@ -120,9 +146,10 @@ int fence_admit(struct served_queue *q, const Flotilla__QueueFrame *frame)
         return 0;
     if (is_doomed(q))
         return ERR_UNKNOWN_QUEUE;
+    bool is_declaration = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
     /* A standby cannot lift a fence that it has restored, and deletes nothing. */
     if (q->state->fence.number == 0 || !q->leader->is_primary)
-        return !announces_consumer(frame) || unused_admit_consumer(q) ? 0 : ERR_QUEUE_LOADING;
+        return !announces_consumer(frame) || unused_admit_consumer(q, is_declaration) ? 0 : ERR_QUEUE_LOADING;
     inactivity_note_use(q); /* A client that waits for the fence is not inactive. */
     if (announces_consumer(frame))
         inactivity_note_absence(q);

@@ -11,8 +11,9 @@
 #include "node/queue/leader/served_queue.h"
 
 /* These two execute a QueueCheck. The first one returns its result. With `may_wait`, it returns NULL and has
- * no effect if the queue may turn out to be empty. It also does while `auto-delete` awaits current settings.
- */
+ * no effect if the queue may turn out to be empty. It also does while the check needs newer settings.
+ * If only absent consumers use the queue, the result lists one as a holder, whose `time_ms` is the time since
+ * the latest absence began. */
 struct output *fence_check_queue(struct served_queue *q, const struct recipient *from,
                                  const Flotilla__QueueCheck *check, bool may_wait);
 void fence_check_topic(struct leader *l, const struct recipient *from, const Flotilla__QueueCheck *check);

@@ -69,6 +69,7 @@ struct inactivity_state {
     uint64_t last_entry;      /* USE_COMMITTING ends with its commit. */
     uint64_t unused_since_ms; /* The start of USE_ENDED. */
     uint64_t kept_until_ms, absent_until_ms, redeclared_until_ms;
+    uint64_t absent_since_ns; /* The env_now_ns at which the latest absence began. */
     /* The metadata version when the last consumer left, or 0 if it was lost. */
     uint64_t cause_version;
 };

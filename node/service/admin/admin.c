@@ -324,22 +324,6 @@ static void audit_starts(const struct session *session, struct admin_req *req, c
     audit_change(session, req, "delete-records", "topic", name, detail);
 }
 
-struct trim {
-    struct session session;
-    const char *topic;
-    uint64_t offsets; /* They include markers and compacted records. */
-    struct cluster_partition_start starts[];
-};
-
-static void on_trimmed(struct cluster_op *op)
-{
-    const struct trim *trim = ((struct admin_req *)op->data)->scratch;
-    if (trim->offsets > 0 && (op->status == 0 || op->status == ERR_TIMED_OUT))
-        removal_log_messages(&trim->session, "trim", NULL, trim->topic, trim->offsets,
-                             op->status == 0 ? COUNT_ESTIMATED : COUNT_UNKNOWN);
-    on_done(op);
-}
-
 void admin_delete_records(const struct session *session, struct admin_req *req, const char *name,
                           struct record_deletion *deletions, size_t count, admin_cb cb)
 {
@@ -348,13 +332,12 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
         return;
     struct topic_access access = {.operation = ACL_DELETE};
     const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
-    struct trim *trim = req->scratch = memory_alloc(sizeof(*trim) + count * sizeof(trim->starts[0]));
-    *trim = (struct trim){*session, name, 0};
-    struct cluster_partition_start *starts = trim->starts;
+    struct cluster_partition_start *starts = req->scratch = memory_alloc((count + 1) * sizeof(*starts));
+    uint64_t offsets = 0;
     size_t start_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct record_deletion *d = &deletions[i];
-        d->status = check_deletion(session, topic, &access, d, &trim->offsets);
+        d->status = check_deletion(session, topic, &access, d, &offsets);
         if (d->status == 0)
             starts[start_count++] = (struct cluster_partition_start){(uint32_t)d->partition, d->start_offset};
     }
@@ -363,8 +346,11 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
         return;
     }
     audit_starts(session, req, name, starts, start_count);
-    cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
-                           admin_timeout_ms(req->timeout_ms), on_trimmed);
+    const struct removal_spec spec = {REMOVE_RECORDS,     .topic = name,
+                                      .session = session, .timeout_ms = admin_timeout_ms(req->timeout_ms),
+                                      .starts = starts,   .start_count = start_count,
+                                      .offsets = offsets};
+    removal_start(s, &req->op, &spec, on_done);
 }
 
 /* ---- replicas ---- */

@@ -69,11 +69,8 @@ static struct slice pack(const ProtobufCMessage *message)
 
 /* ---- results ---- */
 
-void partition_query_cancel(struct partition_query *query)
+static void release(struct pending_query *p)
 {
-    struct pending_query *p = query->pending;
-    if (p == NULL)
-        return;
     struct service *s = p->session->service;
     env_timer_stop(s->env, &p->retry);
     env_timer_stop(s->env, &p->deadline);
@@ -83,7 +80,7 @@ void partition_query_cancel(struct partition_query *query)
     }
     list_remove(&p->node);
     fair_hold_close(&p->slot);
-    query->pending = NULL;
+    p->query->pending = NULL;
     p->query = NULL;
     free(p->topic);
     free(p->stream.filters.data);
@@ -95,14 +92,16 @@ void partition_query_cancel(struct partition_query *query)
 static void log_change(const struct pending_query *p, int status)
 {
     bool is_purge = p->stream.action == STREAM_PURGE;
-    if ((!is_purge && p->stream.action != STREAM_DELETE) ||
-        (status != 0 && !(is_purge && status == ERR_TIMED_OUT)))
+    bool is_in_doubt = p->execution != NULL || p->is_relayed ||
+                       (p->may_have_run &&
+                        (status == ERR_CANCELED || status == ERR_TIMED_OUT || status == ERR_SHUTTING_DOWN));
+    if ((!is_purge && p->stream.action != STREAM_DELETE) || (status != 0 && !is_in_doubt))
         return;
     const struct topic_meta *topic = metadata_topic_by_id(view_metadata(p->session->service), p->topic_id);
     if (topic != NULL)
         removal_log_messages(p->session, is_purge ? "purge" : "discard", NULL, topic->name,
                              is_purge ? p->query->count : 1,
-                             is_purge && (status != 0 || p->may_have_run) ? COUNT_UNKNOWN : COUNT_EXACT);
+                             status != 0 || (is_purge && p->may_have_run) ? COUNT_UNKNOWN : COUNT_EXACT);
 }
 
 static void finish(struct pending_query *p, int status)
@@ -110,8 +109,16 @@ static void finish(struct pending_query *p, int status)
     struct partition_query *query = p->query;
     partition_query_cb cb = p->cb;
     log_change(p, status);
-    partition_query_cancel(query);
+    release(p);
     cb(query, status);
+}
+
+void partition_query_cancel(struct partition_query *query)
+{
+    if (query->pending == NULL)
+        return;
+    log_change(query->pending, ERR_CANCELED);
+    release(query->pending);
 }
 
 static void finish_read(struct pending_query *p, ProtobufCBinaryData batch, int64_t offset)

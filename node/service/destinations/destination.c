@@ -72,6 +72,7 @@ struct destination_op {
     bool is_consumer, is_temporary, reads_streams;
     bool owns_queue; /* The queue is exclusive, and must be deleted unless the caller gets it. */
     bool is_named, has_destination, is_durable, is_shared, is_no_local, never_replaces;
+    bool is_own; /* The subscription belongs to the client id of this connection. */
     char selector[SELECTOR_TEXT_MAX + 1];
 
     /* The arguments of the pending step. */
@@ -278,7 +279,8 @@ static void bind_queue(struct destination_op *op, step_cb next)
 static void delete_if_unused(struct destination_op *op, step_cb next)
 {
     op->next = next;
-    queue_delete_if(op->all->session, &op->inspection, op->definition.queue_id, true, false, on_inspected);
+    queue_delete_under(op->all->session, &op->inspection, op->definition.queue_id,
+                       IF_UNUSED | (op->is_own ? IGNORING_LOST_CONSUMERS : 0u), on_inspected);
 }
 
 /* After a failure, the queue still ends with the connection. */
@@ -627,6 +629,7 @@ static bool name_subscription(struct destination_op *op, const char *name, bool 
     compose_queue_name(is_global ? GLOBAL_SUBSCRIPTION_PREFIX : CLIENT_SUBSCRIPTION_PREFIX, client_id, name,
                        op->is_durable ? "durable" : "shared", op->queue);
     op->is_named = true;
+    op->is_own = !is_global;
     return true;
 }
 

@@ -10,6 +10,9 @@ enum deletion_condition {
     IF_UNUSED = 4,       /* The queue has no consumer and no detached lease, or the topic has no queue. */
     IF_UNSUBSCRIBED = 8, /* queue_unsubscribe has marked every partition. */
     IF_INACTIVE = 16,    /* `auto-delete` or `expires` has come into effect. */
+    /* Modifies IF_UNUSED for a queue that belongs to the requesting client. An unreachable consumer is that
+     * client's former connection, so the deletion waits out its grace period and then ignores it. */
+    IGNORING_LOST_CONSUMERS = 32,
 };
 
 #endif

@@ -15,12 +15,16 @@ enum removal_kind {
     REMOVE_SESSION_QUEUES, /* Submitted within the call, so it precedes this node's later changes. */
     REMOVE_WAITING,        /* Purges the messages of a queue that are neither leased nor moving. */
     REMOVE_UNHELD,         /* Also purges those with a detached lease. */
+    /* These three ask no leader, and are submitted within the call. */
+    REMOVE_RECORDS,  /* Advances the log start offsets of a topic, which must exist. */
+    REMOVE_EXCHANGE, /* It must exist. An SNS topic is an exchange, */
+    REMOVE_BINDING,  /* and its subscriptions are bindings. */
 };
 
 struct removal_spec {
     enum removal_kind action;
     uint64_t id;         /* Of the queue, or of the session. */
-    const char *topic;   /* For REMOVE_TOPIC. */
+    const char *topic;   /* Or the exchange, or the source of the binding. */
     unsigned conditions; /* Bits of enum deletion_condition. */
     enum removal_cause cause;
     const struct session *session; /* The client that asks, or NULL. */
@@ -28,6 +32,12 @@ struct removal_spec {
     uint64_t timeout_ms;           /* 0 selects 30 seconds. */
     uint64_t
         *count; /* Unless it is NULL, it receives the purged or the ready messages before the callback. */
+
+    const char *vhost; /* Of the exchange. */
+    const struct binding_meta *binding;
+    const struct cluster_partition_start *starts; /* This field and the next two are for REMOVE_RECORDS. */
+    size_t start_count;
+    uint64_t offsets; /* The number that is removed, including markers and compacted records. */
 };
 
 /* Starts a removal, and copies the spec. `cb` runs exactly once, never from inside this call, with the status

@@ -360,7 +360,9 @@ static int evaluate_remove(struct definition_op *op)
     snprintf(detail, sizeof detail, "queue=%s", s->queue);
     op_begin_change(op, "unsubscribe", detail);
     /* After a concurrent change, the binding has other arguments. The next evaluation then finds it again. */
-    cluster_remove_binding(op->service->cluster, &op->change, op->vhost, &binding, on_removed);
+    const struct removal_spec spec = {REMOVE_BINDING, .topic = s->topic, .session = op->session,
+                                      .vhost = op->vhost, .binding = &binding};
+    removal_start(op->service, &op->change, &spec, on_removed);
     return OP_PENDING;
 }
 

@@ -384,6 +384,25 @@ static int put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
                                                                       : ERR_TOO_LARGE;
 }
 
+/* Visits the queues of a virtual host once, however many of its policies the batch changes. */
+static void prepare_policy_changes(struct metadata *m, const Flotilla__ChangeQueues *batch)
+{
+    const char *vhosts[QUEUE_BATCH_CHANGES_MAX];
+    for (size_t i = 0, count = 0; i < batch->n_changes; i++) {
+        const Flotilla__QueueChange *change = batch->changes[i];
+        if (change->change_case != FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY ||
+            !archive_permits_queue_change(m, change))
+            continue;
+        size_t at = 0;
+        while (at < count && strcmp(vhosts[at], change->put_policy->vhost) != 0)
+            at++;
+        if (at < count)
+            continue;
+        vhosts[count++] = change->put_policy->vhost;
+        removals_prepare_policy_change(m, change->put_policy->vhost);
+    }
+}
+
 /* ---- share groups ---- */
 
 static int alter_group(struct metadata *m, const Flotilla__GroupSettingsRecord *change)
@@ -476,6 +495,7 @@ int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
 
     int32_t errors[QUEUE_BATCH_CHANGES_MAX];
     uint64_t queue_ids[QUEUE_BATCH_CHANGES_MAX] = {0};
+    prepare_policy_changes(m, batch);
     for (size_t i = 0; i < batch->n_changes; i++)
         errors[i] = archive_permits_queue_change(m, batch->changes[i])
                         ? apply_change(m, batch->changes[i], &queue_ids[i])

@@ -32,6 +32,28 @@ uint64_t metadata_lifted_fence(const struct metadata *m, const uint8_t *topic_id
 }
 
 /* The record changes in place, because a new definition would make the leaders count their backlogs again. */
+static void lift_queue_fence(struct metadata *m, struct queue_entry *q, uint64_t fence)
+{
+    /* Measuring a record is slow, and the lowest 7 bits of a varint that is not 0 do not affect its size. */
+    bool may_grow = (fence ^ q->record->lifted_fence) > INT8_MAX || q->record->lifted_fence == 0;
+    m->queues.bytes -= may_grow ? definition_size(&q->record->base) : 0;
+    q->record->lifted_fence = max_u64(q->record->lifted_fence, fence);
+    m->queues.bytes += may_grow ? definition_size(&q->record->base) : 0;
+}
+
+/* Each node matches policies at its own pace, so the result must not depend on which queues they select. */
+void removals_prepare_policy_change(struct metadata *m, const char *vhost)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    bool sets_expiry = false;
+    for (size_t i = 0; v != NULL && i < v->policies.count; i++)
+        sets_expiry |= policy_value(v->policies.items[i], "expires") != NULL;
+    for (size_t i = 0; sets_expiry && i < v->queues.count; i++) {
+        struct queue_entry *q = v->queues.items[i];
+        lift_queue_fence(m, q, q->record->lifted_fence + 1);
+    }
+}
+
 int removals_lift_fences(struct metadata *m, const Flotilla__Removal *removal)
 {
     struct topic_entry *topic = tables_topic_by_id(m, removal->topic_id.data, removal->topic_id.len);
@@ -39,11 +61,8 @@ int removals_lift_fences(struct metadata *m, const Flotilla__Removal *removal)
         topic->meta.lifted_fence = max_u64(topic->meta.lifted_fence, find_object(removal, 0)->fence);
     for (size_t i = 0; i < removal->n_objects; i++) {
         struct queue_entry *q = tables_queue_by_id(&m->queues, removal->objects[i]->queue_id);
-        if (q == NULL)
-            continue;
-        m->queues.bytes -= definition_size(&q->record->base);
-        q->record->lifted_fence = max_u64(q->record->lifted_fence, removal->objects[i]->fence);
-        m->queues.bytes += definition_size(&q->record->base);
+        if (q != NULL)
+            lift_queue_fence(m, q, removal->objects[i]->fence);
     }
     return 0;
 }

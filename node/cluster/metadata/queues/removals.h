@@ -42,5 +42,7 @@ int removals_delete_queue(struct metadata *m, struct queue_entry *q, const Floti
 int removals_delete_topic(struct metadata *m, struct topic_entry *topic, const Flotilla__Removal *removal);
 /* Skips the objects that do not exist, and returns 0. */
 int removals_lift_fences(struct metadata *m, const Flotilla__Removal *removal);
+/* Lifts the fences of the virtual host's queues if any may be expiring by one of its present policies. */
+void removals_prepare_policy_change(struct metadata *m, const char *vhost);
 
 #endif

@@ -68,12 +68,17 @@ static void remove_absent_consumers(struct served_queue *q)
     }
 }
 
-bool inactivity_has_consumers(const struct served_queue *q)
+const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q)
 {
     for (size_t i = 0; q->holders->consumers == 0 && i < q->state->consumers.count; i++)
         if (!has_exited(q, q->state->consumers.items[i]))
-            return true;
-    return q->holders->consumers > 0;
+            return q->state->consumers.items[i];
+    return NULL;
+}
+
+bool inactivity_has_consumers(const struct served_queue *q)
+{
+    return q->holders->consumers > 0 || inactivity_awaited_consumer(q) != NULL;
 }
 
 void inactivity_note_consumer(struct served_queue *q, const struct holder_id *id)
@@ -89,6 +94,7 @@ void inactivity_note_consumer(struct served_queue *q, const struct holder_id *id
 void inactivity_note_absence(struct served_queue *q)
 {
     extend(q, &q->inactivity.absent_until_ms, HOLDER_GRACE_MS);
+    q->inactivity.absent_since_ns = env_now_ns(q->leader->log->env);
 }
 
 void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost)

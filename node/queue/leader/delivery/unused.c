@@ -43,11 +43,18 @@ unsigned unused_findings(struct served_queue *q)
     return inactivity_is_vacant(q) ? FLOTILLA__CHECK_FINDING__FINDING_VACANT : 0;
 }
 
+/* Returns true if the last consumer of an auto-delete queue may have left another log unnoticed. */
+static bool awaits_first_consumer(const struct served_queue *q)
+{
+    return q->settings.auto_delete && q->partitions > 1 && q->leader->is_active && !ends_with_consumers(q);
+}
+
 /* An earlier check may have seen the last consumer in another log, just before it left there too. */
-bool unused_admit_consumer(struct served_queue *q)
+bool unused_admit_consumer(struct served_queue *q, bool is_declaration)
 {
     const struct queue_engine_host *host = q->leader->replica->host;
-    if (inactivity_of(q) != INACTIVITY_ABANDONED || is_unfenced(q))
+    bool is_first = awaits_first_consumer(q) && !is_declaration; /* A declaration asks every log itself. */
+    if ((inactivity_of(q) != INACTIVITY_ABANDONED && !is_first) || is_unfenced(q))
         return true;
     if (q->unused.asked_ns == 0 || now_ns(q) - q->unused.retried_ns > RETRY_WAIT_MS * NS_PER_MS)
         q->unused.asked_ns = now_ns(q);
@@ -57,6 +64,10 @@ bool unused_admit_consumer(struct served_queue *q)
         return true;
     }
     q->unused.next_report_ns = 0;
+    if (is_first) {
+        inactivity_note_use(q);
+        host->delete_unused(host->data, q->id, 0);
+    }
     return false;
 }
 
@@ -74,14 +85,22 @@ static void report(struct served_queue *q)
     leader_wake_in(q->leader, q->unused.next_report_ns - now_ns(q));
 }
 
+/* A change of the settings can still prevent an expiry. A transient queue's owner does not wait for one. */
+static bool decides_alone(const struct served_queue *q)
+{
+    return q->partitions <= 1 && (ends_with_consumers(q) || (q->leader->log->id & QUEUE_LOG_TRANSIENT) != 0);
+}
+
 void unused_check(struct served_queue *q)
 {
     if ((q->state->flags & QUEUE_DOOMED) != 0) {
         if (q->leader->plan.committed >= q->unused.doomed_entry)
             report(q);
     } else if (!is_unused(q)) {
-        q->unused.since_ns = q->unused.next_report_ns = q->unused.asked_ns = 0;
-    } else if (q->partitions > 1) {
+        q->unused.since_ns = q->unused.next_report_ns = 0;
+        if (!awaits_first_consumer(q))
+            q->unused.asked_ns = 0;
+    } else if (!decides_alone(q)) {
         report(q);
     } else {
         served_queue_set_flag(q, QUEUE_DOOMED, true);

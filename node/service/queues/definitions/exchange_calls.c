@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/removal.h"
 #include "node/service/sns/topics.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -146,8 +147,10 @@ static int evaluate_delete(struct definition_op *op)
         (rc = op_delete_subscription_queue(op, NULL)) != 0)
         return rc;
     op_begin_change(op, "delete-exchange", "");
-    cluster_delete_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->if_unused,
-                            op_on_exchange_deleted);
+    const struct removal_spec spec = {REMOVE_EXCHANGE, .topic = op->name,
+                                      .conditions = op->if_unused ? IF_UNUSED : 0, .session = op->session,
+                                      .vhost = op->vhost};
+    removal_start(op->service, &op->change, &spec, op_on_exchange_deleted);
     return OP_PENDING;
 }
 
@@ -257,7 +260,9 @@ static int evaluate_remove(struct definition_op *op)
         return op_unchanged(op);
     describe_binding(&op->binding, detail);
     op_begin_change(op, "unbind", detail);
-    cluster_remove_binding(op->service->cluster, &op->change, op->vhost, &op->binding, op_on_changed);
+    const struct removal_spec spec = {REMOVE_BINDING, .topic = op->binding.source, .session = op->session,
+                                      .vhost = op->vhost, .binding = &op->binding};
+    removal_start(op->service, &op->change, &spec, op_on_changed);
     return OP_PENDING;
 }
 

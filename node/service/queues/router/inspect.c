@@ -60,6 +60,8 @@ struct inspect_op {
     struct removal *removal; /* NULL unless it is pending. */
     struct cluster_op removed;
     struct audited_change *audit;
+    unsigned unanswered; /* The requests without a response that may have taken effect. */
+    bool is_estimate;    /* Of the count. */
     bool is_finished;
     int status;
 };
@@ -67,6 +69,22 @@ struct inspect_op {
 static void ask_leader(struct part *part);
 
 /* ---- completion ---- */
+
+/* Logs the messages that a scan has discarded or a seek has skipped, or that a request without a response may
+ * have. */
+static void log_removed(const struct inspect_op *op)
+{
+    if ((op->kind != INSPECT_SEEK && op->scan.action != SCAN_DISCARD) ||
+        (op->req->count == 0 && op->unanswered == 0))
+        return;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
+    const char *action = op->kind == INSPECT_SCAN ? "discard" : op->unsubscribes ? "unsubscribe" : "seek";
+    if (q != NULL)
+        removal_log_messages(op->session, action, q->vhost, q->name, op->req->count,
+                             op->unanswered > 0 ? COUNT_UNKNOWN
+                             : op->is_estimate  ? COUNT_ESTIMATED
+                                                : COUNT_EXACT);
+}
 
 static void on_complete(struct env_task *task)
 {
@@ -110,6 +128,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, 
     va_end(arguments);
     op->is_finished = true;
     op->status = status;
+    log_removed(op);
     stop_waiting(op);
     env_defer(op->router->env, &op->complete, on_complete);
 }
@@ -166,19 +185,6 @@ static void start_removal(struct inspect_op *op, const struct queue_meta *q)
     op->spec.timeout_ms = op->req->timeout_ms;
     op->spec.count = &op->req->count;
     op->removal = removal_start(op->router->service, &op->removed, &op->spec, on_removed);
-}
-
-/* Logs the messages that a scan has discarded, or that a seek has skipped. */
-static void log_removed(const struct inspect_op *op, const Flotilla__QueueResult *result)
-{
-    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
-    const char *action = op->kind == INSPECT_SCAN ? "discard" : op->unsubscribes ? "unsubscribe" : "seek";
-    bool is_repeated = op->req->changes_sent > 1;
-    if (q != NULL && (result->count > 0 || is_repeated))
-        removal_log_messages(op->session, action, q->vhost, q->name, result->count,
-                             is_repeated             ? COUNT_UNKNOWN
-                             : result->findings != 0 ? COUNT_ESTIMATED
-                                                     : COUNT_EXACT);
 }
 
 /* ---- results ---- */
@@ -397,6 +403,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
 {
     struct part *part = container_of(request, struct part, request);
     struct inspect_op *op = part->op;
+    op->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
     part->awaits_bucket = result->error == ERR_REMOTE_UNAVAILABLE;
     if (log_error_is_temporary(result->error) && result->error != ERR_QUEUE_STATE_FULL) {
         log_client_retry(&part->client);
@@ -426,8 +433,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         report_holds(op, part->log, result);
     if (op->kind == INSPECT_SEEK)
         op->req->cursor = (struct scan_cursor){part->log.partition, .offset = result->next_offset};
-    if (op->kind == INSPECT_SEEK || op->scan.action == SCAN_DISCARD)
-        log_removed(op, result);
+    op->is_estimate |= result->findings != 0;
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
@@ -491,6 +497,7 @@ static void on_connected(struct log_client *c)
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
         frame.describe = &describe;
     }
+    part->op->unanswered++;
     log_client_request(c, &part->request, &frame, NULL, on_result);
     bytes_close(&edited);
 }

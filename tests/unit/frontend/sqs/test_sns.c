@@ -645,6 +645,7 @@ static void test_later_denial_stops_existing_subscriptions(void **state)
     assert_string_equal(drain("heard"), "a;c;");
     set_topic_policy("");
     OK(FORM("Action=Unsubscribe&SubscriptionArn=%s", subscription));
+    assert_true(local_nodes_has_logged(&cluster, c.index, "queue=\"heard\" messages=0 cause=request user="));
     strcpy(subscription, saved);
 }
 
@@ -708,6 +709,7 @@ static void test_deleted_topic_returns_with_its_export(void **state)
     char *before = export_definitions();
     assert_has(before, "hooks.sns-");
     OK(CALL("DeleteTopic", ""));
+    assert_true(local_nodes_has_logged(&cluster, c.index, "topic=\"hooks\" messages=0 cause=request user="));
     char *between = export_definitions();
     assert_null(strstr(between, "hooks"));
     for (int round = 0; round < 2; round++) {

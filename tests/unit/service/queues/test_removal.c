@@ -5,7 +5,10 @@
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/service/admin/admin.h"
+#include "node/service/data/partition_query.h"
+#include "node/service/destinations/destination.h"
 #include "node/service/queues/leases.h"
+#include "node/service/queues/policies.h"
 #include "node/service/queues/queue_transaction.h"
 #include "proto/util/units.h"
 #include <setjmp.h>
@@ -30,6 +33,7 @@ static int set_up(void **state)
     local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "t", 1, LOCAL_NODES_MAX, id);
     client_close(&c);
+    deletion.is_done = false;
     *state = &f;
     return 0;
 }
@@ -88,7 +92,7 @@ static void freeze_at_fence(void)
 {
     uint64_t log_id = queue() != NULL ? queue_log_id(metadata(), queue(), 0)
                                       : metadata_topic(metadata(), "t")->partitions[0].raft_group_id;
-    assert_true(sim_run_until(cluster->sim, NS_PER_S, is_fenced, &log_id));
+    assert_true(sim_run_until(cluster->sim, 5 * NS_PER_S, is_fenced, &log_id));
     sim_host_freeze(cluster->hosts[f.other_follower]);
 }
 
@@ -237,6 +241,60 @@ static void test_auto_delete_waits_for_the_consumer_of_any_partition(void **stat
     assert_logged("queue=\"q\" messages=0 cause=auto-delete");
 }
 
+static bool is_done(void *outcome)
+{
+    return ((struct call_outcome *)outcome)->is_done;
+}
+
+static void test_auto_delete_queue_does_not_revive_in_an_unused_partition(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=2 auto-delete=true");
+    struct receiver_options options = {f.queue_id, .is_consumer = true, .has_partition = true};
+    test_receiver_open(r, &f.at[f.leader], options);
+    struct receiver_req close = {.data = &deletion};
+    receiver_close(r->receiver, &close, on_receiver_done);
+    options.partition = 1;
+    assert_true(sim_run_until(cluster->sim, NS_PER_S, is_done, &deletion));
+    test_receiver_open(r, &f.at[f.leader], options);
+    assert_false(r->is_opened);
+    assert_int_equal(r->end_status, ERR_UNKNOWN_QUEUE);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+}
+
+static void on_destination(struct destination_req *call, int status)
+{
+    on_done(call->data, status);
+}
+
+static void test_consumer_of_a_frozen_node_yields_only_to_its_own_client(void **state)
+{
+    (void)state;
+    struct destination_req call = {.data = &deletion};
+    struct destinations *all = destinations_open(&f.at[0].session, "/");
+    const struct destination topic = {DESTINATION_TOPIC, .name = "news"};
+    destinations_set_client_id(all, &call, "ada", false, on_destination);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        const struct subscription_options options = {&topic, .name = "s", .is_durable = true, .is_global = i};
+        subscription_open(all, &call, &options, on_destination);
+        assert_int_equal(await_call(cluster, &deletion), 0);
+        test_consume(&f.receivers[i], &f.at[1], call.subscription->queue_id, 1);
+    }
+    subscription_delete(all, &call, "s", false, on_destination);
+    assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
+    sim_host_freeze(cluster->hosts[1]);
+    router_fixture_run(&f, 6000);
+    subscription_delete(all, &call, "s", false, on_destination);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    subscription_delete(all, &call, "s", true, on_destination);
+    assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
+    assert_non_null(strstr(call.message, "at node 2, which is unreachable; try again"));
+    sim_host_thaw(cluster->hosts[1]);
+    AWAIT(r->end_status == ERR_UNKNOWN_QUEUE);
+    destinations_close(all);
+}
+
 /* ---- fences ---- */
 
 /* The message starts later in each round, until it finds no queue. */
@@ -317,7 +375,7 @@ static int submit_late(uint64_t fence, uint32_t logs)
     removal.n_objects = logs > 0;
     removal.is_conditional = true;
     struct cluster_op op = {&deletion, .removal = &removal};
-    cluster_delete_topic(f.at[0].session.service->cluster, &op, "t", 0, on_changed);
+    cluster_delete_topic(f.at[f.follower].session.service->cluster, &op, "t", 0, on_changed);
     return await_call(cluster, &deletion);
 }
 
@@ -333,6 +391,37 @@ static void test_metadata_rejects_a_lifted_fence_and_a_missed_log(void **state)
     assert_int_equal(submit_late(2, 1), ERR_CONFLICT);
     assert_int_equal(submit_late(2, 0), ERR_CONFLICT);
     assert_int_equal(submit_late(2, 2), 0);
+}
+
+static void on_defined(struct definition_req *call, int status)
+{
+    on_done(call->data, status);
+}
+
+static void put_expiry_policy(const char *expires)
+{
+    struct definition_req call = {.data = &deletion};
+    const struct queue_setting setting = {"expires", expires};
+    const struct policy policy = {"/",      "p", .pattern = "^q$", .targets = POLICY_QUEUES,
+                                  &setting, 1,   .rabbitmq = ""};
+    policy_put(&f.at[f.follower].session, &call, &policy, on_defined);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+}
+
+/* The test submits the deletion for the frozen leader, before any fence is overdue. */
+static void test_policy_change_after_the_fence_saves_an_expiring_queue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    put_expiry_policy("3s");
+    f.other_follower = f.leader;
+    freeze_at_fence();
+    put_expiry_policy("1h");
+    assert_int_equal(submit_late(1, 1), ERR_CONFLICT);
+    sim_host_thaw(cluster->hosts[f.leader]);
+    router_fixture_run(&f, 5000);
+    fill(1);
+    assert_non_null(queue());
 }
 
 /* ---- traces ---- */
@@ -378,6 +467,86 @@ static void test_purge_and_end_of_connection_are_logged(void **state)
     assert_logged("queue=\"own\" messages=2 cause=connection-ended");
 }
 
+static void test_discard_seek_and_trim_are_logged(void **state)
+{
+    (void)state;
+    struct client c;
+    router_fixture_declare(&f, "topic=t");
+    const struct session *session = &f.at[f.follower].session;
+    test_publish_to_topic(p, "t", 9);
+    test_publisher_confirm(p);
+    queue_scan(session, &req, f.queue_id, &(struct scan){SCAN_DISCARD, .max_messages = 2}, on_inspected);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    assert_logged("queue=\"q\" action=discard messages=2 cause=request user=");
+    queue_seek(session, &req, f.queue_id, 0, 5, on_inspected);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    assert_logged("queue=\"q\" action=seek messages=3 cause=request user=");
+    queue_unsubscribe(session, &req, f.queue_id, 0, on_inspected);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    assert_logged("queue=\"q\" action=unsubscribe messages=4 cause=request user=");
+    local_nodes_connect(cluster, f.leader, &c);
+    assert_int_equal(client_run(&c, NULL, "trimTopic", "{'topic': 't', 'to': 'end'}"), 0);
+    client_close(&c);
+    assert_true(local_nodes_has_logged(cluster, f.leader,
+                                       "topic=t action=trim messages=9 estimate=true cause=request user="));
+}
+
+static void on_queried(struct partition_query *query, int status)
+{
+    (void)query;
+    assert_int_equal(status, 0);
+}
+
+static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[16];
+    local_nodes_connect(cluster, 0, &c);
+    create_configured_topic(&c, "s", 1, LOCAL_NODES_MAX, "'retention.messages': '99'", id);
+    client_close(&c);
+    router_fixture_declare(&f, "topic=s");
+    test_publish_to_topic(p, "s", 9);
+    test_publisher_confirm(p);
+    const struct session *session = &f.at[f.follower].session;
+    struct partition_query query = {.topic_id = id};
+    partition_query_stream(session, &query, &(struct stream_request){STREAM_DELETE, .end_offset = INT64_MAX},
+                           on_queried);
+    assert_logged("topic=s action=discard messages=1 cause=request user=");
+    partition_query_stream(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 4},
+                           on_queried);
+    assert_logged("topic=s action=purge messages=3 cause=request user=");
+
+    query = (struct partition_query){.topic_id = id};
+    partition_query_stream(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 6},
+                           on_queried);
+    while (query.state.end_offset == 0) /* The purge follows this lookup. */
+        sim_run_for(cluster->sim, 1000);
+    sim_host_freeze(cluster->hosts[f.leader]);
+    queue_seek(session, &req, f.queue_id, 0, 9, on_inspected);
+    router_fixture_run(&f, 10);
+    partition_query_cancel(&query);
+    inspect_req_cancel(&req);
+    sim_host_thaw(cluster->hosts[f.leader]);
+    assert_logged("topic=s action=purge messages=unknown");
+    assert_logged("action=seek messages=unknown");
+}
+
+static void test_deletion_ends_a_waiting_receive_of_the_api(void **state)
+{
+    (void)state;
+    struct client c;
+    router_fixture_declare(&f, "partitions=2");
+    local_nodes_connect(cluster, f.follower, &c);
+    uint64_t call = client_send_operation(&c, "receiveMessages", "{'queue': 'q', 'wait_ms': 10000}");
+    router_fixture_run(&f, SETTLE_MS);
+    uint64_t start_ns = sim_now_ns(cluster->sim);
+    assert_int_equal(delete_queue(0), 0);
+    assert_int_equal(client_wait_operation(&c, call, NULL), ERR_UNKNOWN_QUEUE);
+    assert_true(sim_now_ns(cluster->sim) - start_ns < NS_PER_S);
+    client_close(&c);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
@@ -397,6 +566,12 @@ int main(void)
         TEST(test_partition_that_is_down_permits_only_an_unconditional_deletion),
         TEST(test_topic_with_queued_messages_needs_its_own_option),
         TEST(test_purge_and_end_of_connection_are_logged),
+        TEST(test_auto_delete_queue_does_not_revive_in_an_unused_partition),
+        TEST(test_consumer_of_a_frozen_node_yields_only_to_its_own_client),
+        TEST(test_policy_change_after_the_fence_saves_an_expiring_queue),
+        TEST(test_discard_seek_and_trim_are_logged),
+        TEST(test_stream_purge_and_abandoned_requests_are_logged),
+        TEST(test_deletion_ends_a_waiting_receive_of_the_api),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

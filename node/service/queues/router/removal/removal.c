@@ -10,12 +10,14 @@
 #include "node/service/queues/removal.h"
 
 #include "node/cluster/metadata/queues/streams.h"
+#include "node/cluster/nodes/served_time.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/removal/survey.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -38,8 +40,9 @@ struct removal {
     struct cluster_op *op;
     struct removal_spec spec; /* It points to the next two fields. */
     struct session session;
-    char *name;  /* Of the topic, or of the queue once it is found. */
-    char *vhost; /* Of that queue. */
+    char *name;       /* Of the topic, or of the queue once it is found. */
+    char *vhost;      /* Of that queue, or of an SNS topic. */
+    char *subscriber; /* The queue of an SNS subscription. */
     uint64_t deadline_ns;
     struct survey survey;
     struct env_timer timer;
@@ -140,6 +143,7 @@ static void on_complete(struct env_task *task)
     list_remove(&r->node);
     free(r->name);
     free(r->vhost);
+    free(r->subscriber);
     free(r);
     op->cb(op);
 }
@@ -192,7 +196,13 @@ static void time_out(struct removal *r)
 static void fail_condition(struct removal *r, int status, const struct survey_target *t)
 {
     const struct queue_meta *q = metadata_queue_by_id(router_metadata(r->router), t->object.queue_id);
-    if (t == r->survey.targets && r->spec.action == REMOVE_QUEUE)
+    if (t->absent_node != 0)
+        finish(r, status,
+               "queue '%.50s' in vhost '%.20s' in use by a consumer at node %u, which is unreachable; try "
+               "again when "
+               "the node is back or in %d minutes, or delete the queue without if-unused",
+               r->name, r->vhost, host_of_node(t->absent_node), SILENT_NODE_WAIT_MS / 60000);
+    else if (t == r->survey.targets && r->spec.action == REMOVE_QUEUE)
         finish(r, status, "queue '%s' in vhost '%s' %s", r->name, r->vhost,
                status == ERR_IN_USE ? "in use" : "not empty");
     else if (t == r->survey.targets && (r->spec.conditions & IF_EMPTY))
@@ -284,6 +294,61 @@ static void submit(struct removal *r)
         cluster_clean_up_queue(c, &r->change, spec->id, spec->cause_version, on_submitted);
     r->change.removal = NULL;
     free(record.objects);
+}
+
+/* ---- removals that ask no leader ---- */
+
+static void log_sns_removal(const struct removal *r, const char *outcome)
+{
+    char fields[REMOVAL_FIELDS_SIZE], vhost[2 * QUEUE_NAME_MAX], topic[2 * QUEUE_NAME_MAX],
+        queue[2 * QUEUE_NAME_MAX];
+    const Flotilla__Removal record = encode_cause(r->spec.cause, r->spec.session);
+    struct logger *logger = r->router->service->logger;
+    removal_format(fields, &record, 0, COUNT_EXACT);
+    logger_quote(vhost, sizeof vhost, r->vhost);
+    logger_quote(topic, sizeof topic, r->name);
+    if (r->subscriber == NULL)
+        LOG(logger, LOG_INFO, "deleted an SNS topic", "vhost=%s topic=%s %s%s", vhost, topic, fields,
+            outcome);
+    else
+        LOG(logger, LOG_INFO, "deleted an SNS subscription", "vhost=%s topic=%s queue=%s %s%s", vhost, topic,
+            logger_quote(queue, sizeof queue, r->subscriber), fields, outcome);
+}
+
+static void on_changed(struct cluster_op *change)
+{
+    struct removal *r = container_of(change, struct removal, change);
+    bool is_done = change->status == 0;
+    if (is_done || error_class_of(change->status) == ERROR_OUTCOME_UNKNOWN) {
+        if (r->spec.offsets > 0)
+            removal_log_messages(r->spec.session, "trim", NULL, r->name, r->spec.offsets,
+                                 is_done ? COUNT_ESTIMATED : COUNT_UNKNOWN);
+        else if (r->vhost != NULL)
+            log_sns_removal(r, is_done ? "" : " outcome=unknown");
+    }
+    r->op->status = change->status;
+    memcpy(r->op->message, change->message, sizeof change->message);
+    on_complete(&r->complete);
+}
+
+static void submit_trim(struct removal *r)
+{
+    cluster_delete_records(cluster_of(r), &r->change, metadata_topic(router_metadata(r->router), r->name)->id,
+                           r->spec.starts, r->spec.start_count, remaining_ms(r), on_changed);
+}
+
+static void submit_routing_change(struct removal *r)
+{
+    const struct removal_spec *spec = &r->spec;
+    if (metadata_exchange(router_metadata(r->router), spec->vhost, r->name)->type == EXCHANGE_SNS) {
+        r->vhost = memory_strdup(spec->vhost);
+        r->subscriber = spec->binding != NULL ? memory_strdup(spec->binding->destination) : NULL;
+    }
+    if (spec->action == REMOVE_BINDING)
+        cluster_remove_binding(cluster_of(r), &r->change, spec->vhost, spec->binding, on_changed);
+    else
+        cluster_delete_exchange(cluster_of(r), &r->change, spec->vhost, r->name,
+                                (spec->conditions & IF_UNUSED) != 0, on_changed);
 }
 
 /* ---- rounds ---- */
@@ -458,6 +523,9 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     if (spec->action == REMOVE_SESSION_QUEUES) {
         queue_host_each_of_session(s->queue_host, spec->id, add_session_queue, &r->survey);
         submit(r);
+    } else if (spec->action >= REMOVE_RECORDS) {
+        r->change.requester = op->requester;
+        (spec->action == REMOVE_RECORDS ? submit_trim : submit_routing_change)(r);
     } else {
         begin(r);
     }

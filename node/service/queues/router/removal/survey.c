@@ -1,5 +1,6 @@
 #include "node/service/queues/router/removal/survey.h"
 #include "node/env/sabotage.h"
+#include "node/queue/engine.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -100,10 +101,21 @@ bool survey_needs_fence(const struct survey *s)
 
 /* ---- judging ---- */
 
-/* Returns 0, or the error of a condition that the log rules out. */
-static int judge_log(unsigned conditions, const Flotilla__QueueResult *r)
+/* Returns 0, the error of a condition that the log rules out, or ERR_QUEUE_LOADING to ask it again. */
+static int judge_log(struct survey_target *t, const Flotilla__QueueResult *r)
 {
-    if (((conditions & IF_UNUSED) && FOUND(r->findings, IN_USE)) ||
+    unsigned conditions = t->conditions;
+    if ((conditions & IF_UNUSED) && FOUND(r->findings, IN_USE)) {
+        const Flotilla__QueueHolder *absent = r->n_holders > 0 ? r->holders[0] : NULL;
+        if (absent == NULL || (conditions & IGNORING_LOST_CONSUMERS) == 0) {
+            t->absent_node = absent != NULL ? absent->node_id : 0;
+            return ERR_IN_USE;
+        }
+        if (absent->time_ms < HOLDER_GRACE_MS)
+            return ERR_QUEUE_LOADING;
+    }
+    /* A new consumer may be waiting for this result, which a partition that is down must not delay. */
+    if (((conditions & IF_INACTIVE) && !FOUND(r->findings, VACANT) && !FOUND(r->findings, DOOMED)) ||
         ((conditions & IF_UNSUBSCRIBED) && !FOUND(r->findings, UNSUBSCRIBED)))
         return ERR_IN_USE;
     if ((conditions & IF_EMPTY) && r->count > 0)
@@ -148,7 +160,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     struct survey *s = p->survey;
     (void)payload;
     s->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
-    int status = result->error != 0 ? result->error : judge_log(p->target->conditions, result);
+    int status = result->error != 0 ? result->error : judge_log(p->target, result);
     if (status == 0)
         status = add_response(s, p->target, result);
     if (status == 0) {

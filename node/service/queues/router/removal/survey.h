@@ -18,6 +18,7 @@ struct survey_target {
     Flotilla__RemovedObject object; /* Its precision is COUNT_UNKNOWN until all logs have responded. */
     unsigned conditions;
     uint32_t partitions, responses;
+    uint32_t absent_node; /* Not 0 if IF_UNUSED has failed only for an unreachable consumer of that node. */
     uint64_t ready;
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
