@@ -1,6 +1,7 @@
 /* A *trial* is the life of one queue under one rule, and one trial of each rule runs at a time. Its clients
  * call the service of random nodes, as a frontend does. A message's body is its number in one byte. */
 #include "tests/sim/removals/removal_workload.h"
+#include "node/service/admin/admin.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/inspect.h"
 #include "node/service/queues/leases.h"
@@ -32,6 +33,7 @@ struct client {
     bool is_served, is_polling, is_leaving; /* Of a user. */
     unsigned first, end;                    /* The numbers of the messages that it is sending. */
 
+    struct admin_req admin;
     struct definition_req definition;
     struct inspect_req inspection;
     struct lease_receive receive;
@@ -47,6 +49,9 @@ struct trial {
     struct client clients[ROLES];
     enum usage usage;
     unsigned partitions;
+    bool
+        deletes_topic; /* The queue is attached to a topic of its name, which the operator deletes instead. */
+    bool has_topic;
     struct queue_declaration declaration;
     struct queue_setting settings[3];
     char texts[2][24];
@@ -90,6 +95,13 @@ static bool is_deleted(const struct trial *t)
     return m != NULL && metadata_queue_was_deleted(m, t->queue_id);
 }
 
+/* Also asks the node that has just responded, which is_deleted skips while it is stopping. */
+static bool is_deleted_at_response(const struct client *c)
+{
+    return is_deleted(c->trial) ||
+           metadata_queue_was_deleted(cluster_metadata(c->session.service->cluster), c->trial->queue_id);
+}
+
 static bool is_connected(const struct client *c)
 {
     return c->node != NULL && c->node->node != NULL && c->node->incarnation == c->incarnation;
@@ -124,6 +136,7 @@ static bool connect_client(struct trial *t, struct client *c)
                          session,
                          now_ns(t),
                          removal_history_is_abandoned(&t->history),
+                         .admin = {.data = c, .timeout_ms = TIMEOUT_MS},
                          .inspection = {.data = c, .timeout_ms = TIMEOUT_MS}};
     return true;
 }
@@ -160,7 +173,7 @@ static void on_committed(void *data, int status, const char *message)
 {
     struct client *c = data;
     (void)message;
-    for (unsigned i = c->first; status == 0 && !is_deleted(c->trial) && i < c->end; i++)
+    for (unsigned i = c->first; status == 0 && !is_deleted_at_response(c) && i < c->end; i++)
         c->trial->history.messages[i].stored_ns = now_ns(c->trial);
     queue_transaction_destroy(c->transaction);
     c->node = NULL;
@@ -181,9 +194,13 @@ static void send_messages(struct trial *t, struct client *c, unsigned count)
         c->transaction = queue_transaction_create(&c->session, &atomic);
     for (c->first = h->sent, c->end = c->first + count; h->sent < c->end; h->sent++) {
         const unsigned char number = (unsigned char)h->sent;
-        const struct publication publication = {
+        struct publication publication = {
             "", h->queue, .record = {.key = &number, .key_size = 1, .value = &number, .value_size = 1},
             .delay_ms = draw(t, 4) == 0 ? 100 : 0, .is_mandatory = true};
+        if (t->deletes_topic && count == 1 && publication.delay_ms == 0) { /* The others go to the inbox. */
+            publication.topic.name = h->queue;
+            publication.topic.partition = PUBLISH_ANY_PARTITION;
+        }
         h->messages[number].sent_ns = now_ns(t);
         if (count == 1)
             publisher_send(c->publisher, &publication);
@@ -308,8 +325,7 @@ static void step_consumer(struct trial *t, struct client *c)
     } else if (!is_over(t) && (c == &t->clients[USER] || draw(t, ACTIONS_PER_STAY) == 0) &&
                connect_client(t, c)) {
         const struct receiver_options options = {t->queue_id,
-                                                 .has_partition =
-                                                     t->history.rule != RULE_AUTO_DELETE && draw(t, 4) == 0,
+                                                 .has_partition = draw(t, 2) == 0,
                                                  .partition = draw(t, t->partitions),
                                                  .is_consumer = true,
                                                  .data = c,
@@ -332,11 +348,25 @@ static void on_declared(struct definition_req *req, int status)
     c->node = NULL;
 }
 
+static void on_topic_created(struct admin_req *req, int status)
+{
+    struct client *c = req->data;
+    c->trial->has_topic = status == 0 || status == ERR_TOPIC_EXISTS;
+    c->node = NULL;
+}
+
 static void declare(struct trial *t, struct client *c)
 {
+    if (t->deletes_topic && !t->has_topic) {
+        admin_create_topic(&c->session, &c->admin,
+                           &(struct topic_spec){t->history.queue, .partitions = t->partitions},
+                           on_topic_created);
+        return;
+    }
     snprintf(t->texts[0], sizeof t->texts[0], "%u", t->partitions);
     snprintf(t->texts[1], sizeof t->texts[1], "%" PRIu64 "ms", t->history.expires_ms);
-    t->settings[0] = (struct queue_setting){"partitions", t->texts[0]};
+    t->settings[0] = t->deletes_topic ? (struct queue_setting){"topic", t->history.queue}
+                                      : (struct queue_setting){"partitions", t->texts[0]};
     t->settings[1] =
         (struct queue_setting){"expires", t->history.rule == RULE_EXPIRES ? t->texts[1] : "none"};
     t->settings[2] =
@@ -358,11 +388,28 @@ static void on_deleted(struct inspect_req *req, int status)
 {
     struct client *c = req->data;
     struct trial *t = c->trial;
-    if (status == 0 && !is_deleted(t))
+    if (status == 0 && !is_deleted_at_response(c))
         history_fail(t->history.history, "queue %s has survived its confirmed deletion", t->history.queue);
     counters_add(t->workload->cluster->counters, "conditional_deletions_rejected",
                  status == ERR_IN_USE || status == ERR_QUEUE_NOT_EMPTY);
     c->node = NULL;
+}
+
+static void on_topic_deleted(struct admin_req *req, int status)
+{
+    struct client *c = req->data;
+    counters_add(c->trial->workload->cluster->counters, "topics_deleted_if_empty",
+                 status == 0 && req->conditions != 0);
+    on_deleted(&c->inspection, status);
+}
+
+static void start_deletion(struct trial *t, struct client *c, unsigned conditions)
+{
+    c->admin.conditions = conditions != 0 ? IF_QUEUES_EMPTY : 0;
+    if (t->deletes_topic)
+        admin_delete_topic(&c->session, &c->admin, t->history.queue, on_topic_deleted);
+    else
+        queue_delete_under(&c->session, &c->inspection, t->queue_id, conditions, on_deleted);
 }
 
 static void on_purged(struct inspect_req *req, int status)
@@ -401,7 +448,7 @@ static void conclude(struct trial *t, struct client *c)
                    &(struct scan){SCAN_LIST, t->cursor, .each = on_listed}, on_scanned);
     } else {
         t->is_discarded = true;
-        queue_delete_if(&c->session, &c->inspection, t->queue_id, false, false, on_deleted);
+        start_deletion(t, c, 0);
     }
 }
 
@@ -415,8 +462,7 @@ static void step_operator(struct trial *t, struct client *c)
         conclude(t, c);
     } else if (h->rule == RULE_IF_EMPTY || h->rule == RULE_IF_UNUSED) {
         if (h->used_ns != 0 && connect_client(t, c))
-            queue_delete_if(&c->session, &c->inspection, t->queue_id, h->rule == RULE_IF_UNUSED,
-                            h->rule == RULE_IF_EMPTY, on_deleted);
+            start_deletion(t, c, h->rule == RULE_IF_UNUSED ? IF_UNUSED : IF_EMPTY);
     } else if (h->rule == RULE_PURGE && h->purge_started_ns == 0 && t->leased >= 0 && draw(t, 20) == 0 &&
                connect_client(t, c)) {
         h->purge_started_ns = now_ns(t);
@@ -461,7 +507,9 @@ static void begin_trial(struct removal_workload *w, enum trial_rule rule)
 {
     struct trial *t = &w->trials[rule];
     *t = (struct trial){w, {w->history, .rule = rule}, .leased = -1};
-    snprintf(t->history.queue, sizeof t->history.queue, "%s-%u", rules[rule].name, ++w->trial_count);
+    t->deletes_topic = rule == RULE_IF_EMPTY && draw(t, 2) == 0;
+    snprintf(t->history.queue, sizeof t->history.queue, "%s-%u",
+             t->deletes_topic ? "attached" : rules[rule].name, ++w->trial_count);
     t->started_ns = now_ns(t);
     t->partitions = 1 + draw(t, 3);
     t->history.expires_ms = 1000 + draw(t, 500);
