@@ -1,4 +1,5 @@
 /* Tests the queue log of a partition (node/queue/log/partition_log.h) on a fake Raft group. */
+#include "node/partition/cleaner/cleaner.h"
 #include "node/partition/internal.h"
 #include "node/queue/log/partition_log.h"
 #include "proto/util/memory.h"
@@ -11,6 +12,13 @@
 #include <string.h>
 
 #include <cmocka.h>
+
+/* Replaces the cleaner, which needs a real Raft group. These tests never compact the log. */
+int64_t cleaner_target_offset(const struct partition *p)
+{
+    (void)p;
+    return 0;
+}
 
 /* A listener that records its events as text. Its state is the last applied entry. */
 struct world {
