@@ -40,13 +40,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static void assert_drained(uint64_t queue_id, unsigned acknowledged)
+static void assert_drained(uint64_t queue_id, unsigned acknowledged, unsigned compacted)
 {
     test_settle(r, r->count - r->settled, OUTCOME_DONE);
     test_receiver_flush(r);
     struct queue_stats stats = visitor_describe(&f.at[f.follower], queue_id);
     assert_int_equal(stats.acknowledged, acknowledged);
-    assert_int_equal(stats.ready + stats.in_flight + stats.delayed + stats.lost + stats.dropped, 0);
+    assert_int_equal(stats.ready + stats.in_flight + stats.delayed + stats.lost + stats.dropped, compacted);
+    assert_int_equal(stats.removed[QUEUE_RULE_COMPACTION], compacted);
+    assert_int_equal(stats.published, acknowledged + compacted);
 }
 
 static void consume(uint64_t queue_id)
@@ -104,7 +106,7 @@ static void test_waiting_consumer_gets_only_committed_records_across_a_failover(
     test_receiver_expect(r, 1);
     end_transaction(true);
     expect_offsets((int64_t[]){2, 4, 5, 6}, 4);
-    assert_drained(f.queue_id, 4);
+    assert_drained(f.queue_id, 4, 0);
 }
 
 static void test_backlog_after_a_restart_has_only_committed_records(void **state)
@@ -129,7 +131,7 @@ static void test_backlog_after_a_restart_has_only_committed_records(void **state
     expect_offsets((int64_t[]){3, 4, 9, 10}, 4);
     end_transaction(false);
     test_receiver_expect(r, 4);
-    assert_drained(f.queue_id, 4);
+    assert_drained(f.queue_id, 4, 0);
 }
 
 /* ---- compaction ---- */
@@ -160,7 +162,7 @@ static void test_drained_work_queue_keeps_no_markers_or_aborted_records(void **s
         n->broker, metadata_topic(cluster_metadata(n->cluster), "t")->partitions[0].raft_group_id);
     router_fixture_run(&f, 1000);
     assert_int_equal(partition_count_removed(replica, REMOVALS_COMMITTED, 0, 12), 8);
-    assert_drained(f.queue_id, 4);
+    assert_drained(f.queue_id, 4, 0);
     assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).purged, 0);
     AWAIT(partition_first_offset(replica) == 12);
 }
@@ -201,7 +203,7 @@ static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(
     router_fixture_run(&f, CLEANING_MS);
     consume(f.queue_id);
     test_receiver_expect_in_order(r, ROUNDS * KEYS);
-    assert_drained(f.queue_id, ROUNDS * KEYS);
+    assert_drained(f.queue_id, ROUNDS * KEYS, 0);
     test_receiver_close(r);
 
     router_fixture_run(&f, CLEANING_MS);
@@ -215,7 +217,7 @@ static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(
     }
     assert_int_equal(latest, KEYS + (KEYS + 6) / 7);
     assert_true(r->count < 2 * KEYS);
-    assert_drained(late, r->count);
+    assert_drained(late, r->count, 0);
 }
 
 static void test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache(void **state)
@@ -231,7 +233,7 @@ static void test_queue_without_hold_does_not_deliver_compacted_records_from_its_
     consume(f.queue_id);
     AWAIT(r->count > 0);
     assert_int_equal(r->messages[0].number, 2);
-    assert_drained(f.queue_id, 1);
+    assert_drained(f.queue_id, 1, 2);
 }
 
 static void test_publish_without_key_to_a_compacted_topic_fails_alone(void **state)
@@ -285,7 +287,7 @@ static void test_messages_for_one_queue_change_neither_the_topic_nor_its_other_q
     assert_int_equal(scan_all(source, (struct scan){SCAN_REDRIVE, .target_queue_id = f.queue_id}), 1);
     test_receiver_expect(r, 4);
     assert_true(p->offset[3] >= INBOX_FIRST_OFFSET && r->messages[3].ref.offset == INBOX_FIRST_OFFSET + 3);
-    assert_drained(f.queue_id, 4);
+    assert_drained(f.queue_id, 4, 0);
     assert_int_equal(ready(other), 0);
     assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, 0);
 }
