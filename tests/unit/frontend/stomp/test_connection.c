@@ -544,13 +544,13 @@ static void test_temporary_destinations_count_as_client_state(void **state)
     (void)state;
     const struct fair_pool *pool = service_pool(cluster.nodes[0]->server.service, POOL_CLIENT_STATE_BYTES);
     call(&a, "SEND", "destination:/topic/unread\n\n");
-    uint64_t before = pool->used;
+    assert_int_equal(pool->used, 0);
     call(&a, "SEND", "destination:/temp-topic/counted\n\n");
-    assert_true(pool->used > before);
+    assert_true(pool->used > 0);
     call(&a, "DISCONNECT", "\n");
     reconnect(&a, 0, "");
     run_loop_for(cluster.env, 3000);
-    assert_true(pool->used <= before);
+    assert_int_equal(pool->used, 0);
 }
 
 static void test_closed_connection_leaves_no_definitions(void **state)
@@ -606,6 +606,7 @@ static int close_clients(void **state)
     (void)state;
     stomp_client_close(&a);
     stomp_client_close(&b);
+    run_loop_for(cluster.env, 100); /* The next test must not find the state of these consumers. */
     return 0;
 }
 
