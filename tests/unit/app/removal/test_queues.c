@@ -120,16 +120,23 @@ static void test_work_queue_removes_acknowledged_and_rejected_messages(void **st
     close_cluster();
 }
 
+/* With `interest`, a removal is committed after the write or the settlement that allows it. */
+static void assert_soon_kept(const char *kept)
+{
+    run(20);
+    assert_kept(kept);
+}
+
 static void test_interest_removes_what_no_queue_needs(void **state)
 {
     (void)state;
     open_topic(7, "'retention.policy': 'interest'");
     run(2000);
     write_batches(1);
-    assert_kept("..........");
+    assert_soon_kept("..........");
     attach("even", EVEN);
     write_batches(1);
-    assert_kept("..........x.x.x.x.x.");
+    assert_soon_kept("..........x.x.x.x.x.");
     attach("all", ALL);
     attach("odd", ODD);
     write_batches(1);
@@ -137,10 +144,10 @@ static void test_interest_removes_what_no_queue_needs(void **state)
     consume("even", 10, "done");
     consume("even", 12, "retry");
     consume("even", 14, "dead");
-    assert_kept("..........x.x.x.x.x.xxxxxxxxxx");
+    assert_soon_kept("..........x.x.x.x.x.xxxxxxxxxx");
     for (int64_t offset = 10; offset <= 14; offset += 2)
         consume("all", offset, "done");
-    assert_kept("............x...x.x.xxxxxxxxxx");
+    assert_soon_kept("............x...x.x.xxxxxxxxxx");
     fail_over();
     assert_kept("............x...x.x.xxxxxxxxxx");
     CALL("deleteQueue", "{'queue': 'all'}");
@@ -162,7 +169,7 @@ static void test_change_to_interest_keeps_earlier_records_for_a_later_queue(void
     CALL("alterTopic", TO_INTEREST);
     run(2000);
     write_batches(1);
-    assert_kept("xxxxxxxxxx..........");
+    assert_soon_kept("xxxxxxxxxx..........");
     fail_over();
     attach("even", EVEN);
     consume("even", 0, "done");
