@@ -126,11 +126,33 @@ static void assert_succeeds_within(struct cluster_op *op, uint64_t ms)
     assert_ends_within(op, ms, 0);
 }
 
+/* Returns the most failed elections that one of the topic's partitions has had, as a healthy node knows them.
+ */
+static uint64_t count_split_votes(const char *name)
+{
+    enum { FIRST_ELECTED_TERM = 2 };
+    struct sim_node *n = other_node(1);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(n->node->cluster), name);
+    uint64_t term = FIRST_ELECTED_TERM;
+    for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++) {
+        const struct raft_group *g = cluster_replica_on(n, topic->partitions[i].raft_group_id);
+        if (g != NULL && raft_group_term(g) > term)
+            term = raft_group_term(g);
+    }
+    return term - FIRST_ELECTED_TERM;
+}
+
+/* A partition that prefers the victim elects its leader by random timeouts. The simulated nodes tick in step,
+ * so split votes are common. `ms` excludes them: each costs up to two election timeouts. */
 static void create_topic_within(struct sim_node *n, const char *name, uint32_t replicas, uint64_t ms)
 {
+    enum { SPLIT_VOTE_MS = 200, SPLIT_VOTES_MAX = 4 };
     static struct cluster_op op;
+    uint64_t start_ms = env_now_ms(n->node->cluster->env);
     cluster_create_topic(n->node->cluster, &op, name, 6, replicas, NULL, 0, 0, on_done);
-    assert_succeeds_within(&op, ms);
+    assert_succeeds_within(&op, ms + SPLIT_VOTES_MAX * SPLIT_VOTE_MS);
+    assert_in_range(env_now_ms(n->node->cluster->env) - start_ms, 0,
+                    ms + count_split_votes(name) * SPLIT_VOTE_MS);
 }
 
 static void test_slow_or_hung_disk_loses_its_leaderships_under_load(void **state)
