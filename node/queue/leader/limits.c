@@ -30,7 +30,7 @@ struct limits {
     int64_t unpassed;       /* The queue's records below `counted_end` that their cursor has not passed. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
     bool is_overfilled; /* A move has exceeded the limits to break a cycle, and they are still exceeded. */
-    /* In a log with removals: the offsets of the counted records, and some that were removed before. */
+    /* The offsets of the counted records that track() has kept, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
 };
@@ -119,18 +119,20 @@ static void leave_untracked(struct served_queue *q, int64_t offset)
     q->limits->untracked.end = offset + 1;
 }
 
-/* Remembers that a record is counted, because it may not be readable after its removal. */
+/* Remembers that a record is counted, because it may not be readable after its removal. A queue without a
+ * filter can wait for the log's first removal, because its totals follow from the removed offsets alone. */
 static void track(struct served_queue *q, int64_t offset)
 {
     struct limits *limits = q->limits;
     const struct queue_log *log = q->leader->log;
-    if (!log->has_removals || limits->counted.runs >= COUNTED_RUNS_MAX) {
+    if ((q->filter == NULL && !log->has_removals) || limits->counted.runs >= COUNTED_RUNS_MAX) {
         leave_untracked(q, offset);
         return;
     }
     /* A run can span the offsets whose removal will not be reported any more. */
     int64_t end = offset_set_end(&limits->counted);
-    bool joins = end < offset && q->leader->removed.runs == 0 && log->ops->skip_removed(log, end) == offset;
+    bool joins = log->has_removals && end < offset && q->leader->removed.runs == 0 &&
+                 log->ops->skip_removed(log, end) == offset;
     offset_set_add(&limits->counted, joins ? end : offset, offset + 1);
 }
 

@@ -68,6 +68,24 @@ static bool has_estimated_totals(const char *queue)
     return json_is_true(json_object_get(result, "totals_estimated"));
 }
 
+static void test_filtered_queue_counts_the_first_removal_of_a_log(void **state)
+{
+    (void)state;
+    static const struct offset_run removals[] = {{0, 10}, {0, 1}, {3, 8}, {5, 6}};
+    for (size_t i = 0; i < sizeof removals / sizeof removals[0]; i++) {
+        open_topic(16, SMALL_SEGMENTS);
+        attach("even", EVEN);
+        write_batches(1);
+        assert_int_equal(figure("even", "published"), 5);
+        remove_range(removals[i].first, removals[i].end);
+        assert_int_equal(figure("even", "purged"), 5 - count_kept(0, 10, 2));
+        fail_over();
+        assert_int_equal(figure("even", "published"), 5);
+        assert_false(has_estimated_totals("even"));
+        close_cluster();
+    }
+}
+
 static void test_new_leader_counts_the_removals_that_its_predecessor_has_missed(void **state)
 {
     (void)state;
@@ -260,6 +278,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_queues_count_and_deliver_only_what_remains),
+        cmocka_unit_test(test_filtered_queue_counts_the_first_removal_of_a_log),
         cmocka_unit_test(test_new_leader_counts_the_removals_that_its_predecessor_has_missed),
         cmocka_unit_test(test_work_queue_removes_acknowledged_and_rejected_messages),
         cmocka_unit_test(test_interest_removes_what_no_queue_needs),
