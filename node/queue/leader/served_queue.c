@@ -245,6 +245,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     q->is_dispatching = run_step(q, records, dispatch_messages);
     is_waiting |= run_step(q, records, backlog_expire);
     is_waiting |= run_step(q, records, limits_enforce);
+    q->has_moves = q->state->open.messages_in[MESSAGE_MOVING] > 0 || (q->has_moves && is_waiting);
     /* The cursors may have deferred records that are due already. */
     if (timer_has_work(q)) {
         leader_wake_in(q->leader, 0);

@@ -38,6 +38,12 @@ static bool is_sabotaged(const struct served_queue *q, enum sabotage sabotage)
     return env_sabotaged(q->leader->log->env, sabotage);
 }
 
+/* A moving message is owed to its target, and this log has the only copy. */
+static bool awaits_moves(const struct served_queue *q)
+{
+    return q->has_moves || q->state->open.messages_in[MESSAGE_MOVING] > 0;
+}
+
 /* ---- consumers ---- */
 
 static void record_consumer(struct served_queue *q, struct holder_id id, bool adds)
@@ -116,7 +122,7 @@ void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id
 
 bool inactivity_is_vacant(const struct served_queue *q)
 {
-    return q->state->consumers.count == 0 && (q->state->flags & QUEUE_REDECLARED) == 0;
+    return q->state->consumers.count == 0 && (q->state->flags & QUEUE_REDECLARED) == 0 && !awaits_moves(q);
 }
 
 static bool is_abandoned(const struct served_queue *q)
@@ -183,7 +189,7 @@ static uint64_t expiry_ms(const struct served_queue *q)
 
 enum inactivity inactivity_of(const struct served_queue *q)
 {
-    if (!q->leader->is_active)
+    if (!q->leader->is_active || awaits_moves(q))
         return INACTIVITY_NONE;
     if (is_abandoned(q))
         return INACTIVITY_ABANDONED;

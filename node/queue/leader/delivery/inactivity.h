@@ -19,7 +19,7 @@ enum inactivity inactivity_of(const struct served_queue *q);
 bool inactivity_has_consumers(const struct served_queue *q);
 /* Returns one such absent consumer, or NULL if there is none or another is attached. */
 const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q);
-/* Returns true if no consumer is attached, absent, or expected after a declaration. */
+/* Returns true if no consumer is attached, absent, or expected after a declaration, and no move is left. */
 bool inactivity_is_vacant(const struct served_queue *q);
 
 /* Call it when the leader begins to serve the queue. */

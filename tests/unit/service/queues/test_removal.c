@@ -241,6 +241,42 @@ static void test_auto_delete_waits_for_the_consumer_of_any_partition(void **stat
     assert_logged("queue=\"q\" messages=0 cause=auto-delete");
 }
 
+static void assert_deleted_after_moves(const char *settings)
+{
+    const unsigned count = 5;
+    uint64_t target = visitor_declare(&f.at[0], "full", "max-length=1 overflow=reject-publish");
+    router_fixture_declare(&f, settings);
+    for (unsigned i = 0; i < count; i++)
+        test_publish_one(p, (struct publication){"", "q", .record = {.key = (uint8_t *)"k", .key_size = 1}});
+    test_publisher_confirm(p);
+    AWAIT(visitor_describe(&f.at[0], f.queue_id).moving == count - 1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    test_receiver_close(r);
+    router_fixture_run(&f, 6000);
+    assert_non_null(queue());
+    test_consume(r, &f.at[f.follower], target, 0);
+    AWAIT(queue() == NULL);
+    assert_int_equal(visitor_describe(&f.at[0], target).in_flight, count);
+}
+
+static void test_expiry_waits_for_moves(void **state)
+{
+    (void)state;
+    assert_deleted_after_moves("ttl=100ms dead-letter-queue=full expires=3s");
+}
+
+static void test_auto_delete_waits_for_moves(void **state)
+{
+    (void)state;
+    assert_deleted_after_moves("ttl=100ms dead-letter-queue=full auto-delete=true");
+}
+
+static void test_auto_delete_waits_for_the_moves_of_any_partition(void **state)
+{
+    (void)state;
+    assert_deleted_after_moves("ttl=100ms dead-letter-queue=full auto-delete=true partitions=3");
+}
+
 static bool is_done(void *outcome)
 {
     return ((struct call_outcome *)outcome)->is_done;
@@ -453,6 +489,31 @@ static void test_topic_with_queued_messages_needs_its_own_option(void **state)
     assert_logged("queue=\"q\" messages=51 cause=request user=");
 }
 
+static void test_work_queue_topic_with_jobs_needs_that_option_too(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[16];
+    local_nodes_connect(cluster, 0, &c);
+    router_fixture_declare(&f, "");
+    for (unsigned is_drained = 0; is_drained < 2; is_drained++) {
+        create_configured_topic(&c, "w", 1, LOCAL_NODES_MAX, "'retention.policy': 'workqueue'", id);
+        test_publish_to_topic(p, "w", 7);
+        test_publisher_confirm(p);
+        assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'w'}"), ERR_QUEUE_NOT_EMPTY);
+        assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'w', 'if_unused': true}"),
+                         ERR_QUEUE_NOT_EMPTY);
+        if (is_drained)
+            assert_int_equal(client_run(&c, NULL, "trimTopic", "{'topic': 'w', 'to': 'end'}"), 0);
+        router_fixture_run(&f, SETTLE_MS);
+        assert_int_equal(
+            client_run(&c, NULL, "deleteTopic",
+                       is_drained ? "{'topic': 'w'}" : "{'topic': 'w', 'discard_messages': true}"),
+            0);
+    }
+    client_close(&c);
+}
+
 static void test_purge_and_end_of_connection_are_logged(void **state)
 {
     (void)state;
@@ -558,6 +619,9 @@ int main(void)
         TEST(test_consumer_counts_before_it_returns_to_a_new_leader),
         TEST(test_queue_expires_only_when_no_partition_is_used),
         TEST(test_auto_delete_waits_for_the_consumer_of_any_partition),
+        TEST(test_expiry_waits_for_moves),
+        TEST(test_auto_delete_waits_for_moves),
+        TEST(test_auto_delete_waits_for_the_moves_of_any_partition),
         TEST(test_either_the_message_or_the_deletion_succeeds),
         TEST(test_commit_that_waits_at_the_fence_fails),
         TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later),
@@ -565,6 +629,7 @@ int main(void)
         TEST(test_metadata_rejects_a_lifted_fence_and_a_missed_log),
         TEST(test_partition_that_is_down_permits_only_an_unconditional_deletion),
         TEST(test_topic_with_queued_messages_needs_its_own_option),
+        TEST(test_work_queue_topic_with_jobs_needs_that_option_too),
         TEST(test_purge_and_end_of_connection_are_logged),
         TEST(test_auto_delete_queue_does_not_revive_in_an_unused_partition),
         TEST(test_consumer_of_a_frozen_node_yields_only_to_its_own_client),

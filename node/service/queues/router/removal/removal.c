@@ -207,13 +207,16 @@ static void fail_condition(struct removal *r, int status, const struct survey_ta
                status == ERR_IN_USE ? "in use" : "not empty");
     else if (t == r->survey.targets && (r->spec.conditions & IF_EMPTY))
         finish(r, status, "the topic holds records");
+    else if (t == r->survey.targets)
+        finish(r, status,
+               "the topic is a stream or a work queue, and holds messages; to lose them, " DISCARD_ADVICE);
     else if (q != NULL && permits_in_vhost(r->spec.session, ACL_DESCRIBE, ACL_QUEUE, q->vhost, q->name))
         finish(r, status,
                "queue '%.70s' in vhost '%.30s' reads the topic and holds messages; consume them, "
                "or " DISCARD_ADVICE,
                q->name, q->vhost);
     else
-        finish(r, status, "a queue or stream of the topic holds messages; to lose them, " DISCARD_ADVICE);
+        finish(r, status, "a queue of the topic holds messages; to lose them, " DISCARD_ADVICE);
 }
 
 /* Returns true if the removal may take its next step. Otherwise finishes it. */
@@ -427,8 +430,12 @@ static void add_topic(struct removal *r, const struct topic_meta *topic)
     const struct queue_meta *stream = topic_stream(router_metadata(r->router), topic->id);
     bool protects_stream = r->is_conditional && stream != NULL && stream->id != r->spec.id &&
                            (r->spec.conditions & IF_UNUSED) == 0;
+    /* Each record of a work queue is an unfinished job, even while no queue reads it. */
+    bool protects_jobs = r->spec.action == REMOVE_TOPIC && (r->spec.conditions & IF_QUEUES_EMPTY) != 0 &&
+                         topic->config.retention_policy == TOPIC_RETAIN_WORK_QUEUE;
     r->has_topic = true;
-    survey_add_topic(&r->survey, topic, protects_stream ? IF_EMPTY : r->spec.conditions & IF_EMPTY);
+    survey_add_topic(&r->survey, topic,
+                     protects_stream || protects_jobs ? IF_EMPTY : r->spec.conditions & IF_EMPTY);
     /* With IF_UNUSED, the metadata rejects any queue. */
     if ((r->spec.conditions & IF_UNUSED) == 0)
         metadata_each_queue_of_topic(router_metadata(r->router), topic->id, add_queue_of_topic, r);
