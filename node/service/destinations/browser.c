@@ -1,5 +1,6 @@
 /* Lists a queue with queue_scan, and applies the selector on this node; see browser.h. */
 #include "node/service/destinations/browser.h"
+#include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PAGE_MESSAGES_MAX = 256 };
+enum { PAGE_MESSAGES_MAX = 256, QUEUE_CHECK_MS = 500 };
 static const uint64_t time_slice_ns = NS_PER_MS;
 
 struct listed_message {
@@ -28,7 +29,7 @@ struct browser {
     struct list page;
     struct inspect_req req;
     struct scan scan;
-    struct env_timer timer;
+    struct env_timer timer, queue_check;
     int status;
     bool is_scanning, is_complete, has_ended;
     bool is_closed, is_delivering; /* A closed browser is freed when neither a scan nor a callback runs. */
@@ -124,6 +125,21 @@ static void advance(struct env_timer *timer)
     }
 }
 
+/* A browser that has no credit, or has shown all messages, runs no scan that would report the deletion. */
+static void check_queue(struct env_timer *timer)
+{
+    struct browser *b = container_of(timer, struct browser, queue_check);
+    const struct service *s = b->session->service;
+    if (b->status != 0 || s->is_stopped)
+        return;
+    if (b->is_scanning || metadata_queue_by_id(cluster_metadata(s->cluster), b->options.queue_id) != NULL) {
+        env_timer_start(b->env, timer, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
+        return;
+    }
+    b->has_ended = true;
+    b->options.ended(b->options.data, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+}
+
 struct browser *browser_open(const struct session *session, const struct browser_options *options)
 {
     struct browser *b = memory_zalloc(sizeof *b);
@@ -137,6 +153,7 @@ struct browser *browser_open(const struct session *session, const struct browser
         b->status =
             selector_compile_jms(options->selector, &b->selector, b->req.message, sizeof b->req.message);
     env_timer_start(b->env, &b->timer, 0, advance);
+    env_timer_start(b->env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return b;
 }
 
@@ -150,6 +167,7 @@ void browser_set_credit(struct browser *b, uint32_t messages)
 void browser_close(struct browser *b)
 {
     b->is_closed = true;
+    env_timer_stop(b->env, &b->queue_check);
     inspect_req_cancel(&b->req);
     free_if_idle(b);
 }

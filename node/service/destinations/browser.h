@@ -14,7 +14,8 @@ struct browser_options {
     void *data;
     void (*deliver)(void *data, const struct delivery *delivery); /* `owner` may be NULL. */
     /* Reports 0 after the last message that the queue had when the browser opened, or an error of inspect.h.
-     * The owner must still close the browser. */
+     * ERR_UNKNOWN_QUEUE follows the 0 if the queue is deleted later. The owner must still close the browser.
+     */
     void (*ended)(void *data, int status, const char *message);
 };
 

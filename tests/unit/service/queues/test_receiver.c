@@ -633,6 +633,37 @@ static void test_browser_omits_an_expired_message_behind_a_live_one(void **state
     assert_int_equal(browse(), 1 | 4);
 }
 
+static void store_browser_status(void *data, int status, const char *message)
+{
+    (void)message;
+    assert_true(*(int *)data >= 0);
+    *(int *)data = status;
+}
+
+static void test_idle_browser_learns_of_the_deletion(void **state)
+{
+    (void)state;
+    int statuses[2] = {1, 1};
+    struct browser *browsers[2];
+    uint64_t count;
+    router_fixture_declare(&f, "");
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    for (unsigned i = 0; i < 2; i++)
+        browsers[i] = browser_open(
+            &f.at[f.follower].session,
+            &(struct browser_options){f.queue_id, NULL, &statuses[i], on_browsed, store_browser_status});
+    browser_set_credit(browsers[0], 10);
+    router_fixture_run(&f, 2000);
+    assert_true(statuses[0] == 0 && statuses[1] == 1);
+    assert_int_equal(delete_if(false, false, &count), 0);
+    router_fixture_run(&f, 2000);
+    for (unsigned i = 0; i < 2; i++) {
+        browser_close(browsers[i]);
+        assert_int_equal(statuses[i], ERR_UNKNOWN_QUEUE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -696,6 +727,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_receiver_that_ends_without_leaving_returns_its_messages, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_browser_omits_an_expired_message_behind_a_live_one, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_idle_browser_learns_of_the_deletion, set_up,
                                         router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
