@@ -48,6 +48,22 @@ static const struct core_endpoint *call_target_endpoint(struct core *core, const
     return core_node_endpoint(core, call->options.node_id);
 }
 
+static void describe_silent_endpoint(const struct core_endpoint *e, char *out, size_t size)
+{
+    char node[24] = "the bootstrap node";
+
+    if (e->node_id != 0)
+        snprintf(node, sizeof(node), "node %u", host_of_node(e->node_id));
+    if (e->state == ENDPOINT_READY)
+        snprintf(out, size,
+                 "%s (%s:%u) has not completed the request, and may be waiting for other nodes; check the "
+                 "cluster's health",
+                 node, e->host, e->port);
+    else
+        snprintf(out, size, "%s (%s:%u) does not respond%s%s", node, e->host, e->port,
+                 e->reason[0] != '\0' ? ": " : "", e->reason);
+}
+
 /* Writes to `out` why a call received no response. Returns the matching error code. */
 static int call_describe_no_response(struct core *core, const struct core_call *call, char *out, size_t size)
 {
@@ -55,9 +71,7 @@ static int call_describe_no_response(struct core *core, const struct core_call *
     char why[2 * CORE_MESSAGE_SIZE];
 
     if (target != NULL) {
-        const char *reason = target->state != ENDPOINT_READY ? target->reason : "";
-        snprintf(out, size, "node %u (%s:%u) does not respond%s%s", host_of_node(target->node_id),
-                 target->host, target->port, reason[0] != '\0' ? ": " : "", reason);
+        describe_silent_endpoint(target, out, size);
         return ERR_TIMED_OUT;
     }
     if (call->leader_topic != NULL) {

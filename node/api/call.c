@@ -7,6 +7,8 @@
 #include "node/config/config.h"
 #include "node/env/activity.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,6 +29,11 @@ struct part {
     struct relay_ticket remote;
     api_done_cb done;
     void *data;
+};
+
+struct timed_call {
+    struct api_call call; /* It comes first, so freeing it frees the whole. */
+    uint64_t started_ns;
 };
 
 static enum name_need need_of(const struct api_operation *operation)
@@ -53,11 +60,22 @@ static void run(struct name_wait *wait, int status)
     activity_end(env);
 }
 
+/* The wait counts against the timeout, so that the operation's error arrives before the client gives up. The
+ * operation keeps half of its time in any case, because this node may have been frozen. */
+static void run_after_wait(struct name_wait *wait, int status)
+{
+    struct timed_call *t = container_of(wait, struct timed_call, call.names);
+    uint64_t waited_ms = (env_clock_ns(t->call.service->env) - t->started_ns) / NS_PER_MS;
+    t->call.timeout_ms -= (uint32_t)min_u64(waited_ms, t->call.timeout_ms / 2);
+    run(wait, status);
+}
+
 /* Returns NULL if the call has ended already. */
 static struct api_call *start(const struct api_call *prototype)
 {
-    struct api_call *call = memory_alloc(sizeof(*call));
-    *call = *prototype;
+    struct timed_call *timed = memory_alloc(sizeof(*timed));
+    *timed = (struct timed_call){*prototype, env_clock_ns(prototype->session->service->env)};
+    struct api_call *call = &timed->call;
     call->service = call->session->service;
     if (call->timeout_ms == 0 || call->timeout_ms > API_TIMEOUT_MAX_MS)
         call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
@@ -66,7 +84,7 @@ static struct api_call *start(const struct api_call *prototype)
     call->names.timeout_ms = call->timeout_ms;
     int status = call->operation->gate == API_GATE_NONE
                      ? 0
-                     : names_await(call->service, &call->names, need_of(call->operation), run);
+                     : names_await(call->service, &call->names, need_of(call->operation), run_after_wait);
     if (status != NAMES_PENDING)
         run(&call->names, status);
     if (call != NULL)

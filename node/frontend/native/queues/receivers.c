@@ -193,8 +193,13 @@ static void on_ended(void *data, int error, const char *message)
 
 void receivers_end_all(struct native_connection *c, int error)
 {
+    /* server_dismiss_clients uses this error too, because it makes a client choose another node. */
+    const char *message = error == ERR_SHUTTING_DOWN && !c->base.server->draining
+                              ? "this node is cut off from the majority of its cluster, or its disk is "
+                                "stalled; check the cluster's health, or use another node"
+                              : NULL;
     while (!list_empty(&c->receivers))
-        on_ended(LIST_ITEM(list_first(&c->receivers), struct native_receiver, node), error, NULL);
+        on_ended(LIST_ITEM(list_first(&c->receivers), struct native_receiver, node), error, message);
 }
 
 /* TCP reports a lost machine only after minutes, and a frozen process never. Its receiver would meanwhile

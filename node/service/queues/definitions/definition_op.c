@@ -171,6 +171,11 @@ int op_missing(struct definition_op *op, int error, const char *name)
 {
     if (error == ERR_UNKNOWN_VHOST)
         return op_confirm(op, op_fail(op, error, "no vhost '%s'", name));
+    /* The caller has waited at the gate already. Without a controller, a catch-up would outlast its timeout.
+     */
+    if (op->skips_gate && !op->has_caught_up && !names_are_current(op->service) &&
+        !cluster_metadata_current(op->service->cluster))
+        return fail_at_gate(op, ERR_LEADER_NOT_AVAILABLE);
     const char *kind = error == ERR_UNKNOWN_QUEUE ? "queue" : "exchange";
     return op_confirm(op, op_fail(op, error, "no %s '%s' in vhost '%s'", kind, name, op->vhost));
 }

@@ -266,6 +266,25 @@ static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
     assert_int_equal(client_run(&native, NULL, "getCluster", "{}"), 0);
 }
 
+static void test_read_without_a_majority_fails_within_its_timeout(void **state)
+{
+    (void)state;
+    enum { TIMEOUT_MS = 4000 };
+    struct session session;
+    char reason[SCHEMA_REASON_SIZE];
+    unsigned of_known = 0, of_unknown = 0;
+    const struct api_operation *browse = operation_for_client("browseQueue", reason);
+    session_init_internal(&session, &cluster->nodes[0]->service);
+    CHANGE("putQueue", "{'queue': 'q'}");
+    lose_majority();
+    run_loop_for(cluster->env, 6000);
+    api_call_start(browse, &session, json_pack("{ss}", "queue", "q"), TIMEOUT_MS, store_status, &of_known);
+    api_call_start(browse, &session, json_pack("{ss}", "queue", "x"), TIMEOUT_MS, store_status, &of_unknown);
+    run_loop_for(cluster->env, TIMEOUT_MS + 100);
+    assert_in_range(of_known, 503, 504);
+    assert_int_equal(of_unknown, 503);
+}
+
 static void test_partition_with_its_own_majority_pauses_once(void **state)
 {
     (void)state;
@@ -329,6 +348,7 @@ int main(void)
         TEST(test_each_protocol_without_the_gate_misses_the_change),
         TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
         TEST(test_each_operation_without_a_majority_obeys_its_gate),
+        TEST(test_read_without_a_majority_fails_within_its_timeout),
         TEST(test_partition_with_its_own_majority_pauses_once),
         TEST(test_native_client_whose_ping_waits_gets_keepalives),
         TEST(test_repeated_creation_of_a_topic_waits_like_the_first),
