@@ -61,8 +61,9 @@ class Consumer(contextlib.AbstractContextManager):
         missing = {(value, count) for value in values}
         while missing:
             deliveries = self.receive()
+            awaited = sorted(missing)[:5]
             for delivery in deliveries:
-                check(delivery in missing, "received %s while waiting for %s" % (delivery, sorted(missing)[:5]))
+                check(delivery in missing, "received %s while waiting for %s" % (delivery, awaited))
                 missing.remove(delivery)
             if then:
                 self.settle(**{then: dict(deliveries)})
