@@ -38,7 +38,7 @@ endif()
 # Optimized builds are hardened. The recorded options let tests/packaging/hardening.sh check what has no symbol.
 if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$" AND NOT FLOTILLA_SANITIZE)
   set(stack_protection -fstack-protector-strong -fstack-clash-protection -frecord-gcc-switches)
-  add_compile_options(${stack_protection} -Wp,-U_FORTIFY_SOURCE,-D_FORTIFY_SOURCE=2)
+  add_compile_options(${stack_protection} "SHELL:-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
   add_link_options(${stack_protection} -Wl,-z,relro,-z,now,-z,noexecstack)
   string(APPEND CMAKE_C_FLAGS " -fPIE") # precedes the -fPIC of a library, which overrides it
   string(APPEND CMAKE_CXX_FLAGS " -fPIE")

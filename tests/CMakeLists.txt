@@ -1,5 +1,5 @@
 # The libraries that inject faults define functions that _FORTIFY_SOURCE would redefine, and tests ignore some results.
-add_compile_options(-Wp,-U_FORTIFY_SOURCE)
+add_compile_options(-U_FORTIFY_SOURCE)
 
 # test(NAME [LONG] [HEAVY] [ALONE] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
 #
