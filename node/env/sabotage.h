@@ -203,6 +203,7 @@
     X(REMOTE_READ_BLOCKS, "a fetch of local partitions waits for the bucket")                                \
     X(REMOTE_ORPHANS_KEPT, "the sweep keeps chunks that were never committed")                               \
     X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a moment of the window needs")                      \
+    X(PURGE_TAKES_HELD, "a purge also removes the messages that consumers hold")                             \
     X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \
     X(QUEUE_TXN_ACKS_LOST, "the end of a consumer undoes its acknowledgement in a committed transaction")    \
