@@ -144,13 +144,13 @@ static void converge(struct run *r)
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
-                 stop_checks_allow_all(&r->stop_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why)) &&
                  txn_workload_is_settled(r->transactions, why, sizeof(why)) &&
                  api_workload_is_settled(r->api, why, sizeof(why)) &&
-                 compaction_workload_is_settled(r->compaction, why, sizeof(why))) {
+                 compaction_workload_is_settled(r->compaction, why, sizeof(why)) &&
+                 stop_checks_allow_all(&r->stop_checks, why, sizeof(why))) { /* The most expensive. */
             counters_add(r->counters, "convergence_ms", run_now_ms(r) - begin_ms);
             checks_compare_replicas(&r->checks, r->nemesis.faulty_disk);
             txn_workload_finish(r->transactions);
