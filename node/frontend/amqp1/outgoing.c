@@ -836,7 +836,7 @@ bool amqp1_outgoing_advance(struct amqp1_link *l)
     if (!k->options.is_durable || !l->has_remote_close || !l->is_orderly)
         return true;
     subscription_delete(l->connection->destinations, amqp1_link_suspend(l), k->name, k->options.is_global,
-                        on_unsubscribed);
+                        k->options.is_shared, on_unsubscribed);
     return false;
 }
 

@@ -438,7 +438,7 @@ bool stomp_handle_unsubscribe(struct stomp_connection *c, const struct stomp_fra
         stomp_update_flow(&c->base);
     } else if (durable.is_durable && c->stage != IS_DELETED) {
         subscription_delete(c->destinations, stomp_destination_req(c), durable.name, durable.is_global,
-                            stomp_on_destination);
+                            durable.is_shared, stomp_on_destination);
         stomp_suspend(c, IS_DELETED);
     } else {
         return c->stage != CLOSES ||

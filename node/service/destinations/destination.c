@@ -38,6 +38,7 @@ struct destinations {
     struct session privileged; /* The same connection with every right, to claim the client id. */
     char vhost[QUEUE_NAME_MAX + 1];
     char *client_id; /* May be NULL. */
+    bool has_unique_id;
     /* A hash of the client id, followed by a random part for the connection. A durable subscription outlives
      * the connection, so its no-local compares only the first part. */
     char origin[2 * ORIGIN_PART_SIZE + 1];
@@ -72,7 +73,7 @@ struct destination_op {
     bool is_consumer, is_temporary, reads_streams;
     bool owns_queue; /* The queue is exclusive, and must be deleted unless the caller gets it. */
     bool is_named, has_destination, is_durable, is_shared, is_no_local, never_replaces;
-    bool is_own; /* The subscription belongs to the client id of this connection. */
+    bool is_own; /* No other client consumes from the subscription alongside this one. */
     char selector[SELECTOR_TEXT_MAX + 1];
 
     /* The arguments of the pending step. */
@@ -360,6 +361,7 @@ void destinations_set_client_id(struct destinations *all, struct destination_req
     char digest[ORIGIN_PART_SIZE + 1];
     free(all->client_id);
     all->client_id = client_id[0] != '\0' ? memory_strdup(client_id) : NULL;
+    all->has_unique_id = is_unique;
     if (all->client_id != NULL) {
         write_digest(client_id, strlen(client_id), ORIGIN_PART_SIZE, digest);
         memcpy(all->origin, digest, ORIGIN_PART_SIZE);
@@ -629,7 +631,7 @@ static bool name_subscription(struct destination_op *op, const char *name, bool 
     compose_queue_name(is_global ? GLOBAL_SUBSCRIPTION_PREFIX : CLIENT_SUBSCRIPTION_PREFIX, client_id, name,
                        op->is_durable ? "durable" : "shared", op->queue);
     op->is_named = true;
-    op->is_own = !is_global;
+    op->is_own = !is_global && (!op->is_shared || op->all->has_unique_id);
     return true;
 }
 
@@ -642,12 +644,13 @@ static void on_found_for_deletion(struct destination_op *op, int status)
 }
 
 void subscription_delete(struct destinations *all, struct destination_req *req, const char *name,
-                         bool is_global, destination_cb cb)
+                         bool is_global, bool is_shared, destination_cb cb)
 {
     struct destination_op *op = op_start(all, req, cb);
     if (op == NULL)
         return;
     op->is_durable = true;
+    op->is_shared = is_shared;
     if (name_subscription(op, name, is_global))
         find_queue(op, ACL_DELETE, on_found_for_deletion);
 }

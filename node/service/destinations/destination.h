@@ -114,8 +114,8 @@ void subscription_open(struct destinations *all, struct destination_req *req,
  * consumer. destinations_close frees the remaining ones. */
 void subscription_release(struct subscription *s);
 /* Deletes a durable subscription with its messages. Fails with ERR_UNKNOWN_QUEUE, or with ERR_IN_USE while it
- * has a consumer. */
+ * has a consumer. The flags are those of struct subscription_options. */
 void subscription_delete(struct destinations *all, struct destination_req *req, const char *name,
-                         bool is_global, destination_cb cb);
+                         bool is_global, bool is_shared, destination_cb cb);
 
 #endif

@@ -317,13 +317,16 @@ static void test_consumer_of_a_frozen_node_yields_only_to_its_own_client(void **
         assert_int_equal(await_call(cluster, &deletion), 0);
         test_consume(&f.receivers[i], &f.at[1], call.subscription->queue_id, 1);
     }
-    subscription_delete(all, &call, "s", false, on_destination);
+    subscription_delete(all, &call, "s", false, false, on_destination);
     assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
     sim_host_freeze(cluster->hosts[1]);
     router_fixture_run(&f, 6000);
-    subscription_delete(all, &call, "s", false, on_destination);
+    /* The id is not unique, so the consumer of a shared subscription may be another client. */
+    subscription_delete(all, &call, "s", false, true, on_destination);
+    assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
+    subscription_delete(all, &call, "s", false, false, on_destination);
     assert_int_equal(await_call(cluster, &deletion), 0);
-    subscription_delete(all, &call, "s", true, on_destination);
+    subscription_delete(all, &call, "s", true, false, on_destination);
     assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
     assert_non_null(strstr(call.message, "at node 2, which is unreachable; try again"));
     sim_host_thaw(cluster->hosts[1]);
