@@ -24,10 +24,10 @@ RULES = {
     r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c"],
     r"stream_call_start\b": ["service/data/stream_execution.c", "queue/log/partition_log.c"],  # The second only lists.
     r"QUEUE_DOOMED, true": ["queue/leader/delivery/unused.c"],
-}
-# These remove selected messages without a condition, so their files need only log them.
-LOGGED = {
-    r"(?i)QUEUE_(SCAN|SEEK)__INIT|QUEUE_FRAME__BODY_(SCAN|SEEK)\b": [ROUTER + "inspect.c"],
+    r"QUEUE_FRAME__BODY_SEEK\b": [ROUTER + "removal/survey.c"],
+    r"SCAN_ACTION__SCAN_DISCARD\b": [ROUTER + "removal/survey.c"],
+    r"QUEUE_FRAME__BODY_SCAN\b": [ROUTER + "removal/survey.c", ROUTER + "inspect.c"],  # The second lists and redrives.
+    r"\b(survey_start|stream_removal_send)\b": [ROUTER + "removal/removal.c"],
     r"query__stream_request__init|QUERY__STREAM_REQUEST__INIT": ["service/data/partition_query.c"],
 }
 
@@ -40,12 +40,10 @@ def statements(path):
 def main():
     sources = {str(path.relative_to(NODE)): statements(path) for path in NODE.rglob("*.[ch]")}
     problems = []
-    for pattern, allowed in (RULES | LOGGED).items():
+    for pattern, allowed in RULES.items():
         users = {name for name, text in sources.items() if re.search(pattern, text)}
         problems += [f"node/{name} uses {pattern}; call removal_start instead" for name in users - set(allowed)]
         problems += [f"node/{name} no longer uses {pattern}; update the rule" for name in set(allowed) - users]
-        if pattern in LOGGED:
-            problems += [f"node/{name} must call removal_log_messages" for name in users if "removal_log_messages(" not in sources[name]]
     sys.exit("\n".join(sorted(problems)) or 0)
 
 

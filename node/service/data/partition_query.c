@@ -5,9 +5,9 @@
 #include "node/env/sabotage.h"
 #include "node/service/data/query_execution.h"
 #include "node/service/data/stream_execution.h"
+#include "node/service/data/stream_removal.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
-#include "node/service/queues/removal.h"
 #include "node/service/relay.h"
 #include "node/service/router.h"
 #include "proto/error.h"
@@ -47,6 +47,9 @@ struct pending_query {
     struct query_execution *execution; /* Not NULL while this node runs the query. */
     struct fair_hold slot;
     bool is_relayed;
+    struct stream_removal *removal; /* NULL unless the query is a change. `removed` then replaces `cb`. */
+    void (*removed)(void *data, int status);
+    void *removed_data;
 };
 
 /* The query of another node. */
@@ -88,8 +91,7 @@ static void release(struct pending_query *p)
         free(p);
 }
 
-/* Logs a change of a stream that has taken effect, or may have. */
-static void log_change(const struct pending_query *p, int status)
+static void store_removed(const struct pending_query *p, int status)
 {
     bool is_purge = p->stream.action == STREAM_PURGE;
     bool is_in_doubt = p->execution != NULL || p->is_relayed ||
@@ -97,28 +99,31 @@ static void log_change(const struct pending_query *p, int status)
                         (status == ERR_CANCELED || status == ERR_TIMED_OUT || status == ERR_SHUTTING_DOWN));
     if ((!is_purge && p->stream.action != STREAM_DELETE) || (status != 0 && !is_in_doubt))
         return;
-    const struct topic_meta *topic = metadata_topic_by_id(view_metadata(p->session->service), p->topic_id);
-    if (topic != NULL)
-        removal_log_messages(p->session, is_purge ? "purge" : "discard", NULL, topic->name,
-                             is_purge ? p->query->count : 1,
-                             status != 0 || (is_purge && p->may_have_run) ? COUNT_UNKNOWN : COUNT_EXACT);
+    p->removal->topic = metadata_topic_by_id(view_metadata(p->session->service), p->topic_id);
+    p->removal->messages = is_purge ? p->query->count : 1;
+    p->removal->precision = status != 0 || (is_purge && p->may_have_run) ? COUNT_UNKNOWN : COUNT_EXACT;
 }
 
 static void finish(struct pending_query *p, int status)
 {
     struct partition_query *query = p->query;
     partition_query_cb cb = p->cb;
-    log_change(p, status);
+    void (*removed)(void *data, int status) = p->removed;
+    void *data = p->removed_data;
+    store_removed(p, status);
     release(p);
-    cb(query, status);
+    if (removed != NULL)
+        removed(data, status);
+    else
+        cb(query, status);
 }
 
 void partition_query_cancel(struct partition_query *query)
 {
-    if (query->pending == NULL)
-        return;
-    log_change(query->pending, ERR_CANCELED);
-    release(query->pending);
+    if (query->pending != NULL && query->pending->removal != NULL)
+        finish(query->pending, ERR_CANCELED);
+    else if (query->pending != NULL)
+        release(query->pending);
 }
 
 static void finish_read(struct pending_query *p, ProtobufCBinaryData batch, int64_t offset)
@@ -352,8 +357,8 @@ void partition_query_fetch(const struct session *session, struct partition_query
     query->pending->request.waits = waits;
 }
 
-void partition_query_stream(const struct session *session, struct partition_query *query,
-                            const struct stream_request *request, partition_query_cb cb)
+static void start_stream(const struct session *session, struct partition_query *query,
+                         const struct stream_request *request, partition_query_cb cb)
 {
     enum stream_action action = request->action;
     enum acl_operation right = stream_action_right(action);
@@ -379,6 +384,42 @@ void partition_query_stream(const struct session *session, struct partition_quer
         p->relay_timeout_ms = SCAN_TIMEOUT_MS;
         env_timer_start(session->service->env, &p->deadline, SCAN_TIMEOUT_MS * NS_PER_MS, on_deadline);
     }
+}
+
+void stream_removal_send(struct stream_removal *removal, void (*done)(void *data, int status), void *data)
+{
+    start_stream(removal->session, removal->query, &removal->request, NULL);
+    struct pending_query *p = removal->query->pending;
+    p->removal = removal;
+    p->removed = done;
+    p->removed_data = data;
+}
+
+struct change_call {
+    struct stream_removal removal;
+    partition_query_cb cb;
+    struct cluster_op op;
+};
+
+static void on_removed(struct cluster_op *op)
+{
+    struct change_call *call = container_of(op, struct change_call, op);
+    if (op->status != ERR_CANCELED) /* An attempt that fails with this error is repeated. */
+        call->cb(call->removal.query, op->status);
+    free(call);
+}
+
+void partition_query_stream(const struct session *session, struct partition_query *query,
+                            const struct stream_request *request, partition_query_cb cb)
+{
+    if (stream_action_right(request->action) != ACL_DELETE) {
+        start_stream(session, query, request, cb);
+        return;
+    }
+    struct change_call *call = memory_alloc(sizeof *call);
+    *call = (struct change_call){.removal = {session, query, .request = *request}, .cb = cb};
+    const struct removal_spec spec = {REMOVE_INDEXED, .session = session, .stream = &call->removal};
+    removal_start(session->service, &call->op, &spec, on_removed);
 }
 
 struct stream_request stream_request_of(enum stream_action action, const char *filter)

@@ -15,6 +15,9 @@ enum removal_kind {
     REMOVE_SESSION_QUEUES, /* Submitted within the call, so it precedes this node's later changes. */
     REMOVE_WAITING,        /* Purges the messages of a queue that are neither leased nor moving. */
     REMOVE_UNHELD,         /* Also purges those with a detached lease. */
+    REMOVE_SELECTED,       /* Discards the messages that a scan of one log selects. */
+    REMOVE_SKIPPED,        /* Seeks in one log. */
+    REMOVE_INDEXED,        /* STREAM_PURGE or STREAM_DELETE. Only partition_query_cancel cancels it. */
     /* These three ask no leader, and are submitted within the call. */
     REMOVE_RECORDS,  /* Advances the log start offsets of a topic, which must exist. */
     REMOVE_EXCHANGE, /* It must exist. An SNS topic is an exchange, */
@@ -38,6 +41,10 @@ struct removal_spec {
     const struct cluster_partition_start *starts; /* This field and the next two are for REMOVE_RECORDS. */
     size_t start_count;
     uint64_t offsets; /* The number that is removed, including markers and compacted records. */
+
+    /* These two also receive results, and must stay valid until the callback. */
+    struct log_selection *selection; /* For REMOVE_SELECTED and REMOVE_SKIPPED. */
+    struct stream_removal *stream;   /* For REMOVE_INDEXED. */
 };
 
 /* Starts a removal, and copies the spec. `cb` runs exactly once, never from inside this call, with the status
@@ -51,10 +58,5 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
 void removal_cancel(struct removal *r);
 /* Starts a deletion with IF_INACTIVE, unless one is pending for the queue. */
 void removal_note_unused(struct service *s, uint64_t queue_id, uint64_t cause_version);
-
-/* Logs that a client has removed messages from a queue or, if `vhost` is NULL, from a topic. The calls that
- * remove only selected messages use it directly. `action` is one word. */
-void removal_log_messages(const struct session *session, const char *action, const char *vhost,
-                          const char *name, uint64_t messages, enum count_precision precision);
 
 #endif

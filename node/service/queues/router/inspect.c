@@ -8,6 +8,7 @@
 #include "node/service/queues/router/log_client.h"
 #include "node/service/queues/router/queue_logs.h"
 #include "node/service/queues/router/redrive_check.h"
+#include "node/service/queues/router/removal/survey.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -60,8 +61,7 @@ struct inspect_op {
     struct removal *removal; /* NULL unless it is pending. */
     struct cluster_op removed;
     struct audited_change *audit;
-    unsigned unanswered; /* The requests without a response that may have taken effect. */
-    bool is_estimate;    /* Of the count. */
+    struct log_selection selection;
     bool is_finished;
     int status;
 };
@@ -69,22 +69,6 @@ struct inspect_op {
 static void ask_leader(struct part *part);
 
 /* ---- completion ---- */
-
-/* Logs the messages that a scan has discarded or a seek has skipped, or that a request without a response may
- * have. */
-static void log_removed(const struct inspect_op *op)
-{
-    if ((op->kind != INSPECT_SEEK && op->scan.action != SCAN_DISCARD) ||
-        (op->req->count == 0 && op->unanswered == 0))
-        return;
-    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
-    const char *action = op->kind == INSPECT_SCAN ? "discard" : op->unsubscribes ? "unsubscribe" : "seek";
-    if (q != NULL)
-        removal_log_messages(op->session, action, q->vhost, q->name, op->req->count,
-                             op->unanswered > 0 ? COUNT_UNKNOWN
-                             : op->is_estimate  ? COUNT_ESTIMATED
-                                                : COUNT_EXACT);
-}
 
 static void on_complete(struct env_task *task)
 {
@@ -128,7 +112,6 @@ __attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, 
     va_end(arguments);
     op->is_finished = true;
     op->status = status;
-    log_removed(op);
     stop_waiting(op);
     env_defer(op->router->env, &op->complete, on_complete);
 }
@@ -403,14 +386,9 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
 {
     struct part *part = container_of(request, struct part, request);
     struct inspect_op *op = part->op;
-    op->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
     part->awaits_bucket = result->error == ERR_REMOTE_UNAVAILABLE;
     if (log_error_is_temporary(result->error) && result->error != ERR_QUEUE_STATE_FULL) {
         log_client_retry(&part->client);
-        return;
-    }
-    if (result->error == ERR_IN_USE) {
-        finish(op, ERR_IN_USE, "the queue has consumers or leased messages; stop its consumers first");
         return;
     }
     if (result->error == ERR_UNKNOWN_QUEUE) {
@@ -431,9 +409,6 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         store_partition(op, part->log, result->stats);
     if (op->each_hold != NULL)
         report_holds(op, part->log, result);
-    if (op->kind == INSPECT_SEEK)
-        op->req->cursor = (struct scan_cursor){part->log.partition, .offset = result->next_offset};
-    op->is_estimate |= result->findings != 0;
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
@@ -448,7 +423,7 @@ static Flotilla__QueueScan encode_scan(const struct scan *scan, int64_t first_of
 {
     static const Flotilla__ScanAction actions[] = {[SCAN_LIST] = FLOTILLA__SCAN_ACTION__SCAN_LIST,
                                                    [SCAN_COUNT] = FLOTILLA__SCAN_ACTION__SCAN_COUNT,
-                                                   [SCAN_DISCARD] = FLOTILLA__SCAN_ACTION__SCAN_DISCARD,
+
                                                    [SCAN_REDRIVE] = FLOTILLA__SCAN_ACTION__SCAN_REDRIVE};
     Flotilla__QueueScan wire = FLOTILLA__QUEUE_SCAN__INIT;
     wire.action = actions[scan->action];
@@ -470,7 +445,6 @@ static void on_connected(struct log_client *c)
     struct part *part = container_of(c, struct part, client);
     const struct inspect_op *op = part->op;
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
-    Flotilla__QueueSeek seek = FLOTILLA__QUEUE_SEEK__INIT;
     Flotilla__QueueScan scan = encode_scan(&op->scan, part->log.first_offset);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     struct bytes edited = {0};
@@ -481,15 +455,9 @@ static void on_connected(struct log_client *c)
         else if (op->scan.edited != NULL)
             edited_encode(op->scan.edited, &edited);
         scan.edited = (ProtobufCBinaryData){edited.size, edited.data};
-        op->req->changes_sent += scan.action >= FLOTILLA__SCAN_ACTION__SCAN_DISCARD;
+        op->req->changes_sent += scan.action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
         frame.scan = &scan;
-    } else if (op->kind == INSPECT_SEEK) {
-        seek.offset = op->target.offset;
-        seek.evicts = op->evicts;
-        seek.unsubscribes = op->unsubscribes;
-        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SEEK;
-        frame.seek = &seek;
     } else {
         describe.counts_as_use = op->counts_as_use;
         describe.is_declaration = op->is_declaration;
@@ -497,7 +465,6 @@ static void on_connected(struct log_client *c)
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
         frame.describe = &describe;
     }
-    part->op->unanswered++;
     log_client_request(c, &part->request, &frame, NULL, on_result);
     bytes_close(&edited);
 }
@@ -528,6 +495,49 @@ static void ask_leader(struct part *part)
     log_client_open(&part->client, part->op->router, part->log.id, &callbacks);
 }
 
+static void on_selection_removed(struct cluster_op *removed)
+{
+    struct inspect_op *op = container_of(removed, struct inspect_op, removed);
+    const Flotilla__QueueResult *response = &op->selection.response;
+    struct part *part = &op->parts[0];
+    op->removal = NULL;
+    op->req->changes_sent += op->selection.requests_sent;
+    part->awaits_bucket = response->error == ERR_REMOTE_UNAVAILABLE;
+    if (part->log.partition == 0 && part->log.first_offset == 0)
+        op->req->leader_id = op->selection.leader_id;
+    if (removed->status == ERR_TIMED_OUT) {
+        on_timeout(&op->timeout);
+    } else if (removed->status == ERR_IN_USE) {
+        finish(op, ERR_IN_USE, "the queue has consumers or leased messages; stop its consumers first");
+    } else if (removed->status != 0) {
+        finish(op, removed->status, "%s", removed->message);
+    } else if (op->kind == INSPECT_SCAN) {
+        on_scanned(op, response, &(struct slice){0});
+    } else {
+        op->req->cursor = (struct scan_cursor){part->log.partition, .offset = response->next_offset};
+        succeed(op);
+    }
+}
+
+/* Starts a discard or a seek. */
+static void remove_selection(struct inspect_op *op, struct queue_log_ref log)
+{
+    op->selection = (struct log_selection){log.id, encode_scan(&op->scan, log.first_offset),
+                                           .seek = FLOTILLA__QUEUE_SEEK__INIT};
+    op->selection.seek.offset = op->target.offset;
+    op->selection.seek.evicts = op->evicts;
+    op->selection.seek.unsubscribes = op->unsubscribes;
+    const struct removal_spec spec = {op->kind == INSPECT_SEEK ? REMOVE_SKIPPED : REMOVE_SELECTED,
+                                      op->queue_id,
+                                      .session = op->session,
+                                      .timeout_ms =
+                                          op->req->timeout_ms > 0 ? op->req->timeout_ms : UINT32_MAX,
+                                      .count = &op->req->count,
+                                      .selection = &op->selection};
+    env_timer_stop(op->router->env, &op->timeout);
+    op->removal = removal_start(op->router->service, &op->removed, &spec, on_selection_removed);
+}
+
 /* Asks the leader of the log that has the position `only`, or with NULL those of all logs. */
 static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, const struct scan_cursor *only)
 {
@@ -543,6 +553,10 @@ static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, const
         struct part *part = &op->parts[op->part_count++];
         part->op = op;
         part->log = log;
+        if (op->kind == INSPECT_SEEK || op->scan.action == SCAN_DISCARD) {
+            remove_selection(op, log);
+            return;
+        }
         ask_leader(part);
     }
     restart_timeout(op);

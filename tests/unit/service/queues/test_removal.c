@@ -10,6 +10,7 @@
 #include "node/service/queues/leases.h"
 #include "node/service/queues/policies.h"
 #include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/router/router.h"
 #include "proto/util/units.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -588,12 +589,22 @@ static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
         sim_run_for(cluster->sim, 1000);
     sim_host_freeze(cluster->hosts[f.leader]);
     queue_seek(session, &req, f.queue_id, 0, 9, on_inspected);
+    struct call_outcome discarded = {0};
+    struct inspect_req discard = {.data = &discarded, .timeout_ms = 5};
+    queue_scan(session, &discard, f.queue_id, &(struct scan){.action = SCAN_DISCARD}, on_inspected);
+    unsigned removals = 0;
+    LIST_FOR_EACH (node, &session->service->queue_router->removals)
+        removals++;
+    assert_int_equal(removals, 3);
     router_fixture_run(&f, 10);
+    assert_int_equal(discarded.status, ERR_TIMED_OUT);
+    assert_int_equal(discard.changes_sent, 1);
     partition_query_cancel(&query);
     inspect_req_cancel(&req);
     sim_host_thaw(cluster->hosts[f.leader]);
     assert_logged("topic=s action=purge messages=unknown");
     assert_logged("action=seek messages=unknown");
+    assert_logged("action=discard messages=unknown");
 }
 
 static void test_deletion_ends_a_waiting_receive_of_the_api(void **state)

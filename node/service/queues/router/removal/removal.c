@@ -6,7 +6,7 @@
  *
  * The count has no fence, so a deletion whose condition is plainly false, or one of whose partitions is down,
  * delays no other client. Catching up proves that a controller could lift the fences. Without a condition,
- * the count is followed by the submission. A purge is a single round. */
+ * the count is followed by the submission. A purge, a discard or a seek is a single round. */
 #include "node/service/queues/removal.h"
 
 #include "node/cluster/metadata/queues/streams.h"
@@ -15,6 +15,7 @@
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
+#include "node/service/data/stream_removal.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/removal/survey.h"
 #include "proto/node_id.h"
@@ -62,7 +63,7 @@ static struct cluster *cluster_of(const struct removal *r)
 
 static bool is_purge(const struct removal *r)
 {
-    return r->spec.action == REMOVE_WAITING || r->spec.action == REMOVE_UNHELD;
+    return r->spec.action == REMOVE_WAITING || r->spec.action == REMOVE_UNHELD || r->spec.selection != NULL;
 }
 
 static uint64_t remaining_ms(const struct removal *r)
@@ -105,8 +106,9 @@ static Flotilla__Removal encode(struct removal *r)
     return record;
 }
 
-void removal_log_messages(const struct session *session, const char *action, const char *vhost,
-                          const char *name, uint64_t messages, enum count_precision precision)
+/* `vhost` is NULL for a topic. */
+static void log_messages(const struct session *session, const char *action, const char *vhost,
+                         const char *name, uint64_t messages, enum count_precision precision)
 {
     char fields[REMOVAL_FIELDS_SIZE], quoted_vhost[2 * QUEUE_NAME_MAX], quoted[2 * QUEUE_NAME_MAX];
     const Flotilla__Removal record = encode_cause(REMOVAL_REQUEST, session);
@@ -124,9 +126,16 @@ void removal_log_messages(const struct session *session, const char *action, con
 static void log_purge(const struct removal *r)
 {
     const struct survey *s = &r->survey;
-    if (s->target_count > 0 && (s->targets[0].responses > 0 || s->unanswered > 0))
-        removal_log_messages(r->spec.session, "purge", r->vhost, r->name, s->targets[0].object.messages,
-                             s->unanswered == 0 ? s->targets[0].object.precision : COUNT_UNKNOWN);
+    if (s->target_count == 0)
+        return;
+    const char *action = s->selection == NULL              ? "purge"
+                         : s->round == SURVEY_DISCARD      ? "discard"
+                         : s->selection->seek.unsubscribes ? "unsubscribe"
+                                                           : "seek";
+    bool has_effect = s->selection != NULL ? s->targets[0].object.messages > 0 : s->targets[0].responses > 0;
+    if (has_effect || s->unanswered > 0)
+        log_messages(r->spec.session, action, r->vhost, r->name, s->targets[0].object.messages,
+                     s->unanswered == 0 ? s->targets[0].object.precision : COUNT_UNKNOWN);
 }
 
 /* ---- ending ---- */
@@ -324,8 +333,8 @@ static void on_changed(struct cluster_op *change)
     bool is_done = change->status == 0;
     if (is_done || error_class_of(change->status) == ERROR_OUTCOME_UNKNOWN) {
         if (r->spec.offsets > 0)
-            removal_log_messages(r->spec.session, "trim", NULL, r->name, r->spec.offsets,
-                                 is_done ? COUNT_ESTIMATED : COUNT_UNKNOWN);
+            log_messages(r->spec.session, "trim", NULL, r->name, r->spec.offsets,
+                         is_done ? COUNT_ESTIMATED : COUNT_UNKNOWN);
         else if (r->vhost != NULL)
             log_sns_removal(r, is_done ? "" : " outcome=unknown");
     }
@@ -352,6 +361,19 @@ static void submit_routing_change(struct removal *r)
     else
         cluster_delete_exchange(cluster_of(r), &r->change, spec->vhost, r->name,
                                 (spec->conditions & IF_UNUSED) != 0, on_changed);
+}
+
+/* ---- the messages of a stream ---- */
+
+static void on_stream_changed(void *data, int status)
+{
+    struct removal *r = data;
+    const struct stream_removal *s = r->spec.stream;
+    if (s->topic != NULL)
+        log_messages(r->spec.session, s->request.action == STREAM_PURGE ? "purge" : "discard", NULL,
+                     s->topic->name, s->messages, s->precision);
+    r->op->status = status;
+    on_complete(&r->complete);
 }
 
 /* ---- rounds ---- */
@@ -494,7 +516,11 @@ static void begin(struct removal *r)
     if (!(r->spec.action == REMOVE_TOPIC ? find_topic(r) : find_queue(r)))
         return;
     if (is_purge(r)) {
-        survey_start(&r->survey, r->spec.action == REMOVE_UNHELD ? SURVEY_PURGE_DETACHED : SURVEY_PURGE);
+        static const enum survey_round rounds[] = {[REMOVE_WAITING] = SURVEY_PURGE,
+                                                   [REMOVE_UNHELD] = SURVEY_PURGE_DETACHED,
+                                                   [REMOVE_SELECTED] = SURVEY_DISCARD,
+                                                   [REMOVE_SKIPPED] = SURVEY_SEEK};
+        survey_start(&r->survey, rounds[r->spec.action]);
         wait_for(r, UINT64_MAX);
     } else if (r->survey.target_count == 0 || cluster_write_rejection(cluster_of(r)) != NULL) {
         submit(r); /* The controller explains the error. If this node is behind, it demands the fences. */
@@ -512,6 +538,7 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     struct removal *r = memory_zalloc(sizeof *r);
     r->router = r->survey.router = s->queue_router;
     r->survey.done = on_surveyed;
+    r->survey.selection = spec->selection;
     r->op = op;
     op->cb = cb;
     op->queue_id = 0;
@@ -530,6 +557,8 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     if (spec->action == REMOVE_SESSION_QUEUES) {
         queue_host_each_of_session(s->queue_host, spec->id, add_session_queue, &r->survey);
         submit(r);
+    } else if (spec->action == REMOVE_INDEXED) {
+        stream_removal_send(spec->stream, on_stream_changed, r);
     } else if (spec->action >= REMOVE_RECORDS) {
         r->change.requester = op->requester;
         (spec->action == REMOVE_RECORDS ? submit_trim : submit_routing_change)(r);

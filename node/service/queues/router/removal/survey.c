@@ -60,11 +60,15 @@ static uint64_t log_of(const struct survey *s, const struct survey_target *t, ui
     const struct queue_meta *q = metadata_queue_by_id(m, t->object.queue_id);
     if (q == NULL)
         return 0;
+    if (s->selection != NULL)
+        return s->selection->log_id;
     return index < t->partitions ? queue_log_id(m, q, index) : queue_input_log_id(m, q, 0);
 }
 
 static uint32_t logs_to_ask(const struct survey *s, const struct survey_target *t)
 {
+    if (s->selection != NULL)
+        return 1;
     if (t->conditions == 0)
         return s->round == SURVEY_FENCE ? 0 : t->object.logs;
     return env_sabotaged(s->router->env, SABOTAGE_REMOVAL_ASKS_ONE_LOG) ? 1 : t->object.logs;
@@ -160,13 +164,17 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     struct survey *s = p->survey;
     (void)payload;
     s->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
+    if (s->selection != NULL) {
+        s->selection->response = *result;
+        s->selection->leader_id = p->client.leader.node_id;
+    }
     int status = result->error != 0 ? result->error : judge_log(p->target, result);
     if (status == 0)
         status = add_response(s, p->target, result);
     if (status == 0) {
         log_client_close(&p->client);
         ask_next(p);
-    } else if (log_error_is_temporary(status)) {
+    } else if (log_error_is_temporary(status) && status != ERR_QUEUE_STATE_FULL) {
         log_client_retry(&p->client);
     } else {
         end_round(s, status == ERR_UNKNOWN_QUEUE ? ERR_CONFLICT : status, p->target,
@@ -187,6 +195,14 @@ static void on_connected(struct log_client *c)
         check.stops_topic = (p->target->conditions & IF_EMPTY) != 0;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_CHECK;
         frame.check = &check;
+    } else if (s->round == SURVEY_DISCARD) {
+        s->selection->scan.action = FLOTILLA__SCAN_ACTION__SCAN_DISCARD;
+        s->selection->requests_sent++;
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
+        frame.scan = &s->selection->scan;
+    } else if (s->round == SURVEY_SEEK) {
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SEEK;
+        frame.seek = &s->selection->seek;
     } else {
         purge.includes_detached = s->round == SURVEY_PURGE_DETACHED;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;

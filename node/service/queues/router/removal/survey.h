@@ -11,6 +11,20 @@ enum survey_round {
     SURVEY_FENCE, /* Asks only the targets with conditions, and the others keep their results. */
     SURVEY_PURGE,
     SURVEY_PURGE_DETACHED,
+    SURVEY_DISCARD, /* These two ask only the log of the selection. */
+    SURVEY_SEEK,
+};
+
+/* The messages that a discard or a seek removes from one log of a queue. */
+struct log_selection {
+    uint64_t log_id;
+    Flotilla__QueueScan scan; /* Its action is ignored. */
+    Flotilla__QueueSeek seek;
+
+    /* Results. */
+    Flotilla__QueueResult response; /* The last one. Its pointers are invalid. */
+    uint32_t leader_id;
+    unsigned requests_sent; /* Of a discard. */
 };
 
 /* A queue, or the topic. */
@@ -23,12 +37,13 @@ struct survey_target {
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
 
-/* A zeroed survey with the first two fields set is empty. The others are read-only. */
+/* A zeroed survey with the first three fields set is empty. The others are read-only. */
 struct survey {
     struct queue_router *router;
     /* Ends a round, never from inside a call to this module. After an error, `target` has caused it.
      * ERR_CONFLICT means that the list of targets is out of date. `text` is NULL for a failed condition. */
     void (*done)(struct survey *s, int status, const struct survey_target *target, const char *text);
+    struct log_selection *selection; /* May be NULL. */
 
     uint8_t topic_id[TOPIC_ID_SIZE];
     struct survey_target *targets;

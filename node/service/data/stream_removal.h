@@ -1,0 +1,22 @@
+/* The query that removes messages from a stream. Only removal_start (queues/removal.h) may send it. */
+#ifndef SERVICE_DATA_STREAM_REMOVAL_H
+#define SERVICE_DATA_STREAM_REMOVAL_H
+
+#include "node/service/data/partition_query.h"
+#include "node/service/queues/removal.h"
+
+struct stream_removal {
+    const struct session *session;
+    struct partition_query *query;
+    struct stream_request request; /* Its filters are needed only until it is sent. */
+
+    /* Results, which are valid during the callback. */
+    const struct topic_meta *topic; /* NULL unless the removal has taken effect, or may have. */
+    uint64_t messages;
+    enum count_precision precision;
+};
+
+/* `done` runs exactly once: later, or from inside partition_query_cancel with ERR_CANCELED. */
+void stream_removal_send(struct stream_removal *removal, void (*done)(void *data, int status), void *data);
+
+#endif
