@@ -150,12 +150,13 @@ static struct output *check(struct served_queue *q, const struct request *r, boo
     return waits && is_unsettled ? NULL : fence_check_queue(q, &r->from, &r->check, waits);
 }
 
-static void purge_detached_leases(struct served_queue *q)
+static void purge_leases(struct served_queue *q, bool takes_held)
 {
     const struct range *range;
     for (int64_t offset = 0; (range = range_set_from(&q->state->open, offset)) != NULL;) {
         offset = range->end;
-        if (range->state == MESSAGE_LEASED && range->holder.node_id == 0 && range->prepared_by == 0)
+        if (range->state == MESSAGE_LEASED && (range->holder.node_id == 0 || takes_held) &&
+            range->prepared_by == 0)
             totals_remove(q, range->first, range->end, QUEUE_RULE_PURGE);
         plan_checkpoint(&q->leader->plan);
     }
@@ -168,8 +169,10 @@ static struct output *purge(struct served_queue *q, const struct request *r)
         return NULL;
     const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE], before = *total;
     unsigned findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
-    if (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES))
-        purge_detached_leases(q);
+    const bool takes_held = env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_TAKES_HELD);
+    if (takes_held ||
+        (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES)))
+        purge_leases(q, takes_held);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.count = *total - before;

@@ -131,7 +131,8 @@ bool run_has_removals(const struct run_options *o)
         return false;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return is_between(o->sabotage, SABOTAGE_OUTAGE_IS_INACTIVITY, SABOTAGE_ABANDONED_REVIVES) ||
-               is_between(o->sabotage, SABOTAGE_REMOVAL_UNFENCED, SABOTAGE_REMOVAL_IGNORES_LEASES);
+               is_between(o->sabotage, SABOTAGE_REMOVAL_UNFENCED, SABOTAGE_REMOVAL_IGNORES_LEASES) ||
+               o->sabotage == SABOTAGE_PURGE_TAKES_HELD;
     return o->seed / 2 % 2 == 1;
 }
 

@@ -607,6 +607,19 @@ static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
     assert_logged("action=discard messages=unknown");
 }
 
+static void test_purge_keeps_the_messages_in_flight(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    fill(5);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    take_one();
+    queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
+    assert_int_equal(await_call(cluster, &deletion), 0);
+    assert_int_equal(req.count, 3);
+    assert_int_equal(visitor_describe(&f.at[0], f.queue_id).in_flight, 2);
+}
+
 static void test_deletion_ends_a_waiting_receive_of_the_api(void **state)
 {
     (void)state;
@@ -650,6 +663,7 @@ int main(void)
         TEST(test_policy_change_after_the_fence_saves_an_expiring_queue),
         TEST(test_discard_seek_and_trim_are_logged),
         TEST(test_stream_purge_and_abandoned_requests_are_logged),
+        TEST(test_purge_keeps_the_messages_in_flight),
         TEST(test_deletion_ends_a_waiting_receive_of_the_api),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
