@@ -94,7 +94,7 @@ static struct share_result result_of(const struct share_partition *p)
 {
     struct share_result result = {
         .id = p->id, .route = p->route, .status = p->status, .ack_status = p->ack_status};
-    if (p->reader != NULL && result.status == 0 && p->reader->status != ERR_UNKNOWN_QUEUE)
+    if (p->reader != NULL && result.status == 0)
         result.status = p->reader->status;
     if (p->reader != NULL && result.ack_status == 0)
         result.ack_status = p->reader->ack_status;
@@ -205,7 +205,7 @@ static void finish(struct share_call *call, size_t max_bytes)
 struct progress {
     size_t records, size_bytes;
     size_t pollable; /* The number of partitions. */
-    bool is_polling, is_acknowledging, has_last_attempt;
+    bool is_polling, is_acknowledging, has_last_attempt, has_deleted_queue;
 };
 
 static bool can_poll(const struct share_partition *p)
@@ -224,6 +224,7 @@ static struct progress progress_of(const struct share_session *s)
         sum.size_bytes += p->reader->size_bytes;
         sum.pollable += can_poll(p);
         sum.has_last_attempt |= p->reader->has_last_attempt;
+        sum.has_deleted_queue |= p->is_fetched && p->reader->status == ERR_UNKNOWN_QUEUE;
         sum.is_polling |= p->reader->is_polling && p->status == 0;
         sum.is_acknowledging |= p->reader->ack_status == ERR_OUTCOME_UNKNOWN;
     }
@@ -276,7 +277,8 @@ static void advance(struct share_call *call)
     struct progress done = progress_of(call->session);
     if (done.has_last_attempt && call->status == 0)
         limit_wait(call, last_attempt_delay_ms(call));
-    else if (done.records >= call->max_records || done.size_bytes >= call->min_bytes || call->status != 0)
+    else if (done.records >= call->max_records || done.size_bytes >= call->min_bytes || call->status != 0 ||
+             done.has_deleted_queue)
         limit_wait(call, 0);
     if (done.records > 0 && call->lease_ms > 0)
         limit_wait(call, min_size((uint64_t)call->lease_ms / LEASE_WAIT_DIVISOR, call->max_wait_ms));

@@ -68,6 +68,8 @@ bool share_session_update(struct share_session *s, const struct share_call *call
 static bool needs_reader(const struct share_partition *p, const struct share_call *call)
 {
     bool is_redirected = p->route.kind == ROUTE_REMOTE && call->is_fetch;
+    if (p->reader->status == ERR_UNKNOWN_QUEUE) /* Only a fetch can report the deletion. */
+        return p->is_fetched && !call->is_fetch;
     if (is_redirected || p->status == ERR_TOPIC_DENIED || p->reader->status != 0)
         return false;
     return p->is_fetched || share_reader_holds_records(p->reader);

@@ -132,6 +132,8 @@ int16_t share_partition_error(int status)
     switch (status) {
     case ERR_UNKNOWN_TOPIC:
         return KAFKA_ERR_UNKNOWN_TOPIC_ID;
+    case ERR_UNKNOWN_QUEUE:
+        return KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
     case ERR_LEADER_NOT_AVAILABLE:
     case ERR_SHUTTING_DOWN:
         return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;

@@ -654,15 +654,21 @@ static void test_response_with_a_last_attempt_has_no_other_record(void **state)
     }
 }
 
-static void test_deleted_queue_fails_acks_and_deleted_topic_fails_the_fetch(void **state)
+static void test_deleted_queue_or_topic_fails_acks_and_fetches(void **state)
 {
     (void)state;
     start("", 1);
     assert_string_equal(fetch(a, 1), "[0-0#1]");
+    send_fetch(b, 1, LONG_WAIT_MS);
+    run_ms(SETTLE_MS);
     assert_int_equal(client_run(&nodes.admin, NULL, "deleteQueue", "{'queue': 'g@t'}"), 0);
+    assert_string_equal(wait_fetch(b), "");
+    assert_int_equal(b->result.error_code, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     assert_int_equal(ack(a, 0, 0, "A"), KAFKA_ERR_INVALID_RECORD_STATE);
     visitor_declare(&admin, "g@t", "topic=t");
     publish(1);
+    assert_string_equal(fetch(a, 1), "");
+    assert_int_equal(a->result.error_code, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     assert_string_equal(fetch(a, 1), "[1-1#1]");
     send_fetch(a, 1, 2000);
     run_ms(SETTLE_MS);
@@ -695,7 +701,7 @@ int main(void)
         cmocka_unit_test_teardown(test_random_history_loses_and_repeats_nothing, tear_down),
         cmocka_unit_test_teardown(test_random_history_detects_confirmed_lost_lease, tear_down),
         cmocka_unit_test_teardown(test_response_with_a_last_attempt_has_no_other_record, tear_down),
-        cmocka_unit_test_teardown(test_deleted_queue_fails_acks_and_deleted_topic_fails_the_fetch, tear_down),
+        cmocka_unit_test_teardown(test_deleted_queue_or_topic_fails_acks_and_fetches, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
