@@ -83,6 +83,8 @@ struct output *fence_check_queue(struct served_queue *q, const struct recipient 
     set_fence(q->leader, q->id, q->state->fence, &q->fence_overdue_ns, check);
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof stats);
+    if (stats.moving == 0 && inactivity_awaits_moves(q)) /* The next one is still being read. */
+        o->stats->moving = 1;
     o->result.count = counted + uncounted;
     o->result.findings = find_uses(q);
     report_absence(q, o);
@@ -140,16 +142,26 @@ static bool announces_consumer(const Flotilla__QueueFrame *frame)
            (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && frame->describe->is_declaration);
 }
 
+static int admit_unfenced(struct served_queue *q, const Flotilla__QueueFrame *frame)
+{
+    if (!announces_consumer(frame))
+        return unused_admit_receive(q);
+    bool is_declaration = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
+    /* A declaration waits instead, because it would delete the queue after this error. */
+    if (!is_declaration && unused_admit_receive(q) == ERR_UNKNOWN_QUEUE)
+        return ERR_UNKNOWN_QUEUE;
+    return unused_admit_consumer(q, is_declaration) ? 0 : ERR_QUEUE_LOADING;
+}
+
 int fence_admit(struct served_queue *q, const Flotilla__QueueFrame *frame)
 {
     if (!is_use(frame))
         return 0;
     if (is_doomed(q))
         return ERR_UNKNOWN_QUEUE;
-    bool is_declaration = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
     /* A standby cannot lift a fence that it has restored, and deletes nothing. */
     if (q->state->fence.number == 0 || !q->leader->is_primary)
-        return !announces_consumer(frame) || unused_admit_consumer(q, is_declaration) ? 0 : ERR_QUEUE_LOADING;
+        return admit_unfenced(q, frame);
     inactivity_note_use(q); /* A client that waits for the fence is not inactive. */
     if (announces_consumer(frame))
         inactivity_note_absence(q);

@@ -243,9 +243,14 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     is_waiting |= run_step(q, records, timer_advance);
     is_waiting |= run_step(q, records, limits_count);
     q->is_dispatching = run_step(q, records, dispatch_messages);
-    is_waiting |= run_step(q, records, backlog_expire);
-    is_waiting |= run_step(q, records, limits_enforce);
-    q->has_moves = q->state->open.messages_in[MESSAGE_MOVING] > 0 || (q->has_moves && is_waiting);
+    if (!unused_is_awaited(q)) {
+        is_waiting |= run_step(q, records, backlog_expire);
+        is_waiting |= run_step(q, records, limits_enforce);
+    }
+    const bool had_moves = q->has_moves;
+    q->has_moves = q->state->open.messages_in[MESSAGE_MOVING] > 0 || (had_moves && is_waiting);
+    if (had_moves && !q->has_moves) /* A deletion that they have prevented can succeed now. */
+        q->unused.since_ns = q->unused.next_report_ns = 0;
     /* The cursors may have deferred records that are due already. */
     if (timer_has_work(q)) {
         leader_wake_in(q->leader, 0);

@@ -38,8 +38,7 @@ static bool is_sabotaged(const struct served_queue *q, enum sabotage sabotage)
     return env_sabotaged(q->leader->log->env, sabotage);
 }
 
-/* A moving message is owed to its target, and this log has the only copy. */
-static bool awaits_moves(const struct served_queue *q)
+bool inactivity_awaits_moves(const struct served_queue *q)
 {
     return q->has_moves || q->state->open.messages_in[MESSAGE_MOVING] > 0;
 }
@@ -122,7 +121,7 @@ void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id
 
 bool inactivity_is_vacant(const struct served_queue *q)
 {
-    return q->state->consumers.count == 0 && (q->state->flags & QUEUE_REDECLARED) == 0 && !awaits_moves(q);
+    return q->state->consumers.count == 0 && (q->state->flags & QUEUE_REDECLARED) == 0;
 }
 
 static bool is_abandoned(const struct served_queue *q)
@@ -189,12 +188,13 @@ static uint64_t expiry_ms(const struct served_queue *q)
 
 enum inactivity inactivity_of(const struct served_queue *q)
 {
-    if (!q->leader->is_active || awaits_moves(q))
+    if (!q->leader->is_active)
         return INACTIVITY_NONE;
     if (is_abandoned(q))
         return INACTIVITY_ABANDONED;
-    return is_expiring(q) && served_time(q).earliest_ms >= expiry_ms(q) ? INACTIVITY_EXPIRED
-                                                                        : INACTIVITY_NONE;
+    return is_expiring(q) && !inactivity_awaits_moves(q) && served_time(q).earliest_ms >= expiry_ms(q)
+               ? INACTIVITY_EXPIRED
+               : INACTIVITY_NONE;
 }
 
 void inactivity_start(struct served_queue *q)

@@ -13,14 +13,17 @@ enum inactivity {
     INACTIVITY_ABANDONED, /* `auto-delete`. It follows from replicated state, so it outlasts an election. */
     INACTIVITY_EXPIRED,   /* `expires`. */
 };
-/* Returns the rule by which this log would let the queue be deleted now. */
+/* Returns the rule by which this log would let the queue be deleted. An abandoned log may still have moves.
+ */
 enum inactivity inactivity_of(const struct served_queue *q);
 /* Returns true if a consumer is attached, or is absent and its node's process may still be running. */
 bool inactivity_has_consumers(const struct served_queue *q);
 /* Returns one such absent consumer, or NULL if there is none or another is attached. */
 const struct holder_id *inactivity_awaited_consumer(const struct served_queue *q);
-/* Returns true if no consumer is attached, absent, or expected after a declaration, and no move is left. */
+/* Returns true if no consumer is attached, absent, or expected after a declaration. */
 bool inactivity_is_vacant(const struct served_queue *q);
+/* Returns true if the log has the only copy of a message that it owes to another queue. */
+bool inactivity_awaits_moves(const struct served_queue *q);
 
 /* Call it when the leader begins to serve the queue. */
 void inactivity_start(struct served_queue *q);

@@ -71,6 +71,30 @@ bool unused_admit_consumer(struct served_queue *q, bool is_declaration)
     return false;
 }
 
+/* A receive cannot revive the queue, so any recent check that has found a consumer admits it. */
+int unused_admit_receive(struct served_queue *q)
+{
+    const struct queue_engine_host *host = q->leader->replica->host;
+    if (inactivity_of(q) != INACTIVITY_ABANDONED || is_unfenced(q))
+        return 0;
+    if (q->partitions <= 1)
+        return inactivity_awaits_moves(q) && is_unused(q) ? ERR_UNKNOWN_QUEUE : 0;
+    uint64_t found_ns = host->found_in_use_ns(host->data, q->id);
+    if (found_ns != 0 && now_ns(q) - found_ns <= RETRY_WAIT_MS * NS_PER_MS)
+        return 0;
+    q->unused.next_report_ns = 0;
+    return ERR_QUEUE_LOADING;
+}
+
+bool unused_is_awaited(struct served_queue *q)
+{
+    if (q->unused.asked_ns == 0 || now_ns(q) - q->unused.retried_ns >= RETRY_WAIT_MS * NS_PER_MS ||
+        inactivity_of(q) != INACTIVITY_ABANDONED)
+        return false;
+    leader_wake_in(q->leader, RETRY_WAIT_MS * NS_PER_MS);
+    return true;
+}
+
 /* The report of the last log to become unused succeeds, unless it meets a failure or an earlier attempt. */
 static void report(struct served_queue *q)
 {
@@ -102,7 +126,7 @@ void unused_check(struct served_queue *q)
             q->unused.asked_ns = 0;
     } else if (!decides_alone(q)) {
         report(q);
-    } else {
+    } else if (!inactivity_awaits_moves(q)) {
         served_queue_set_flag(q, QUEUE_DOOMED, true);
         q->unused.doomed_entry = plan_position(&q->leader->plan);
         q->leader->plan.is_urgent = true;

@@ -33,15 +33,21 @@ static void delete_ended(struct definition_op *op, const struct queue_meta *q)
 static void on_probed(struct inspect_req *req, int status)
 {
     struct definition_op *op = container_of(req, struct definition_op, probe.req);
+    const struct queue_meta *q = metadata_queue_by_id(op_metadata(op), op->probe.queue_id);
     op->probe.count++;
     if (status == 0 || op->session == NULL)
         op_evaluate_again(op);
+    else if (status == ERR_TIMED_OUT && q != NULL && q->settings.auto_delete)
+        op_finish(op, op_fail(op, status,
+                              "auto-delete queue '%s' in vhost '%s' has no leader, or has ended and is still "
+                              "moving dead letters; check the cluster's health and their target",
+                              op->name, op->vhost));
     else if (status != ERR_UNKNOWN_QUEUE)
         op_finish(op, op_fail(op, status, "queue '%s' in vhost '%s': %s", op->name, op->vhost, req->message));
-    else if (metadata_queue_by_id(op_metadata(op), op->probe.queue_id) == NULL)
+    else if (q == NULL)
         op_evaluate_again(op);
     else
-        delete_ended(op, metadata_queue_by_id(op_metadata(op), op->probe.queue_id));
+        delete_ended(op, q);
 }
 
 /* The owner of an exclusive queue is asked twice. After a stall, it may read the first request before the end

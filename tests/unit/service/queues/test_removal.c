@@ -242,9 +242,9 @@ static void test_auto_delete_waits_for_the_consumer_of_any_partition(void **stat
     assert_logged("queue=\"q\" messages=0 cause=auto-delete");
 }
 
-static void assert_deleted_after_moves(const char *settings)
+/* Returns the full queue for which all messages but one wait. */
+static uint64_t abandon_with_moves(const char *settings, unsigned count)
 {
-    const unsigned count = 5;
     uint64_t target = visitor_declare(&f.at[0], "full", "max-length=1 overflow=reject-publish");
     router_fixture_declare(&f, settings);
     for (unsigned i = 0; i < count; i++)
@@ -255,6 +255,13 @@ static void assert_deleted_after_moves(const char *settings)
     test_receiver_close(r);
     router_fixture_run(&f, 6000);
     assert_non_null(queue());
+    return target;
+}
+
+static void assert_deleted_after_moves(const char *settings)
+{
+    const unsigned count = 5;
+    uint64_t target = abandon_with_moves(settings, count);
     test_consume(r, &f.at[f.follower], target, 0);
     AWAIT(queue() == NULL);
     assert_int_equal(visitor_describe(&f.at[0], target).in_flight, count);
@@ -276,6 +283,54 @@ static void test_auto_delete_waits_for_the_moves_of_any_partition(void **state)
 {
     (void)state;
     assert_deleted_after_moves("ttl=100ms dead-letter-queue=full auto-delete=true partitions=3");
+}
+
+static void on_consumer_ended(void *outcome, int status, const char *message)
+{
+    (void)message;
+    on_done(outcome, status);
+}
+
+static void assert_no_revival_during_moves(const char *settings)
+{
+    const unsigned count = 5;
+    uint64_t target = abandon_with_moves(settings, count);
+    const struct session *session = &f.at[f.follower].session;
+    struct call_outcome taken = {0}, consumed = {0};
+    struct lease_receive take = {
+        f.queue_id, 1, 1024, .lease_ms = 1000, .data = &taken, .deliver = on_leased, .done = on_done};
+    local_nodes_stop_node(cluster, f.leader, false);
+    queue_redeclare(session, &req, f.queue_id, true, on_inspected);
+    router_fixture_run(&f, 4000);
+    assert_false(deletion.is_done);
+    struct receiver *consumer =
+        receiver_open(session, &(struct receiver_options){f.queue_id, .is_consumer = true, .data = &consumed,
+                                                          .ended = on_consumer_ended});
+    fill(1); /* It must neither be delivered, nor prolong the wait as another dead letter. */
+    assert_int_equal(lease_receive(session, &take), 0);
+    router_fixture_run(&f, 500);
+    struct queue_stats stats = visitor_describe(&f.at[f.follower], f.queue_id);
+    assert_int_equal(stats.consumers + stats.in_flight, 0);
+    test_consume(r, &f.at[f.follower], target, 0);
+    assert_int_equal(await_call(cluster, &deletion), ERR_UNKNOWN_QUEUE);
+    assert_int_equal(await_call(cluster, &consumed), ERR_UNKNOWN_QUEUE);
+    AWAIT(queue() == NULL && taken.is_done);
+    assert_int_equal(visitor_describe(&f.at[f.follower], target).in_flight, count);
+    struct receiver_req close = {.data = &consumed};
+    receiver_close(consumer, &close, on_receiver_done);
+    await_call(cluster, &consumed);
+}
+
+static void test_auto_delete_queue_does_not_revive_during_moves(void **state)
+{
+    (void)state;
+    assert_no_revival_during_moves("ttl=100ms dead-letter-queue=full auto-delete=true");
+}
+
+static void test_partitioned_queue_does_not_revive_during_moves(void **state)
+{
+    (void)state;
+    assert_no_revival_during_moves("ttl=100ms dead-letter-queue=full auto-delete=true partitions=3");
 }
 
 static bool is_done(void *outcome)
@@ -649,6 +704,8 @@ int main(void)
         TEST(test_expiry_waits_for_moves),
         TEST(test_auto_delete_waits_for_moves),
         TEST(test_auto_delete_waits_for_the_moves_of_any_partition),
+        TEST(test_auto_delete_queue_does_not_revive_during_moves),
+        TEST(test_partitioned_queue_does_not_revive_during_moves),
         TEST(test_either_the_message_or_the_deletion_succeeds),
         TEST(test_commit_that_waits_at_the_fence_fails),
         TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later),

@@ -130,21 +130,25 @@ static int judge_log(struct survey_target *t, const Flotilla__QueueResult *r)
 /* `auto-delete` needs a consumer that has left one log, and `expires` needs the timers of all. */
 static bool is_inactive(const struct survey_target *t)
 {
-    return is_doomed(t) || FOUND(t->found_in_all, EXPIRED) ||
+    return FOUND(t->found_in_all, EXPIRED) ||
            (FOUND(t->found_in_any, ABANDONED) && FOUND(t->found_in_all, VACANT));
 }
 
-/* Returns 0, or ERR_IN_USE if this is the last response of a queue that is still active. */
+/* Returns 0. The last response for IF_INACTIVE can also yield ERR_IN_USE, which admits new consumers, or
+ * ERR_QUEUE_NOT_EMPTY if only moves keep the queue. */
 static int add_response(const struct survey *s, struct survey_target *t, const Flotilla__QueueResult *r)
 {
     t->object.messages += r->count;
     t->ready += r->stats != NULL ? r->stats->ready : r->count;
+    t->moving += r->stats != NULL ? r->stats->moving : 0;
     t->found_in_any |= r->findings;
     t->found_in_all &= r->findings;
     if (++t->responses < logs_to_ask(s, t))
         return 0;
     t->object.precision = FOUND(t->found_in_any, ESTIMATE) ? COUNT_ESTIMATED : COUNT_EXACT;
-    return (t->conditions & IF_INACTIVE) && !is_inactive(t) ? ERR_IN_USE : 0;
+    if ((t->conditions & IF_INACTIVE) == 0 || is_doomed(t))
+        return 0;
+    return !is_inactive(t) ? ERR_IN_USE : t->moving > 0 ? ERR_QUEUE_NOT_EMPTY : 0;
 }
 
 /* ---- rounds ---- */

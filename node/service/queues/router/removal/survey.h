@@ -33,7 +33,7 @@ struct survey_target {
     unsigned conditions;
     uint32_t partitions, responses;
     uint32_t absent_node; /* Not 0 if IF_UNUSED has failed only for an unreachable consumer of that node. */
-    uint64_t ready;
+    uint64_t ready, moving;
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
 
