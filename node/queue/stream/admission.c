@@ -179,6 +179,18 @@ static int64_t doubled(int64_t limit)
     return limit > 0 && limit <= INT64_MAX / 2 ? 2 * limit : limit;
 }
 
+/* Admits one letter regardless of the limits, and the next one once a message has left. The stream does not
+ * grow by that, and each letter lets its source remove a message, and so admit a letter in turn. */
+static bool admit_in_exchange(struct stream_index *x)
+{
+    struct excess *last = &x->admission.excess;
+    const struct excess now = {x->term, x->end_offset, x->end_offset - (int64_t)x->catalog.messages};
+    if (now.term == last->term && now.end_offset > last->end_offset && now.removed == last->removed)
+        return false;
+    *last = now;
+    return true;
+}
+
 int stream_index_admit_move(struct stream_index *x, const struct slice *batch, bool breaks_cycle)
 {
     if (!x->is_open)
@@ -190,9 +202,12 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch, b
         return ERR_OVERLOADED;
     /* The excess needs a limit, because a record can outlast its move: another queue may need it. */
     struct topic_config config = *x->config;
-    if (breaks_cycle) {
+    bool may_exceed = breaks_cycle && config.retention_policy != TOPIC_RETAIN_LIMITS;
+    if (may_exceed) {
         config.retention_messages = doubled(config.retention_messages);
         config.retention_bytes = doubled(config.retention_bytes);
+        if (enforcement_spares_subjects(x))
+            config.retention_subject_messages = doubled(config.retention_subject_messages);
     }
     struct append_screen result = {0};
     struct screen *screen = screen_create(batch->data, batch->size, DECOMPRESSED_BYTES_MAX, &result);
@@ -206,8 +221,11 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch, b
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;
     int status = !result.is_done ? ERR_OVERLOADED : result.verdicts.size > 0 ? ERR_QUEUE_FULL : 0;
+    /* A source probes a full target with a single letter. */
+    if (status == ERR_QUEUE_FULL && may_exceed && result.verdicts.size == 1 && admit_in_exchange(x))
+        status = 0;
     /* The source holds back a letter that is too large, but the limit may have been lowered since. */
-    if (result.verdicts.size > 0 && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
+    if (status == ERR_QUEUE_FULL && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
                     "dead letters wait because the next one does not fit an empty stream",
                     "group=%s retention_bytes=%lld", x->log->name, (long long)x->config->retention_bytes);

@@ -312,7 +312,40 @@ static void test_cycle_of_full_stream_and_full_queue_drains(void **state)
     AWAIT(partition_high_watermark(leader()) == 2);
 }
 
-static void test_cycle_at_most_doubles_a_stream(void **state)
+/* Fills a stream whose dead letters return to it, lowers `limit` to 1, and rejects all messages twice. */
+static void assert_cycle_turns(const char *discard, const char *limit, unsigned messages)
+{
+    configure("retention.discard", discard);
+    configure("retention.policy", "workqueue");
+    test_consume(r, &f.at[0], visitor_declare(&f.at[0], "q", "topic=t dead-letter-queue=t"), 0);
+    for (unsigned i = 0; i < messages; i++) {
+        put("t", false);
+        test_publisher_confirm(p);
+    }
+    configure(limit, "1");
+    for (unsigned round = 1; round <= 2; round++) {
+        test_receiver_expect(r, round * messages);
+        test_settle(r, messages, OUTCOME_DEAD);
+    }
+    test_receiver_expect(r, 3 * messages);
+    router_fixture_run(&f, 3000);
+    assert_int_equal(index_of(leader())->catalog.messages, messages);
+    assert_int_equal(index_of(leader())->shared->displaced, 0);
+}
+
+static void test_cycle_at_a_limit_per_subject_makes_progress(void **state)
+{
+    (void)state;
+    assert_cycle_turns("new-per-subject", "retention.subject.messages", 1);
+}
+
+static void test_cycle_beyond_twice_the_limit_makes_progress(void **state)
+{
+    (void)state;
+    assert_cycle_turns("new", "retention.messages", 3);
+}
+
+static void test_cycle_that_frees_no_record_stops_growing(void **state)
 {
     (void)state;
     visitor_declare(&f.at[0], "idle", "topic=t");
@@ -320,8 +353,10 @@ static void test_cycle_at_most_doubles_a_stream(void **state)
     test_settle(r, 1, OUTCOME_DEAD);
     test_receiver_expect(r, 2);
     test_settle(r, 1, OUTCOME_DEAD);
+    test_receiver_expect(r, 3);
+    test_settle(r, 1, OUTCOME_DEAD);
     router_fixture_run(&f, 3000);
-    assert_int_equal(partition_high_watermark(leader()), 2);
+    assert_int_equal(partition_high_watermark(leader()), 3);
 }
 
 /* ---- an index that is behind ---- */
@@ -558,7 +593,9 @@ int main(void)
         TEST(test_only_committed_transactions_displace_messages),
         TEST(test_dead_letters_enter_as_far_as_they_fit),
         TEST(test_cycle_of_full_stream_and_full_queue_drains),
-        TEST(test_cycle_at_most_doubles_a_stream),
+        TEST(test_cycle_at_a_limit_per_subject_makes_progress),
+        TEST(test_cycle_beyond_twice_the_limit_makes_progress),
+        TEST(test_cycle_that_frees_no_record_stops_growing),
         TEST(test_stalled_index_confirms_nothing_beyond_a_limit),
         TEST(test_nothing_is_appended_during_a_rebuild),
         TEST(test_fetch_gets_no_expired_message_before_its_removal),
