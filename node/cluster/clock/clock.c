@@ -130,8 +130,11 @@ static void update(struct cluster *c)
     struct timekeeper *keeper = &c->clock->keeper;
     const struct clock_reading now = read_clocks_together(c->env);
     const struct clock_ballot ballot = ballot_of(c, now);
-    bool was_set = keeper->is_set;
+    bool was_set = keeper->is_set, had_doubt = keeper->doubt_until_ms != 0;
     int64_t step_ms = timekeeper_update(keeper, &ballot, now);
+    if (!had_doubt && keeper->doubt_until_ms != 0)
+        LOG(c->logger, LOG_WARN, "the clocks disagree on the length of the outage; start the other nodes",
+            "wait_ms=%d", CLOCK_DOUBT_MS);
     if (keeper->is_set != was_set)
         cluster_wake(c);
     if (!keeper->is_set || !is_first_core(c))

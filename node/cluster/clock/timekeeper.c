@@ -187,6 +187,18 @@ static bool is_precise(const struct clock_ballot *ballot)
     return true;
 }
 
+/* Returns true if a missing voter could show that the outage was longer than `wall_base_ms` implies. */
+static bool may_omit_outage(const struct timekeeper *k, const struct clock_ballot *ballot,
+                            int64_t wall_base_ms)
+{
+    const struct votes clocks = collect(ballot, CLOCKS, wall_base_ms);
+    int64_t latest_ms = possible(&clocks, ballot->voters).high_ms;
+    if (k->has_measured_outage)
+        latest_ms = min_i64(latest_ms, k->wall_base_ms);
+    return latest_ms > wall_base_ms + CLOCK_PRECISION_MS &&
+           !majority_confirms(ballot, CORRECTED_CLOCKS, wall_base_ms, CLOCK_PRECISION_MS);
+}
+
 static void try_to_set(struct timekeeper *k, const struct clock_ballot *ballot, struct clock_reading now)
 {
     const struct clock_sample *source = find_source(ballot);
@@ -194,6 +206,13 @@ static void try_to_set(struct timekeeper *k, const struct clock_ballot *ballot, 
     bool is_certain = ballot->count == ballot->voters ||
                       majority_confirms(ballot, CLOCKS, proposal.base_ms, CLOCK_PRECISION_MS);
     bool is_safe = source != NULL && (source->report.is_set || ballot->count >= majority_of(ballot->voters));
+    /* The time never steps, so deadlines would stay late long after that voter has arrived. */
+    if (!is_certain && is_safe && !source->report.is_set &&
+        may_omit_outage(k, ballot, proposal.wall_base_ms)) {
+        if (k->doubt_until_ms == 0)
+            k->doubt_until_ms = now.uptime_ms + CLOCK_DOUBT_MS;
+        is_safe = now.uptime_ms >= k->doubt_until_ms;
+    }
     if (!is_certain && !is_safe) {
         k->patient_until_ms = 0;
         return;
@@ -214,6 +233,7 @@ void timekeeper_init(struct timekeeper *k, struct saved_time saved, struct clock
                         is_close(now.clock_ms - saved.clock_ms, now.uptime_ms - saved.uptime_ms);
     int64_t since_ms = is_same_boot ? saved.uptime_ms : now.uptime_ms;
     *k = (struct timekeeper){.has_saved = saved.time_ms != 0,
+                             .has_measured_outage = saved.time_ms != 0 && is_same_boot,
                              .saved_error_ms = saved.clock_ms - saved.wall_ms,
                              .wall_base_ms = saved.wall_ms - since_ms,
                              .base_ms = saved.time_ms - since_ms,

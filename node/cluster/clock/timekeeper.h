@@ -18,8 +18,10 @@ enum {
     CLOCK_VOTERS_MAX = 9,
     CLOCK_PRECISION_MS = 250,  /* Times that are this close count as the same time. */
     CLOCK_TOLERANCE_MS = 5000, /* A larger difference is a fault, and not drift. */
-    /* A starting node waits this long for further voters, if the reports so far leave a doubt. */
+    /* A starting node waits this long for further voters and for precise samples. */
     CLOCK_PATIENCE_MS = 1500,
+    /* Before that, it waits this long for a voter that can decide the length of an outage of all nodes. */
+    CLOCK_DOUBT_MS = 30000,
     /* A node corrects its own drift by 1 ms in this many. That exceeds the 10 % by which uptimes may err. */
     CLOCK_NODE_SLEW = 8,
     /* The whole cluster approaches a distant wall time by 1 ms in this many. */
@@ -56,7 +58,9 @@ struct clock_ballot {
 struct timekeeper {
     bool is_set;    /* Read-only. The node has learned the cluster time, and never loses it again. */
     bool is_agreed; /* Read-only. A majority of the clocks is within the tolerance of the wall time. */
-    bool has_saved; /* The remaining fields are private. */
+    int64_t doubt_until_ms; /* Read-only. The uptime at which CLOCK_DOUBT_MS ends, or 0 before a doubt. */
+    bool has_saved;         /* The remaining fields are private. */
+    bool has_measured_outage;
     int64_t saved_error_ms;
     int64_t patient_until_ms; /* 0 while the reports do not suffice to set the time. */
     int64_t wall_base_ms;

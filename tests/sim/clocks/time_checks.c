@@ -26,7 +26,36 @@ static void add_drift(struct time_checks *c)
     c->checked_ns = now_ns;
 }
 
-/* A clock that is a little behind cannot be told from a shorter outage, unless a majority outvotes it. */
+static void note_doubt(struct time_checks *c, const struct sim_node *n)
+{
+    const struct cluster *cluster = n->node->cluster;
+    const struct node_set *voters = &cluster->tracking.voters;
+    unsigned right = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        const struct sim_node *v = cluster_node(c->cluster, voters->ids[i]);
+        right += v->clock_error_ms == 0 && cluster_node_is_up(v) && !v->frozen &&
+                 (v == n || rpc_peer_is_up(cluster->options.rpc, v->id));
+    }
+    if (2 * right > voters->count)
+        return;
+    struct time_doubt *d = &c->doubts[n->slot];
+    d->last_ms = sim_wall_ms(c->cluster->sim);
+    if (d->first_ms == 0 || d->incarnation != n->incarnation)
+        d->first_ms = d->last_ms;
+    d->incarnation = n->incarnation;
+}
+
+/* Any node counts, because the others take the time from the first one that sets it. */
+static bool has_waited_in_vain(const struct time_checks *c)
+{
+    for (const struct time_doubt *d = c->doubts; d < c->doubts + CLUSTER_MAX_NODES; d++)
+        if (d->last_ms - d->first_ms >= CLOCK_DOUBT_MS * (100 - PACE_PERCENT) / 100 &&
+            sim_wall_ms(c->cluster->sim) - d->last_ms <= CLOCK_PATIENCE_MS)
+            return true;
+    return false;
+}
+
+/* A clock that is behind cannot be told from a shorter outage, unless a majority outvotes it. */
 static void note_start(struct time_checks *c, const struct sim_node *n, int64_t error_ms)
 {
     int64_t run_ms = (int64_t)(c->checked_ns / NS_PER_MS), late_ms = 0;
@@ -38,8 +67,8 @@ static void note_start(struct time_checks *c, const struct sim_node *n, int64_t 
         right += voter->clock_error_ms == 0;
     }
     counters_add(c->cluster->counters, "starts_with_wrong_clock", right < voters->count);
-    bool is_in_doubt = !cluster_time_is_agreed(n->node->cluster) || late_ms <= CLOCK_TOLERANCE_MS;
-    if (is_in_doubt && late_ms > 0 && -error_ms <= min_i64(c->omitted_ms + late_ms, run_ms) + ERROR_MAX_MS)
+    if (has_waited_in_vain(c) && late_ms > 0 &&
+        -error_ms <= min_i64(c->omitted_ms + late_ms, run_ms) + ERROR_MAX_MS)
         c->omitted_ms = max_i64(c->omitted_ms, -error_ms);
 }
 
@@ -76,6 +105,8 @@ void time_checks_step(struct time_checks *c)
             continue;
         }
         c->last[n->slot].is_set = false;
+        if (cluster != NULL && n == n->first_core)
+            note_doubt(c, n);
         if (cluster != NULL && (cluster_metadata_loaded(cluster) || cluster->lease.until_ms != 0))
             history_fail(c->history, "node %u serves clients before it knows the time", n->id);
     }

@@ -2,7 +2,8 @@
  * (clocks/wrong_clocks.h), so:
  * - A node's time is the true time, but for the precision and the drift that was injected.
  * - It does not step.
- * - If the nodes return from an outage whose length is in doubt, it may omit that outage, but is never ahead.
+ * - It may omit a part of an outage only if a node has waited CLOCK_DOUBT_MS for a majority of right clocks,
+ *   and still reaches none.
  * - A node that does not know the time has no loaded metadata and no routing lease.
  *
  * The other checkers judge deadlines by the nodes' times, and rely on these limits. */
@@ -23,6 +24,11 @@ struct time_checks {
         unsigned incarnation;
         int64_t true_ms, error_ms;
     } last[CLUSTER_MAX_NODES];
+    /* The true times at which a starting node first and last reached no majority of right clocks. */
+    struct time_doubt {
+        unsigned incarnation;
+        int64_t first_ms, last_ms;
+    } doubts[CLUSTER_MAX_NODES];
 };
 
 void time_checks_init(struct time_checks *c, struct sim_cluster *cluster, struct history *history);

@@ -385,6 +385,21 @@ static void step_majority(int64_t step_ms)
         assert_in_range(cluster_time_lead_ms(cluster.nodes[i]->cluster) + error_ms + 1000, 0, 2000);
 }
 
+static void test_queues_keep_time_when_most_clocks_step(void **state)
+{
+    open_queues(state, 3);
+    for (int64_t ms = 2 * HOUR_MS; ms >= -2 * HOUR_MS; ms -= 4 * HOUR_MS) {
+        send_delayed_twice();
+        sim_host_step_wall_clock(cluster.hosts[1], ms - error_ms);
+        set_clock_error(ms);
+        assert_due_and_expired_on_time();
+        stop_all();
+        start_first(3);
+        send_delayed_twice();
+        assert_due_and_expired_on_time();
+    }
+}
+
 static void test_expiry_times_follow_the_majority_of_clocks(void **state)
 {
     open_queues(state, 3);
@@ -486,6 +501,7 @@ int main(void)
         cmocka_unit_test_teardown(test_queues_keep_time_when_all_restart_in_doubt, tear_down),
         cmocka_unit_test_teardown(test_new_cores_ignore_the_wrong_clock_of_their_host, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
+        cmocka_unit_test_teardown(test_queues_keep_time_when_most_clocks_step, tear_down),
         cmocka_unit_test_teardown(test_expiry_times_follow_the_majority_of_clocks, tear_down),
         cmocka_unit_test_teardown(test_append_times_age_by_the_cluster_time, tear_down),
         cmocka_unit_test_teardown(test_producers_times_age_by_the_earlier_time, tear_down),

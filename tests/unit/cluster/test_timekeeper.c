@@ -166,6 +166,25 @@ static void test_outage_is_measured_by_a_running_machine_or_a_known_error(void *
             stop_all(MINUTE_MS, reboots);
             hosts[0].error_ms = *e;
             start_first(2);
+            run(CLOCK_PATIENCE_MS); /* The host whose clock has stepped follows the other one. */
+            assert_true(times_are_off_by(0, 0));
+        }
+    }
+}
+
+static void test_outage_in_doubt_is_decided_by_a_voter_that_starts_later(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        for (unsigned size = 3; size <= HOSTS_MAX; size += 2) {
+            found(size);
+            stop_all(3 * HOUR_MS, true);
+            for (unsigned i = 0; i < size / 2; i++)
+                hosts[i].error_ms = *e;
+            start_first(size - 1);
+            run(CLOCK_DOUBT_MS - 2 * CLOCK_PATIENCE_MS);
+            start(&hosts[size - 1]);
+            run(TICK_MS);
             assert_true(times_are_off_by(0, 0));
         }
     }
@@ -180,6 +199,7 @@ static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void 
         stop_all(MINUTE_MS, true);
         hosts[0].error_ms = *e;
         start_first(2);
+        run(CLOCK_DOUBT_MS);
         assert_true(times_are_off_by(-lag_ms, 0));
         start(&hosts[2]);
         run(10000);
@@ -265,6 +285,7 @@ int main(void)
         cmocka_unit_test(test_new_cluster_waits_for_a_majority_that_agrees),
         cmocka_unit_test(test_wiped_host_takes_the_time_of_a_single_peer),
         cmocka_unit_test(test_outage_is_measured_by_a_running_machine_or_a_known_error),
+        cmocka_unit_test(test_outage_in_doubt_is_decided_by_a_voter_that_starts_later),
         cmocka_unit_test(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step),
         cmocka_unit_test(test_clock_before_the_saved_time_does_not_shorten_a_long_outage),
         cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
