@@ -159,6 +159,22 @@ static void report_error(api_done_cb done, void *data, int error, const char *de
     json_decref(problem);
 }
 
+/* An operation that runs without a majority reports only a symptom, such as a missing coordinator. Returns
+ * the problem with the cause and the next step added, or else `body`. The call owns a new problem. */
+static json_t *explain_outage(struct api_call *call, unsigned status, json_t *body)
+{
+    if ((status != 503 && status != 504) || call->is_relayed ||
+        call->names_status != ERR_LEADER_NOT_AVAILABLE || names_are_current(call->service))
+        return body;
+    const char *detail = json_string_value(json_object_get(body, "detail"));
+    const char *cause = names_error_text(call->names_status);
+    if (detail == NULL || strstr(detail, cause) != NULL)
+        return body;
+    json_t *problem = api_keep(call, json_copy(body));
+    json_object_set_new(problem, "detail", json_pack("s++", detail, "; ", cause));
+    return problem;
+}
+
 /* Implements api_done_cb for the call in `data`. */
 static void end(void *data, unsigned status, json_t *body)
 {
@@ -168,7 +184,7 @@ static void end(void *data, unsigned status, json_t *body)
     else if (call->operation->messages != NULL && !call->is_relayed && status < 400)
         api_decode_messages(call, body, complete);
     else
-        complete(call, status, body);
+        complete(call, status, explain_outage(call, status, body));
 }
 
 void api_respond(struct api_call *call, json_t *result)

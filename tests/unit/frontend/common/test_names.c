@@ -285,6 +285,45 @@ static void test_read_without_a_majority_fails_within_its_timeout(void **state)
     assert_int_equal(of_unknown, 503);
 }
 
+static void report_no_leader(struct api_call *call)
+{
+    api_fail(call, ERR_LEADER_NOT_AVAILABLE, NULL);
+}
+
+static void count_causes(void *count, unsigned status, json_t *body)
+{
+    const char *at = json_string_value(json_object_get(body, "detail"));
+    assert_int_equal(status, 503);
+    for (; (at = strstr(at, "check that a majority")) != NULL; at++)
+        ++*(unsigned *)count;
+}
+
+static void assert_causes(const struct api_operation *o, unsigned expected)
+{
+    struct session session;
+    unsigned count = 0;
+    session_init_internal(&session, &cluster->nodes[0]->service);
+    if (api_call_start(o, &session, json_pack("{ss}", "group", "g"), 1, count_causes, &count) != NULL)
+        run_loop_for(cluster->env, 400);
+    if (count != expected)
+        fail_msg("%s names the missing majority %u times", o->id, count);
+}
+
+static void test_each_operation_without_a_majority_names_the_cause_once(void **state)
+{
+    (void)state;
+    (void)find_leader(&native, "__consumer_offsets", 0, 0);
+    lose_majority();
+    run_loop_for(cluster->env, 6000);
+    assert_causes(operation_by_id("listGroups"), 1);
+    assert_causes(operation_by_id("getGroup"), 1);
+    for (size_t i = 0; operation_at(i, NULL) != NULL; i++) {
+        struct api_operation o = *operation_at(i, NULL);
+        o.run = report_no_leader;
+        assert_causes(&o, o.gate != API_GATE_NONE);
+    }
+}
+
 static void test_partition_with_its_own_majority_pauses_once(void **state)
 {
     (void)state;
@@ -349,6 +388,7 @@ int main(void)
         TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
         TEST(test_each_operation_without_a_majority_obeys_its_gate),
         TEST(test_read_without_a_majority_fails_within_its_timeout),
+        TEST(test_each_operation_without_a_majority_names_the_cause_once),
         TEST(test_partition_with_its_own_majority_pauses_once),
         TEST(test_native_client_whose_ping_waits_gets_keepalives),
         TEST(test_repeated_creation_of_a_topic_waits_like_the_first),
