@@ -168,6 +168,8 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
 {
     const struct queue_state *s = q->state;
     const struct message_count backlog = totals_backlog(q, q->settings.counts_backlog);
+    /* The count skips holes, and their messages enter the totals only when the cursor passes them. */
+    const bool omits_compacted = q->settings.counts_backlog && totals_is_behind_compaction(q);
     const uint64_t *removed = &s->totals[TOTAL_REMOVED];
     uint64_t delayed_backlog = count_delayed(q, backlog.messages);
     int64_t since_ms = oldest_since_ms(q);
@@ -184,7 +186,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
         .published = queue_state_arrivals(s) + backlog.messages,
-        .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0,
+        .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0 || omits_compacted,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
         .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],

@@ -182,6 +182,25 @@ static void test_compaction_counts_neither_earlier_holes_nor_settled_messages(vo
     rig_stop(r);
 }
 
+static void test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estimate(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;hold=false;count-backlog=true");
+    rig_publish(r, 5, MESSAGE(0));
+    rig_run(r, 5);
+    assert_exact(r, 5, QUEUE_RULE_COMPACTION, 0);
+    rig_compact(r, 2);
+    rig_compact(r, 3);
+    rig_elect(r, 1);
+    rig_run(r, 5000);
+    assert_int_equal(rig_describe(r)->ready, 3);
+    assert_true(rig_describe(r)->published == 5 || rig_describe(r)->has_estimated_totals);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0-1 4");
+    assert_exact(r, 5, QUEUE_RULE_COMPACTION, 2);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -192,6 +211,7 @@ int main(void)
         cmocka_unit_test(test_seek_back_counts_only_the_settled_messages_again),
         cmocka_unit_test(test_retention_does_not_count_a_message_that_was_settled_out_of_order),
         cmocka_unit_test(test_compaction_counts_neither_earlier_holes_nor_settled_messages),
+        cmocka_unit_test(test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estimate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
