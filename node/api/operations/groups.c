@@ -4,6 +4,7 @@
 #include "node/api/values.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/reset.h"
+#include "node/service/monitor/consumer_lag.h"
 #include "node/service/share/share_offsets.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
@@ -180,6 +181,7 @@ static const struct field progress_fields[] = {
     OFFSET_ROW_FIELDS,
     STRING("member", OPTIONAL, "The id of the member that owns the partition."),
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
+    INTEGER("initial_offset", OPTIONAL, "Before the first commit: where the owner began to read, if known."),
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
     STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
     INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
@@ -330,6 +332,18 @@ static void add_share_lag(void *data, const uint8_t *topic_id, const struct shar
                               json_pack("{sO sI}", "row", row, "lag", (json_int_t)offset->lag));
 }
 
+static void add_initial_offsets(const struct service *s, const char *group, json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        if (row_integer(row, "committed_offset") >= 0)
+            continue;
+        int64_t offset = consumer_lag_initial_offset(s, group, row_topic(row), row_partition(row));
+        if (offset >= 0)
+            row_set_integer(row, "initial_offset", offset);
+    }
+}
+
 static void respond_with_lag(struct api_call *call, json_t *rows)
 {
     const struct describing *d = call->state;
@@ -369,6 +383,7 @@ static void on_described(struct group_req *base, int status)
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
     group_each_offset(&d->req, add_offset, &c);
+    add_initial_offsets(call->service, base->group, c.rows);
     d->share_lags = c.share_lags = api_keep(call, json_array());
     if (d->req.positions != NULL)
         share_offsets_each_lag(&d->req, add_share_lag, &c);

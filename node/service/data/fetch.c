@@ -1,5 +1,6 @@
 /* Starts, delays and completes a fetch. fetch_pass.c reads the records. */
 #include "node/service/data/fetch_op.h"
+#include "node/service/monitor/fetch_origins.h"
 #include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -305,6 +306,8 @@ void service_fetch(const struct session *session, struct fetch_call *call,
         f->items[i].fetch = f;
         f->items[i].access.operation = ACL_READ;
         f->items[i].partition = &call->partitions[i];
+        if (call->is_kafka_client)
+            fetch_origins_note_fetch(session, &call->partitions[i].id, call->partitions[i].offset);
     }
     f->expired = call->max_wait_ms == 0;
     f->outwaits_bucket = call->limits == &fetch_no_limits;

@@ -8,15 +8,16 @@
 #include "node/service/partition_call.h"
 
 /* Defines the lag for the operations, the metrics, the alerts and the history. A group has a lag in each
- * partition in which it has a committed offset or an owner. `start` and `end` are the log start offset and the
- * high watermark of the partition's leader. A group without an offset (-1), or whose next records were
- * deleted, reads from `start`. Returns the number of unread offsets, or -1 if `end` is unknown (negative). */
+ * partition in which it has a committed offset or an owner. `start` and `end` are the log start offset and
+ * the high watermark of the partition's leader. Before the first commit, consumer_lag_initial_offset takes
+ * the place of `committed`. A group with neither (-1), or whose next records were deleted, reads from
+ * `start`. Returns the number of unread offsets, or -1 if `end` is unknown (negative). */
 int64_t lag_offsets(int64_t committed, int64_t start, int64_t end);
 
 struct lag_call {
     /* Set by the caller. */
     struct partition_call partition;
-    int64_t committed_offset; /* -1 if the group has none. */
+    int64_t committed_offset; /* As for lag_offsets. */
     bool may_read;            /* False if `lag_ms` is not worth reading a batch. */
 
     /* Results. */

@@ -4,6 +4,8 @@
 #include "node/service/metadata_view.h"
 #include "node/service/share/share_queues.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
+#include <stdlib.h>
 #include <string.h>
 
 static bool spend(size_t *budget, size_t cost)
@@ -48,47 +50,87 @@ bool group_read_assignment(const struct service *s, const char *protocol_type,
     return r.is_complete;
 }
 
-static bool add_classic_owned(const struct service *s, const struct group_summary *group, size_t *budget,
-                              struct partition_set *owned)
+/* Continues an FNV-1a hash with a text and its terminator. */
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+    do
+        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3);
+    while (*text++ != '\0');
+    return hash;
+}
+
+uint64_t group_client_key(const char *host, const char *client_id)
+{
+    return hash_text(hash_text(UINT64_C(0xcbf29ce484222325), host + (host[0] == '/')), client_id) | 1;
+}
+
+static struct position_owner owner_of(const char *host, const char *client_id, const char *member_id)
+{
+    uint64_t client = group_client_key(host, client_id);
+    return (struct position_owner){client, hash_text(client, member_id)};
+}
+
+/* `assigned` may be unsorted. */
+typedef void (*owner_cb)(void *data, struct position_owner owner, const struct partition_set *assigned);
+
+static bool each_classic_owner(const struct service *s, const struct group_summary *group, size_t *budget,
+                               owner_cb each, void *data)
 {
     struct classic_coordinator *coordinator = coordinator_classic(coordinator_of(group->replica));
     struct classic_view view = {0};
     bool is_complete = classic_get_view(classic_coordinator_groups(coordinator), group->name, &view);
-    for (size_t i = 0; is_complete && i < view.member_count; i++)
-        is_complete = group_read_assignment(s, view.protocol_type, view.members[i].assignment, budget, owned);
+    for (size_t i = 0; is_complete && i < view.member_count; i++) {
+        const struct classic_view_member *m = &view.members[i];
+        struct partition_set assigned = {0};
+        is_complete = group_read_assignment(s, view.protocol_type, m->assignment, budget, &assigned);
+        each(data, owner_of(m->client_host, m->client_id, m->member_id), &assigned);
+        partition_set_close(&assigned);
+    }
     classic_view_close(&view);
     return is_complete;
 }
 
-static bool add_native_owned(const struct group_summary *group, size_t *budget, struct partition_set *owned)
+static bool each_native_owner(const struct group_summary *group, size_t *budget, owner_cb each, void *data)
 {
     struct group_info info;
     (void)coordinator_find_group(coordinator_of(group->replica), group->name, &info);
     for (const struct consumer_member *m = info.group->members; m != NULL; m = m->hh.next) {
-        const struct partition_set *assigned = &m->share.assigned;
-        if (!spend(budget, assigned->count))
+        struct position_owner owner = {0};
+        if (!spend(budget, m->share.assigned.count))
             return false;
-        for (size_t i = 0; i < assigned->count; i++)
-            partition_set_append(owned, assigned->items[i].topic_id, assigned->items[i].partition);
+        if (m->value != NULL)
+            owner = owner_of(m->value->host, m->value->client_id, m->id);
+        each(data, owner, &m->share.assigned);
     }
     return true;
+}
+
+static bool each_owner(const struct service *s, const struct group_summary *group, size_t *budget,
+                       owner_cb each, void *data)
+{
+    switch (group->kind) {
+    case GROUP_KIND_NATIVE:
+        return each_native_owner(group, budget, each, data);
+    case GROUP_KIND_CLASSIC:
+        return each_classic_owner(s, group, budget, each, data);
+    case GROUP_KIND_OFFSETS_ONLY:
+    case GROUP_KIND_SHARE:
+        break;
+    }
+    return true;
+}
+
+static void add_owned(void *owned, struct position_owner owner, const struct partition_set *assigned)
+{
+    (void)owner;
+    for (size_t i = 0; i < assigned->count; i++)
+        partition_set_append(owned, assigned->items[i].topic_id, assigned->items[i].partition);
 }
 
 bool group_find_owned(const struct service *s, const struct group_summary *group, size_t *budget,
                       struct partition_set *owned)
 {
-    bool is_complete = true;
-    switch (group->kind) {
-    case GROUP_KIND_NATIVE:
-        is_complete = add_native_owned(group, budget, owned);
-        break;
-    case GROUP_KIND_CLASSIC:
-        is_complete = add_classic_owned(s, group, budget, owned);
-        break;
-    case GROUP_KIND_OFFSETS_ONLY:
-    case GROUP_KIND_SHARE:
-        break;
-    }
+    bool is_complete = each_owner(s, group, budget, add_owned, owned);
     partition_set_sort(owned);
     return is_complete;
 }
@@ -104,11 +146,11 @@ struct position_walk {
 };
 
 static void visit_partition(const struct position_walk *w, const uint8_t *topic_id, uint32_t partition,
-                            int64_t committed)
+                            int64_t committed, struct position_owner owner)
 {
     const struct topic_meta *topic = metadata_topic_by_id(view_metadata(w->service), topic_id);
     if (topic != NULL && partition < topic->partition_count)
-        w->each(w->data, &(struct group_position){topic, partition, .committed = committed});
+        w->each(w->data, &(struct group_position){topic, partition, .committed = committed, .owner = owner});
 }
 
 static void visit_offset(void *data, const struct offset_commit *commit)
@@ -116,22 +158,41 @@ static void visit_offset(void *data, const struct offset_commit *commit)
     struct position_walk *w = data;
     w->is_complete &= spend(w->budget, 1);
     if (w->is_complete && commit->offset >= 0)
-        visit_partition(w, commit->topic_id, commit->partition, commit->offset);
+        visit_partition(w, commit->topic_id, commit->partition, commit->offset, (struct position_owner){0});
+}
+
+struct owner_walk {
+    const struct position_walk *positions;
+    const struct group_summary *group;
+    struct partition_set owned;
+    bool *is_visited; /* For each item of `owned`. A classic leader can assign a partition twice. */
+};
+
+static void visit_uncommitted(void *data, struct position_owner owner, const struct partition_set *assigned)
+{
+    struct owner_walk *o = data;
+    for (size_t i = 0; i < assigned->count; i++) {
+        const struct topic_partition *p = partition_set_find(&o->owned, &assigned->items[i]);
+        struct offset_commit commit;
+        if (p == NULL || o->is_visited[p - o->owned.items])
+            continue;
+        o->is_visited[p - o->owned.items] = true;
+        if (!offsets_find(o->group->replica, o->group->name, p->topic_id, p->partition, &commit) ||
+            commit.offset < 0)
+            visit_partition(o->positions, p->topic_id, p->partition, -1, owner);
+    }
 }
 
 static void visit_offsets_and_owners(struct position_walk *w, const struct group_summary *group)
 {
-    struct partition_set owned = {0};
+    struct owner_walk o = {.positions = w, .group = group};
     (void)offsets_each(group->replica, group->name, NULL, visit_offset, w);
-    w->is_complete &= group_find_owned(w->service, group, w->budget, &owned);
-    for (size_t i = 0; i < owned.count; i++) {
-        const struct topic_partition *p = &owned.items[i];
-        struct offset_commit commit;
-        if (!offsets_find(group->replica, group->name, p->topic_id, p->partition, &commit) ||
-            commit.offset < 0)
-            visit_partition(w, p->topic_id, p->partition, -1);
-    }
-    partition_set_close(&owned);
+    size_t budget = *w->budget; /* Both passes cover the same partitions. */
+    w->is_complete &= group_find_owned(w->service, group, w->budget, &o.owned);
+    o.is_visited = memory_zalloc((o.owned.count + 1) * sizeof(*o.is_visited));
+    (void)each_owner(w->service, group, &budget, visit_uncommitted, &o);
+    free(o.is_visited);
+    partition_set_close(&o.owned);
 }
 
 static void visit_queue(void *data, const struct queue_meta *q)

@@ -10,11 +10,20 @@
 
 #include "node/service/groups/inspect.h"
 
+/* Returns a nonzero hash, which is equal on all nodes, of all that links a Kafka fetch to a member. */
+uint64_t group_client_key(const char *host, const char *client_id);
+
+struct position_owner {
+    uint64_t client; /* See group_client_key. */
+    uint64_t member; /* A hash of the member's id. */
+};
+
 struct group_position {
     const struct topic_meta *topic;
     uint32_t partition;
-    int64_t committed; /* -1 if the group has no offset in the partition. */
-    uint64_t queue_id; /* The queue that holds the progress of a share group; otherwise 0. */
+    int64_t committed;           /* -1 if the group has no offset in the partition. */
+    uint64_t queue_id;           /* The queue that holds the progress of a share group; otherwise 0. */
+    struct position_owner owner; /* Zero if the position has an offset or a queue. */
 };
 
 /* Visits each existing partition in which the group has an offset, an owner or a queue, exactly once. Checks

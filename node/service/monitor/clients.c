@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
+#include "node/service/monitor/fetch_origins.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/schema/client_monitor.pb-c.h"
@@ -29,6 +30,7 @@ void clients_add(struct client_entry *entry)
 void clients_remove(struct client_entry *entry)
 {
     list_remove(&entry->node);
+    fetch_origins_remove(entry->session);
 }
 
 void clients_close(struct service *s, uint64_t session_id, const char *reason)

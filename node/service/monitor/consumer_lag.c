@@ -3,14 +3,17 @@
 #include "node/coordinator/coordinator.h"
 #include "node/partition/removal/removal.h"
 #include "node/queue/host_figures.h"
+#include "node/rpc/rpc.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/lag.h"
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
+#include "node/service/monitor/fetch_origins.h"
 #include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <math.h>
@@ -20,7 +23,7 @@
 
 enum {
     QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
-    REQUEST_BYTES_MAX = 16 + 20 * CONSUMER_LAG_SERIES_MAX, /* Two varints per series, plus overhead. */
+    REQUEST_BYTES_MAX = 16 + 30 * CONSUMER_LAG_SERIES_MAX, /* Three varints per series, plus overhead. */
     GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* Groups with longer names are omitted. */
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
@@ -28,14 +31,16 @@ enum {
 struct range_key {
     uint64_t raft_group_id;
     uint64_t queue_id; /* As in struct group_position. */
+    uint64_t client;   /* As in struct position_owner. */
 };
 
 /* The range of a partition for which a series exists. */
 struct lag_watermark {
     struct range_key key;
-    int64_t start, end;  /* See measure_range. `end` is -1 if they are unknown. */
-    uint32_t source;     /* The partition's live leader, or 0. */
-    uint64_t generation; /* Last refresh that needed this watermark. */
+    int64_t start, end;         /* See measure_range. `end` is -1 if they are unknown. */
+    struct fetch_origin origin; /* That of the client, on the leader. */
+    uint32_t source;            /* The partition's live leader, or 0. */
+    uint64_t generation;        /* Last refresh that needed this watermark. */
     UT_hash_handle hh;
 };
 
@@ -43,6 +48,8 @@ struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
     int64_t committed;           /* As in struct group_position. */
+    uint64_t member;             /* As in struct position_owner. */
+    struct fetch_origin origin;  /* That of this member, over all earlier refreshes. */
     bool is_partial;             /* True if the group has further positions that are omitted. */
     struct lag_series *previous; /* Links the series of a group during its visit. */
     char *group;
@@ -96,11 +103,12 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
 {
     const struct service *s = lag->service;
     const struct partition_meta *partition = &position->topic->partitions[position->partition];
-    const struct range_key key = {partition->raft_group_id, position->queue_id};
+    const struct range_key key = {partition->raft_group_id, position->queue_id, position->owner.client};
     struct lag_watermark *w = find_watermark(lag, key);
     if (w == NULL) {
         w = memory_zalloc(sizeof(*w));
         w->key = key;
+        w->origin = FETCH_ORIGIN_NONE;
         w->end = -1;
         HASH_ADD(hh, lag->watermarks, key, sizeof(key), w);
     }
@@ -109,6 +117,8 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
     w->generation = lag->generation;
     w->source = view_live_leader(s, partition);
     bool is_remote = w->source != 0 && w->source != cluster_self(s->cluster);
+    if (!is_remote)
+        w->origin = fetch_origins_find(lag->origins, key.client, key.raft_group_id);
     if (!is_remote && !measure_range(s, key, &w->start, &w->end))
         w->end = -1;
     return w;
@@ -146,13 +156,16 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     if (m == NULL)
         return;
     size_t count = m->n_group_ids;
-    bool is_valid = m->n_queue_ids == count && m->n_high_watermarks == count && m->n_start_offsets == count;
+    bool is_valid = m->n_queue_ids == count && m->n_high_watermarks == count && m->n_start_offsets == count &&
+                    m->n_clients == count && m->n_origins == count && m->n_are_initial == count;
     for (size_t i = 0; is_valid && i < count; i++) {
-        struct lag_watermark *w = find_watermark(lag, (struct range_key){m->group_ids[i], m->queue_ids[i]});
+        struct lag_watermark *w =
+            find_watermark(lag, (struct range_key){m->group_ids[i], m->queue_ids[i], m->clients[i]});
         if (w == NULL || w->source != node_id)
             continue;
         w->start = m->start_offsets[i];
         w->end = m->high_watermarks[i];
+        w->origin = (struct fetch_origin){m->origins[i], m->are_initial[i] != 0};
     }
     flotilla__watermarks_response__free_unpacked(m, NULL);
 }
@@ -165,11 +178,13 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
         return;
     m.group_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.group_ids));
     m.queue_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.queue_ids));
+    m.clients = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.clients));
     for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next) {
         if (w->source != node_id)
             continue;
         m.group_ids[m.n_group_ids++] = w->key.raft_group_id;
         m.queue_ids[m.n_queue_ids++] = w->key.queue_id;
+        m.clients[m.n_clients++] = w->key.client;
     }
     if (m.n_group_ids > 0) {
         struct lag_query *q = memory_alloc(sizeof(*q));
@@ -184,6 +199,7 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
     }
     free(m.group_ids);
     free(m.queue_ids);
+    free(m.clients);
 }
 
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
@@ -200,10 +216,13 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     }
     response.group_ids = m->group_ids; /* The request's arrays are filtered in place. */
     response.queue_ids = m->queue_ids;
+    response.clients = m->clients;
+    response.origins = memory_alloc((m->n_group_ids + 1) * sizeof(*response.origins));
+    response.are_initial = memory_alloc((m->n_group_ids + 1) * sizeof(*response.are_initial));
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     response.start_offsets = memory_alloc((m->n_group_ids + 1) * sizeof(*response.start_offsets));
-    for (size_t i = 0; i < m->n_group_ids && i < m->n_queue_ids; i++) {
-        const struct range_key key = {m->group_ids[i], m->queue_ids[i]};
+    for (size_t i = 0; i < m->n_group_ids && i < m->n_queue_ids && i < m->n_clients; i++) {
+        const struct range_key key = {m->group_ids[i], m->queue_ids[i], m->clients[i]};
         int64_t start, end;
         if (!measure_range(lag->service, key, &start, &end))
             continue;
@@ -211,18 +230,47 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         response.queue_ids[response.n_queue_ids++] = key.queue_id;
         response.high_watermarks[response.n_high_watermarks++] = end;
         response.start_offsets[response.n_start_offsets++] = start;
+        struct fetch_origin origin = fetch_origins_find(lag->origins, key.client, key.raft_group_id);
+        response.clients[response.n_clients++] = key.client;
+        response.origins[response.n_origins++] = origin.offset;
+        response.are_initial[response.n_are_initial++] = origin.is_initial;
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
     free(response.start_offsets);
+    free(response.origins);
+    free(response.are_initial);
     flotilla__watermarks_request__free_unpacked(m, NULL);
 }
 
 /* ---- series ---- */
 
+/* Combines the leader's report with the earlier ones, so that the origin outlasts elections and reconnects.
+ */
+static struct fetch_origin origin_of(const struct lag_series *series)
+{
+    const struct fetch_origin *reported = &series->watermark->origin;
+    return (struct fetch_origin){min_i64(series->origin.offset, reported->offset),
+                                 series->origin.is_initial || reported->is_initial};
+}
+
+static int64_t initial_offset_of(const struct lag_series *series)
+{
+    struct fetch_origin origin = origin_of(series);
+    return origin.is_initial ? origin.offset : -1;
+}
+
+static size_t format_labels(char labels[LABELS_SIZE], const char *encoded_group, const char *topic,
+                            uint32_t partition)
+{
+    return (size_t)snprintf(labels, LABELS_SIZE, "group=\"%s\",topic=\"%s\",partition=\"%" PRIu32 "\"",
+                            encoded_group, topic, partition);
+}
+
 static int64_t lag_of(const struct lag_series *series)
 {
-    return lag_offsets(series->committed, series->watermark->start, series->watermark->end);
+    int64_t next = series->committed >= 0 ? series->committed : initial_offset_of(series);
+    return lag_offsets(next, series->watermark->start, series->watermark->end);
 }
 
 static double read_lag(void *series)
@@ -255,9 +303,7 @@ static void visit_position(void *data, const struct group_position *position)
         return;
     }
     char labels[LABELS_SIZE];
-    size_t length =
-        (size_t)snprintf(labels, sizeof(labels), "group=\"%s\",topic=\"%s\",partition=\"%" PRIu32 "\"",
-                         walk->group, position->topic->name, position->partition);
+    size_t length = format_labels(labels, walk->group, position->topic->name, position->partition);
     struct lag_series *series;
     HASH_FIND(hh, lag->series, labels, length, series);
     if (series != NULL && series->generation == lag->generation)
@@ -273,7 +319,11 @@ static void visit_position(void *data, const struct group_position *position)
                           "partition has no leader.",
                           labels, read_lag, series);
     }
-    series->watermark = need_watermark(lag, position);
+    const struct lag_watermark *watermark = need_watermark(lag, position);
+    bool has_same_owner = series->watermark == watermark && series->member == position->owner.member;
+    series->watermark = watermark;
+    series->origin = has_same_owner ? origin_of(series) : FETCH_ORIGIN_NONE;
+    series->member = position->owner.member;
     series->committed = position->committed;
     memcpy(series->topic_id, position->topic->id, TOPIC_ID_SIZE);
     series->generation = lag->generation;
@@ -349,6 +399,7 @@ void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc 
 {
     lag->service = s;
     lag->rpc = rpc;
+    lag->origins = fetch_origins_create();
     rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
                       "Consumer groups whose lag is not fully exported because this node has 10,000 series.",
@@ -365,6 +416,8 @@ void consumer_lag_stop(struct consumer_lag *lag)
     metrics_remove(&lag->omitted_metric);
     lag->generation++;
     sweep(lag);
+    fetch_origins_destroy(lag->origins);
+    lag->origins = NULL;
     lag->service = NULL;
 }
 
@@ -379,6 +432,19 @@ uint32_t consumer_lag_each(const struct consumer_lag *lag,
             each(data, series->group, records);
     }
     return is_complete ? lag->coordinators : 0;
+}
+
+int64_t consumer_lag_initial_offset(const struct service *s, const char *group, const char *topic,
+                                    uint32_t partition)
+{
+    const struct consumer_lag *lag = monitor_consumer_lag(s->monitor);
+    char encoded[GROUP_LABEL_SIZE], labels[LABELS_SIZE];
+    if (lag == NULL || !metrics_encode_label(group, encoded, sizeof(encoded)))
+        return -1;
+    size_t length = format_labels(labels, encoded, topic, partition);
+    struct lag_series *series;
+    HASH_FIND(hh, lag->series, labels, length, series);
+    return series != NULL ? initial_offset_of(series) : -1;
 }
 
 void consumer_lag_each_partition(const struct consumer_lag *lag,

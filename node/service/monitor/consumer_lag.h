@@ -10,7 +10,6 @@
 #include "node/base/id_map.h"
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/metadata.h"
-#include "node/rpc/rpc.h"
 #include "node/service/service.h"
 
 enum {
@@ -24,11 +23,12 @@ struct consumer_lag {
     struct env_timer timer;
     uint64_t generation;              /* Incremented at every refresh. */
     struct lag_series *series;        /* Hash table, keyed by labels. */
-    struct lag_watermark *watermarks; /* Hash table, keyed by Raft group and queue. */
+    struct lag_watermark *watermarks; /* Hash table, keyed by Raft group, queue and client. */
     uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
     uint64_t omitted_groups;
     struct metric omitted_metric;
-    struct id_map queries; /* The requests in flight, by node id. */
+    struct id_map queries;         /* The requests in flight, by node id. */
+    struct fetch_origins *origins; /* See fetch_origins.h. NULL while stopped. */
 };
 
 /* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which
@@ -40,6 +40,13 @@ void consumer_lag_stop(struct consumer_lag *lag);
  * partitions of __consumer_offsets whose groups it has covered, or 0 if a lag is unknown or omitted. */
 uint32_t consumer_lag_each(const struct consumer_lag *lag,
                            void (*each)(void *data, const char *group, int64_t records), void *data);
+
+/* Returns the monitor's instance, or NULL if `m` is NULL. */
+const struct consumer_lag *monitor_consumer_lag(const struct monitor *m);
+/* Returns the offset at which the owner of a partition without a commit began to read, as of the last refresh
+ * on this coordinator, or -1 if it is unknown. Checks no right. */
+int64_t consumer_lag_initial_offset(const struct service *s, const char *group, const char *topic,
+                                    uint32_t partition);
 
 struct partition_lag {
     const char *group;

@@ -494,6 +494,11 @@ struct monitor *monitor_create(struct service *s)
     return m;
 }
 
+const struct consumer_lag *monitor_consumer_lag(const struct monitor *m)
+{
+    return m != NULL ? &m->observer.lag : NULL;
+}
+
 void monitor_stop(struct monitor *m)
 {
     env_timer_stop(m->service->env, &m->tick);

@@ -23,10 +23,15 @@ enum { NODES = 3 };
 static struct local_nodes cluster;
 static uint8_t topic_id[16];
 
+static void coordinate_on_each_node(struct node_config *config)
+{
+    config->offsets_partitions = NODES;
+}
+
 static int set_up(void **state)
 {
     *state = &cluster;
-    local_nodes_open_simulated(&cluster, 1, NODES, NULL);
+    local_nodes_open_simulated(&cluster, 1, NODES, coordinate_on_each_node);
     return 0;
 }
 
@@ -364,6 +369,103 @@ static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace
     client_close(&admin);
 }
 
+/* ---- before the first commit ---- */
+
+enum { NO_LOOKUP = 0, LATEST = -1, EARLIEST = -2 };
+
+static void fetch_at(struct kafka_client *c, int offset)
+{
+    (void)kafka_client_call_text(
+        c, KAFKA_API_FETCH, 4,
+        "topics.topic=orders topics.partitions.fetch_offset=%d topics.partitions.partition_max_bytes=9000",
+        offset);
+}
+
+/* Connects from the member's host to the leader, looks up an offset, and fetches. Returns the leader's index.
+ */
+static uint32_t start_reading(struct kafka_client *c, const char *group, int lookup, int offset)
+{
+    uint32_t index = find_leader(&admin, "orders", 0, 0) - 1;
+    kafka_client_open_at(c, local_nodes_env(&cluster, coordinator_index(group)),
+                         sim_host_name(cluster.hosts[index]), node_kafka_port(cluster.nodes[index]));
+    if (lookup != NO_LOOKUP)
+        (void)kafka_client_call_text(c, KAFKA_API_LIST_OFFSETS, 2,
+                                     "topics.name=orders topics.partitions.timestamp=%d", lookup);
+    fetch_at(c, offset);
+    return index;
+}
+
+/* Joins a new group, whose coordinator is the partition's leader or another node. */
+static void join_new_group(char group[16], bool is_on_leader)
+{
+    static unsigned number;
+    uint32_t leader = find_leader(&admin, "orders", 0, 0) - 1;
+    do {
+        assert_true(number < 1000);
+        snprintf(group, 16, "g%u", number++);
+    } while ((coordinator_index(group) == leader) != is_on_leader);
+    join_classic(group);
+}
+
+static void assert_lag_everywhere(const char *group, unsigned lag)
+{
+    json_t *result;
+    assert_lag(group, 0, lag);
+    assert_int_equal(client_run(&admin, &result, "getGroup", "{'group': '%s'}", group), 0);
+    assert_non_null(json_object_get(result, "lag"));
+    assert_int_equal(json_integer_value(json_object_get(result, "lag")), lag);
+    json_decref(result);
+}
+
+static void test_lag_without_a_commit_counts_from_the_first_fetch(void **state)
+{
+    static const struct {
+        int lookup, offset;
+        unsigned lag;
+    } cases[] = {{EARLIEST, 0, 100}, {NO_LOOKUP, 100, 100}, {LATEST, 40, 100}, {LATEST, 100, 0}};
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 100);
+    local_nodes_connect(&cluster, 0, &admin);
+    for (size_t i = 0; i < 2 * (sizeof(cases) / sizeof(cases[0])); i++) {
+        struct kafka_client c;
+        char group[16];
+        join_new_group(group, i % 2 == 0);
+        assert_lag_everywhere(group, 100);
+        start_reading(&c, group, cases[i / 2].lookup, cases[i / 2].offset);
+        fetch_at(&c, 100); /* A client prefetches even if its application hangs. */
+        assert_lag_everywhere(group, cases[i / 2].lag);
+        kafka_client_close(&c);
+    }
+    client_close(&admin);
+}
+
+static void test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader(void **state)
+{
+    struct kafka_client c, namesake;
+    char group[16];
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 100);
+    local_nodes_connect(&cluster, 0, &admin);
+    join_new_group(group, false);
+    uint32_t coordinator = coordinator_index(group), leader = start_reading(&c, group, LATEST, 100);
+    produce_records(0, 7);
+    assert_lag_everywhere(group, 7);
+    kafka_client_close(&c);
+    client_close(&admin);
+    local_nodes_stop_node(&cluster, leader, true);
+    sim_run_for(cluster.sim, 5 * NS_PER_S);
+    local_nodes_connect(&cluster, coordinator, &admin);
+    start_reading(&c, group, NO_LOOKUP, 107);
+    assert_lag_everywhere(group, 7);
+    start_reading(&namesake, group, EARLIEST, 0);
+    assert_lag_everywhere(group, 107);
+    kafka_client_close(&namesake);
+    kafka_client_close(&c);
+    client_close(&admin);
+}
+
 static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **state)
 {
     json_t *taken;
@@ -404,6 +506,8 @@ int main(void)
         TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_growing_lag_stays_one_alert_across_a_failover),
         TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
+        TEST(test_lag_without_a_commit_counts_from_the_first_fetch),
+        TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader),
         TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
         TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),

@@ -35,12 +35,17 @@ static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
 
 void kafka_client_open(struct kafka_client *c, struct env *env, uint16_t port)
 {
+    kafka_client_open_at(c, env, "127.0.0.1", port);
+}
+
+void kafka_client_open_at(struct kafka_client *c, struct env *env, const char *host, uint16_t port)
+{
     memset(c, 0, sizeof(*c));
     c->space = malloc(SPACE_SIZE);
     bytes_init(&c->input);
     bytes_init(&c->frame);
     arena_init(&c->arena, ARENA_LIMIT);
-    wire_open(&c->wire, env, port, &callbacks, c);
+    wire_open_at(&c->wire, env, host, port, NULL, &callbacks, c);
 }
 
 void kafka_client_close(struct kafka_client *c)

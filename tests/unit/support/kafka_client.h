@@ -21,6 +21,8 @@ struct kafka_client {
 };
 
 void kafka_client_open(struct kafka_client *c, struct env *env, uint16_t port);
+/* Connects to another simulated host. */
+void kafka_client_open_at(struct kafka_client *c, struct env *env, const char *host, uint16_t port);
 void kafka_client_close(struct kafka_client *c);
 void kafka_client_send_bytes(struct kafka_client *c, const void *data, size_t size);
 /* Sends `request`, a struct kafka_<api>_request, and returns its correlation id. */

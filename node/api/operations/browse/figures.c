@@ -180,8 +180,10 @@ static void measure_next(struct lag_measurement *m)
         api_respond(m->call, json_pack("{so}", "rows", m->results));
         return;
     }
-    m->lag = (struct lag_call){.committed_offset = row_integer(row, "committed_offset"),
-                               .may_read = env_now_ms(m->call->service->env) < m->reads_end_ms};
+    int64_t committed = row_integer(row, "committed_offset");
+    m->lag =
+        (struct lag_call){.committed_offset = committed >= 0 ? committed : row_integer(row, "initial_offset"),
+                          .may_read = env_now_ms(m->call->service->env) < m->reads_end_ms};
     partition_call_init(&m->lag.partition, row_partition_id(m->call, row, ACL_DESCRIBE));
     m->lag.partition.may_wait = false;
     service_measure_lag(m->call->session, &m->lag, on_lag);
@@ -201,8 +203,10 @@ void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done)
     gather_rows(call, &figure_leader_operations[MEASURE_LAG], rows, done);
 }
 
-static const struct field lag_fields[] = {
-    ROW_FIELDS, INTEGER_IN("committed_offset", OPTIONAL, 0, INT64_MAX, ""), {0}};
+static const struct field lag_fields[] = {ROW_FIELDS,
+                                          INTEGER_IN("committed_offset", OPTIONAL, 0, INT64_MAX, ""),
+                                          INTEGER_IN("initial_offset", OPTIONAL, 0, INT64_MAX, ""),
+                                          {0}};
 
 static const struct field row_fields[] = {ROW_FIELDS, {0}};
 

@@ -3,6 +3,7 @@
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/positions.h"
+#include "node/service/monitor/fetch_origins.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
@@ -77,6 +78,8 @@ static void on_listed(struct list_offset_call *call, int status)
         p->timestamp = is_search(call->target_ms) ? call->timestamp_ms : -1;
         p->leader_epoch = call->offset >= 0 ? call->leader_epoch : -1;
     }
+    if (status == 0 && r->connection != NULL)
+        fetch_origins_note_lookup(request_session(r), &call->partition.id, call->offset);
     list->has_failed |= status != 0;
     if (status == ERR_REMOTE_UNAVAILABLE)
         list->bucket_wait_ms = POSITION_SHORT_WAIT_MS;
