@@ -2,10 +2,12 @@
 #include "tests/sim/remote/replicas.h"
 #include "node/base/assert.h"
 #include "node/partition/internal.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/util/minmax.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -274,6 +276,19 @@ void tiered_replicas_step(struct tiered_replicas *t)
 
 /* ---- after the faults ---- */
 
+/* The oldest segment stays until the later ones reach the local limit. It can be as large as segment.bytes,
+ * for example if it was written before the limit was set. */
+static uint64_t oldest_segment_bytes(const struct partition *p)
+{
+    size_t count, i = 0;
+    struct log_segment_summary *segments = log_summarize(log_of(p), &count);
+    while (i < count && segments[i].end_offset <= log_start_offset(log_of(p)))
+        i++;
+    uint64_t bytes = i < count ? min_u64(segments[i].size_bytes, p->config.segment_bytes) : 0;
+    free(segments);
+    return bytes;
+}
+
 static const char *find_local_lag(const struct tiered_partition *k, const struct partition *p)
 {
     const struct topic_config *c = &p->config;
@@ -288,7 +303,8 @@ static const char *find_local_lag(const struct tiered_partition *k, const struct
         return NULL;
     if (c->local_retention_bytes >= 0 && raft_group_is_ready_leader(p->group) &&
         log_size_bytes(log) - log_bytes_below(log, log_start_offset(log), false) >
-            (uint64_t)c->local_retention_bytes + 2 * SEGMENT_BYTES + BATCH_BYTES)
+            (uint64_t)c->local_retention_bytes + max_u64(oldest_segment_bytes(p), SEGMENT_BYTES) +
+                SEGMENT_BYTES + BATCH_BYTES)
         return "exceeds local.retention.bytes";
     return c->local_retention_ms >= 0 ? "exceeds local.retention.ms" : NULL;
 }
