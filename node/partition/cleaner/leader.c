@@ -118,6 +118,7 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
         .config = &config,
         .state = &state,
         .now_ms = partition_clock_trusted(p) ? partition_time_ms(p) : -1,
+        .wall_ms = env_wall_ms(p->broker->env),
         .age_margin_ms = partition_age_margin_ms(p),
         /* The dirty ratio is known only after this replica has reached the current target. */
         .limit_offset = cleaned_in_files(p) >= state.target_offset ? limit_offset(p) : 0,

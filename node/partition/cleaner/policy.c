@@ -1,5 +1,6 @@
 /* Chooses the target, the horizon and the checkpoint of the next COMPACT command. */
 #include "node/partition/cleaner/policy.h"
+#include "proto/util/minmax.h"
 
 static bool has_passed(const struct policy_input *in, int64_t since_ms, int64_t duration_ms)
 {
@@ -30,12 +31,22 @@ static int64_t newest_ms(const struct policy_input *in, const struct log_segment
                                                                  : appended_ms;
 }
 
+/* Measures the segment's age as the log does to roll it: by the clock that dated it, and as a distance,
+ * because that clock may have been set back since. */
+static bool has_existed_for(const struct policy_input *in, const struct log_segment_summary *s,
+                            int64_t duration_ms)
+{
+    uint64_t now_ms = (uint64_t)in->wall_ms, created_ms = (uint64_t)s->created_ms;
+    uint64_t age_ms = in->wall_ms > s->created_ms ? now_ms - created_ms : created_ms - now_ms;
+    return in->now_ms >= 0 && age_ms >= (uint64_t)duration_ms;
+}
+
 /* Returns true if the segment's first record may be older than max.compaction.lag.ms. A segment that a
  * catch-up has written is younger than its records, so their timestamps count too. */
 static bool is_overdue(const struct policy_input *in, const struct log_segment_summary *s)
 {
     int64_t lag_ms = in->config->max_compaction_lag_ms;
-    return has_passed(in, s->created_ms, lag_ms) ||
+    return has_existed_for(in, s, lag_ms) ||
            (s->max_timestamp_ms >= 0 && has_passed(in, newest_ms(in, s), lag_ms));
 }
 
@@ -46,7 +57,7 @@ static bool is_cleanable(const struct policy_input *in, const struct log_segment
     if (min_lag_ms > 0 && !has_passed(in, newest_ms(in, s), min_lag_ms))
         return false;
     bool is_active = s == &in->segments[in->segment_count - 1];
-    return !is_active || has_passed(in, s->created_ms, (int64_t)in->config->segment_ms) || is_overdue(in, s);
+    return !is_active || has_existed_for(in, s, (int64_t)in->config->segment_ms) || is_overdue(in, s);
 }
 
 /* Returns true if the partition has been idle for so long that the dirty ratio may never be reached. Without
@@ -54,10 +65,8 @@ static bool is_cleanable(const struct policy_input *in, const struct log_segment
 static bool is_idle(const struct policy_input *in)
 {
     const struct log_segment_summary *active = &in->segments[in->segment_count - 1];
-    int64_t changed_ms =
-        newest_ms(in, active) > active->created_ms ? newest_ms(in, active) : active->created_ms;
-    return has_passed(in, changed_ms, (int64_t)in->config->segment_ms) &&
-           has_passed(in, changed_ms, in->config->delete_retention_ms);
+    int64_t idle_ms = max_i64((int64_t)in->config->segment_ms, in->config->delete_retention_ms);
+    return has_existed_for(in, active, idle_ms) && has_passed(in, newest_ms(in, active), idle_ms);
 }
 
 static bool exceeds_dirty_ratio(const struct policy_input *in, int64_t end_offset)

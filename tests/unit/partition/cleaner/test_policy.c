@@ -14,12 +14,14 @@ static struct log_segment_summary segments[SEGMENTS];
 static struct topic_config config;
 static struct compaction compaction;
 static struct policy_input input;
+static int64_t clock_error_ms;
 
 static int set_up(void **state)
 {
     (void)state;
     for (int64_t i = 0; i < SEGMENTS; i++)
         segments[i] = (struct log_segment_summary){100 * i, 100 * (i + 1), 1000, i * HOUR, (i + 1) * HOUR, 0};
+    clock_error_ms = 0;
     topic_config_defaults(&config);
     compaction = (struct compaction){0};
     input = (struct policy_input){&config,  &compaction,        segments,
@@ -32,6 +34,7 @@ static struct compaction decide(void)
 {
     struct batch_compact command;
     struct compaction_encoder encoder;
+    input.wall_ms = input.now_ms + clock_error_ms;
     if (policy_decide(&input, &command))
         compaction_apply(&compaction, &command);
     assert_int_equal(compaction_decode(&compaction, compaction_encode(&compaction, &encoder)), 0);
@@ -83,6 +86,28 @@ static void test_target_of_idle_partition_reaches_end_despite_dirty_ratio(void *
     assert_int_equal(decide().target_offset, 390);
     input.now_ms++;
     assert_int_equal(decide().target_offset, 400);
+}
+
+static void test_target_with_wrong_wall_clock_advances_on_time(void **state)
+{
+    const CMUnitTestFunction tests[] = {test_target_excludes_active_segment_until_segment_ms,
+                                        test_target_waits_for_dirty_ratio_unless_max_lag_has_passed,
+                                        test_target_of_idle_partition_reaches_end_despite_dirty_ratio};
+    for (size_t t = 0; t < sizeof tests / sizeof *tests; t++) {
+        for (int64_t days = -30; days <= 30; days += 60) {
+            set_up(state);
+            clock_error_ms = days * DAY;
+            for (size_t i = 0; i < SEGMENTS; i++)
+                segments[i].created_ms += clock_error_ms;
+            tests[t](state);
+        }
+    }
+}
+
+static void test_target_after_clock_correction_does_not_wait_for_the_wrong_time(void **state)
+{
+    segments[SEGMENTS - 1].created_ms += INT64_C(30) * DAY;
+    test_target_of_idle_partition_reaches_end_despite_dirty_ratio(state);
 }
 
 static void test_target_with_future_timestamps_follows_time_in_log(void **state)
@@ -208,6 +233,8 @@ int main(void)
         TEST(test_target_stops_at_limit_and_min_lag),
         TEST(test_target_waits_for_dirty_ratio_unless_max_lag_has_passed),
         TEST(test_target_of_idle_partition_reaches_end_despite_dirty_ratio),
+        TEST(test_target_with_wrong_wall_clock_advances_on_time),
+        TEST(test_target_after_clock_correction_does_not_wait_for_the_wrong_time),
         TEST(test_target_with_future_timestamps_follows_time_in_log),
         TEST(test_horizon_waits_for_all_replicas_and_then_for_delete_retention),
         TEST(test_horizon_of_busy_partition_lags_by_little_more_than_delete_retention),
