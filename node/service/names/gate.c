@@ -11,7 +11,7 @@
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { TICK_MS = 50 };
+enum { TICK_MS = 50, FREEZE_MS = 200 };
 
 struct name_gate {
     struct service *service;
@@ -20,7 +20,8 @@ struct name_gate {
     struct cluster_op catch_up;
     bool is_catching_up;
     struct env_timer tick; /* Runs while the gate is closed or has waits. */
-    int64_t closed_ms;     /* For how long the lease has let no request pass. */
+    uint64_t tick_due_ns;
+    int64_t closed_ms; /* For how long the lease has let no request pass. */
     uint64_t wait_count;
     struct metric waits_metric;
 };
@@ -106,6 +107,18 @@ static void count_down(struct list *waits, struct list *expired)
     }
 }
 
+static void on_tick(struct env_timer *timer);
+
+/* Keeps a fixed rate. On a busy node the delays of the ticks would otherwise add up, and the client would
+ * give up before it got the error. */
+static void schedule_tick(struct name_gate *gate, uint64_t previous_ns)
+{
+    uint64_t now_ns = env_now_ns(gate->service->env);
+    bool was_frozen = now_ns > previous_ns + FREEZE_MS * NS_PER_MS;
+    gate->tick_due_ns = (was_frozen ? now_ns : previous_ns) + TICK_MS * NS_PER_MS;
+    env_timer_start(gate->service->env, &gate->tick, max_u64(gate->tick_due_ns, now_ns) - now_ns, on_tick);
+}
+
 static void on_tick(struct env_timer *timer)
 {
     struct name_gate *gate = container_of(timer, struct name_gate, tick);
@@ -119,7 +132,7 @@ static void on_tick(struct env_timer *timer)
         cluster_metadata_current(gate->service->cluster))
         ask_controller(gate);
     if (has_waits || gate->closed_ms > 0)
-        env_timer_start(gate->service->env, timer, TICK_MS * NS_PER_MS, on_tick);
+        schedule_tick(gate, gate->tick_due_ns);
     finish_all(&expired, ERR_LEADER_NOT_AVAILABLE);
 }
 
@@ -148,7 +161,7 @@ int names_await(struct service *s, struct name_wait *wait, enum name_need need, 
     list_push(&gate->waits, &wait->node);
     gate->wait_count++;
     if (!env_timer_running(&gate->tick))
-        env_timer_start(s->env, &gate->tick, TICK_MS * NS_PER_MS, on_tick);
+        schedule_tick(gate, env_now_ns(s->env));
     cluster_await_routing(s->cluster, &wait->lease, on_leased);
     return NAMES_PENDING;
 }

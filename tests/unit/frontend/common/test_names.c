@@ -285,6 +285,31 @@ static void test_read_without_a_majority_fails_within_its_timeout(void **state)
     assert_int_equal(of_unknown, 503);
 }
 
+static void on_waited(struct name_wait *wait, int status)
+{
+    (void)wait;
+    assert_int_equal(status, ERR_LEADER_NOT_AVAILABLE);
+}
+
+static void test_wait_on_a_busy_node_ends_on_time(void **state)
+{
+    (void)state;
+    struct name_wait wait = {.timeout_ms = 900};
+    lose_majority();
+    run_loop_for(cluster->env, 6000);
+    assert_int_equal(names_await(&cluster->nodes[0]->service, &wait, NAMES_REQUIRED, on_waited),
+                     NAMES_PENDING);
+    for (unsigned ms = 0; ms < 1000; ms += 40) {
+        sim_host_freeze(cluster->hosts[0]);
+        sim_run_for(cluster->sim, 38 * NS_PER_MS);
+        sim_host_thaw(cluster->hosts[0]);
+        run_loop_for(cluster->env, 2);
+    }
+    bool is_late = name_wait_is_pending(&wait);
+    name_wait_cancel(&wait);
+    assert_false(is_late);
+}
+
 static void report_no_leader(struct api_call *call)
 {
     api_fail(call, ERR_LEADER_NOT_AVAILABLE, NULL);
@@ -388,6 +413,7 @@ int main(void)
         TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
         TEST(test_each_operation_without_a_majority_obeys_its_gate),
         TEST(test_read_without_a_majority_fails_within_its_timeout),
+        TEST(test_wait_on_a_busy_node_ends_on_time),
         TEST(test_each_operation_without_a_majority_names_the_cause_once),
         TEST(test_partition_with_its_own_majority_pauses_once),
         TEST(test_native_client_whose_ping_waits_gets_keepalives),
