@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/queue_changes.h"
 #include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
@@ -381,11 +382,29 @@ static void reject(struct queue_host *host, struct queue_peer from, const Flotil
     queue_link_send(host->link, from, &frame, NULL, 0);
 }
 
+/* A node can see an inbox while its creation is still completing. A message that was confirmed then would be
+ * missing from the scans and counts of a node that has a lease but not the inbox. Until the creation is
+ * complete, which any message proves, the replica therefore responds as if it were not open. */
+static bool takes_frames(struct queue_host *host, struct hosted_engine *h)
+{
+    if (h->takes_frames)
+        return true;
+    const struct metadata *m = host_metadata(host);
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, h->log_id, &partition);
+    const struct queue_meta *q = topic != NULL ? metadata_queue_by_id(m, topic->queue_id) : NULL;
+    h->takes_frames = q == NULL || q->inbox != topic || h->log->ops->high_watermark(h->log) > 0 ||
+                      cluster_definitions_are_complete(host->cluster);
+    if (!h->takes_frames)
+        host_request(host, REQUEST_INBOX_COMPLETION, q->id);
+    return h->takes_frames;
+}
+
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
                      const struct slice *payload)
 {
-    const struct hosted_engine *h = host_find_engine(data, frame->log_id);
-    if (h != NULL)
+    struct hosted_engine *h = host_find_engine(data, frame->log_id);
+    if (h != NULL && takes_frames(data, h))
         queue_engine_receive(h->engine, from, frame, payload);
     else
         reject(data, from, frame);

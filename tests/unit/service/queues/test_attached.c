@@ -4,6 +4,7 @@
 #include "tests/unit/support/transaction_producer.h"
 
 #include "node/app/node_internal.h"
+#include "node/cluster/routing_lease.h"
 #include "node/partition/removal/removal.h"
 #include "node/service/queues/leases.h"
 #include <setjmp.h>
@@ -355,6 +356,30 @@ static void test_receipts_distinguish_topic_and_inbox(void **state)
     }
 }
 
+/* The first publisher waits for the creation to complete, but the second one finds the inbox. */
+static void test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it(void **state)
+{
+    (void)state;
+    f.queue_id = visitor_declare(&f.at[0], "q", "topic=t");
+    unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1;
+    unsigned stale = (controller + 1) % LOCAL_NODES_MAX;
+    struct cluster *view = cluster->nodes[stale]->cluster;
+    visitor_describe(&f.at[stale], f.queue_id);
+    for (unsigned i = 1; i < LOCAL_NODES_MAX; i++)
+        sim_link_cut(cluster->hosts[(stale + i) % LOCAL_NODES_MAX], cluster->hosts[stale]);
+    for (unsigned i = 0; i < 2; i++) {
+        test_publisher_open(&f.publishers[i], &f.at[controller], (struct publisher_options){0});
+        test_publish(&f.publishers[i], "q", 1);
+        router_fixture_run(&f, 50);
+    }
+    test_publisher_confirm(&f.publishers[1]);
+    assert_null(metadata_queue_by_id(cluster_metadata(view), f.queue_id)->inbox);
+    assert_false(cluster_may_route(view));
+    sim_heal_all(cluster->sim);
+    test_publisher_confirm(p);
+    assert_int_equal(visitor_describe(&f.at[stale], f.queue_id).ready, 2);
+}
+
 static void test_inbox_is_deleted_with_its_queue(void **state)
 {
     (void)state;
@@ -385,6 +410,7 @@ int main(void)
         TEST(test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues),
         TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart),
         TEST(test_receipts_distinguish_topic_and_inbox),
+        TEST(test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it),
         TEST(test_inbox_is_deleted_with_its_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
