@@ -134,7 +134,7 @@ def test_rights_of_guide_suffice():
             stack.enter_context(Process(users[name], "pipe", "-f", EXAMPLE / f"{name}.yaml"))
         for name in WAREHOUSES:
             stack.enter_context(Process(users["picker"], "queue", "work", f"warehouse.{name}", "--", EXAMPLE / "pick.sh"))
-        eventually(lambda: len(read(c, "confirmations")) >= 8)
+        eventually(lambda: len(read(c, "confirmations")) >= 8, TIMEOUT_S)
         check_confirmations(c, 8)
         for queue in ("split-orders.dead", "confirm-orders.dead"):
             assert c.tool("queue", "receive", queue) == unroutable + "\n"

@@ -94,24 +94,26 @@ def check_unverified_sqs_bodies(c, admin, ann, ben):
         assert error(bens) == "SignatureDoesNotMatch" and used(admin, "http_body_bytes") == 0
 
 
-def poll(stack, c, api):
-    return start(stack, c, "http", "/v1/queues/idle/receive", api.headers, b'{"wait_ms": 10000}')
+def poll(stack, api, count):
+    """Starts long polls, and returns their connections."""
+    connections = [api.connect() for _ in range(count)]
+    refreshed = time.monotonic()
+    for number, connection in enumerate(connections):  # The handshakes could take longer than a poll waits.
+        stack.callback(connection.close)
+        is_due = time.monotonic() - refreshed > 10  # They could also outlast an idle connection.
+        refreshed = time.monotonic() if is_due else refreshed
+        for each in connections[0 if is_due else number:number + 1]:
+            each.request("GET", "/livez")
+            each.getresponse().read()
+    assert publish(api) == 201
+    for connection in connections:
+        connection.request("POST", "/v1/queues/idle/receive", b'{"wait_ms": 10000}', api.headers)
+    return connections
 
 
 def check_long_polls_are_ordinary(c, admin, ann, ben):
     with contextlib.ExitStack() as stack:
-        connections = [ann.connect() for _ in range(POLLS)]
-        refreshed = time.monotonic()
-        for number, connection in enumerate(connections):  # The handshakes could take longer than a poll waits.
-            stack.callback(connection.close)
-            is_due = time.monotonic() - refreshed > 10  # They could also outlast an idle connection.
-            refreshed = time.monotonic() if is_due else refreshed
-            for each in connections[0 if is_due else number:number + 1]:
-                each.request("GET", "/livez")
-                each.getresponse().read()
-        assert publish(ann) == 201
-        for connection in connections:
-            connection.request("POST", "/v1/queues/idle/receive", b'{"wait_ms": 10000}', ann.headers)
+        poll(stack, ann, POLLS)
         eventually(lambda: used(admin, "http_waits") == POLLS)
         assert (publish(ann), publish(ben), publish(admin)) == (201, 201, 201)
     eventually(lambda: used(admin, "http_waits") == 0)
@@ -171,11 +173,11 @@ def test_small_limits():
         assert log_in_with_nats(stack, c, "ben") == b"PONG\r\n"
         c.tool("queue", "list")
 
-        assert publish(ann) == publish(ben) == 201
-        last = [poll(stack, c, ann) for _ in range(100)][-1].getresponse()
+        poll(stack, ann, 100)
+        last = poll(stack, ann, 1)[0].getresponse()
         assert last.status == 429 and "share" in json.load(last)["detail"]
         waiting = used(admin, "http_waits")
-        poll(stack, c, ben)
+        poll(stack, ben, 1)
         eventually(lambda: used(admin, "http_waits") == waiting + 1)
         assert (publish(ann), publish(ben), publish(admin)) == (201, 201, 201)
 
