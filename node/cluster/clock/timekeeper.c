@@ -203,7 +203,9 @@ static void try_to_set(struct timekeeper *k, const struct clock_ballot *ballot, 
 {
     const struct clock_sample *source = find_source(ballot);
     const struct timekeeper proposal = propose(ballot, source, now);
-    bool is_certain = ballot->count == ballot->voters ||
+    /* The removal of the missing voter resolves no doubt, but its successor can. */
+    bool is_tied = k->doubt_until_ms != 0 && may_omit_outage(k, ballot, proposal.wall_base_ms);
+    bool is_certain = (ballot->count == ballot->voters && !is_tied) ||
                       majority_confirms(ballot, CLOCKS, proposal.base_ms, CLOCK_PRECISION_MS);
     bool is_safe = source != NULL && (source->report.is_set || ballot->count >= majority_of(ballot->voters));
     /* The time never steps, so deadlines would stay late long after that voter has arrived. */

@@ -190,6 +190,23 @@ static void test_outage_in_doubt_is_decided_by_a_voter_that_starts_later(void **
     }
 }
 
+static void test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter(void **state)
+{
+    (void)state;
+    FOR_EACH_ERROR (e) {
+        found(3);
+        stop_all(3 * HOUR_MS, true);
+        hosts[0].error_ms = *e;
+        start_first(2);
+        count--;
+        run(2 * CLOCK_PATIENCE_MS);
+        hosts[count++] = (struct host){0};
+        start(&hosts[2]);
+        run(TICK_MS);
+        assert_true(times_are_off_by(0, 0));
+    }
+}
+
 static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void **state)
 {
     (void)state;
@@ -286,6 +303,7 @@ int main(void)
         cmocka_unit_test(test_wiped_host_takes_the_time_of_a_single_peer),
         cmocka_unit_test(test_outage_is_measured_by_a_running_machine_or_a_known_error),
         cmocka_unit_test(test_outage_in_doubt_is_decided_by_a_voter_that_starts_later),
+        cmocka_unit_test(test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter),
         cmocka_unit_test(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step),
         cmocka_unit_test(test_clock_before_the_saved_time_does_not_shorten_a_long_outage),
         cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
