@@ -165,6 +165,17 @@ static void test_single_write_needs_no_coordinator(void **state)
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_commits_coordinated_total") == 0);
 }
 
+static void test_acknowledgement_with_a_transient_send_is_no_single_write(void **state)
+{
+    (void)state;
+    uint64_t transient = visitor_declare_exclusive(client, "mine");
+    receive(1);
+    acknowledge(0);
+    send("mine", 0);
+    assert_true(commit() == 0 && acknowledged() == 1 && ready(transient) == 1);
+    assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_commits_coordinated_total") == 1);
+}
+
 static void test_full_queue_undoes_the_other_parts(void **state)
 {
     (void)state;
@@ -739,6 +750,7 @@ int main(void)
         TEST(test_commit_takes_effect_in_all_queues_and_counts_no_marker),
         TEST(test_rollback_keeps_the_deliveries),
         TEST(test_single_write_needs_no_coordinator),
+        TEST(test_acknowledgement_with_a_transient_send_is_no_single_write),
         TEST(test_full_queue_undoes_the_other_parts),
         TEST(test_message_without_route_fails_before_any_write),
         TEST(test_lost_lease_fails_the_commit),

@@ -700,12 +700,14 @@ struct commit *commit_create(struct queue_router *r)
     return c;
 }
 
-/* A queue that screens its publishes may dead-letter a message that it rejects. */
+/* A queue that screens its publishes may dead-letter a message that it rejects. Repeated acknowledgements
+ * succeed even if another consumer has settled their messages, so no send may depend on them. */
 static bool is_single(const struct commit *c)
 {
     const struct acknowledgements *a = c->acknowledgements;
     if (a != NULL)
-        return c->copy_count == 0 && a->hh.next == NULL && a->leases.range_count <= ALONE_RANGES_MAX;
+        return c->copy_count == 0 && list_empty(&c->followers) && a->hh.next == NULL &&
+               a->leases.range_count <= ALONE_RANGES_MAX;
     return c->copy_count == 0 ||
            (c->copy_count == 1 && !LIST_ITEM(list_first(&c->copies), struct copy, node)->target.is_screened);
 }
