@@ -267,7 +267,9 @@ static void on_connected(void *data, struct env_stream *stream, int status)
         return;
     }
     env_stream_read_start(stream, &callbacks, c);
-    request.client_software_name = kafka_string_of(c->client->profile->name);
+    /* The name selects the heartbeat interval, and whether Metadata lists a node that is down. */
+    request.client_software_name =
+        kafka_string_of(c->client->profile->family == MODEL_JAVA ? "apache-kafka-java" : "librdkafka");
     request.client_software_version = kafka_string_of("1");
     model_connection_send(c, KAFKA_API_API_VERSIONS, &request, 0, on_api_versions, c);
 }
