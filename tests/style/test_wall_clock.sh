@@ -11,6 +11,7 @@ allowed=(
     'rpc/security' 'security/(keyring|oauth)' 'service/access/login' 'bucket/(credentials|s3_store|file_store)'
     'service/monitor/clients'       # The time of a connection is only shown, and may precede the cluster time.
     'storage/log/log_append'        # Rolling a segment deletes nothing.
+    'partition/cleaner/leader'      # It only finds segments that are due to roll. The minimum lag is in cluster time.
     'cluster/metadata/metadata_log' # No rule reads the timestamps of its batches.
 )
 reads='\b(env_wall_ms|CLOCK_REALTIME\w*|(uv_)?gettimeofday|timespec_get)\b|\btime\((NULL|0|&)'
