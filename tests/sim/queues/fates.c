@@ -165,7 +165,6 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         check_key(q, offset);
     if (d->settings.priorities > 1)
         check_priority(q, offset, lease);
-    q->had_affinity |= lease->affinity_hash != 0;
     check_terms(q, offset, &lease->holder);
     c->leases++;
     c->client_id = NULL;
@@ -372,6 +371,8 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     c->failures = range->failures;
     c->holder = range->holder;
     c->time_ms = range->time_ms;
+    /* A lease from before the affinity gets its hash later, and holds its key from then on. */
+    q->had_affinity |= range->affinity_hash != 0;
 }
 
 void fates_carry(struct queue_model *q, int64_t offset)
