@@ -94,8 +94,13 @@ static struct model_connection *use_bootstrap(struct model_client *c)
 {
     if (c->bootstrap.stream == NULL) {
         char host[16];
-        snprintf(host, sizeof(host), "n%u", 1 + (unsigned)model_random(c, c->options.nodes));
-        model_connection_set_address(&c->bootstrap, kafka_string_of(host), CLUSTER_KAFKA_PORT);
+        unsigned id = 1 + (unsigned)model_random(c, c->options.nodes);
+        snprintf(host, sizeof(host), "n%u", id);
+        /* The limits on pauses assume that a client leaves a frozen node after one timeout. */
+        if (c->options.history->pauses != NULL && strcmp(host, c->bootstrap.host) == 0)
+            snprintf(host, sizeof(host), "n%u", id % c->options.nodes + 1);
+        if (model_now_ms(c) >= c->bootstrap.reconnect_ms)
+            model_connection_set_address(&c->bootstrap, kafka_string_of(host), CLUSTER_KAFKA_PORT);
     }
     return model_connection_ensure(&c->bootstrap) ? &c->bootstrap : NULL;
 }
