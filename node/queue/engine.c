@@ -92,11 +92,10 @@ static bool awaits_moves(void *data)
     return leader_awaits_moves(leader_of(data));
 }
 
-static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch,
-                       bool breaks_cycle)
+static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch)
 {
     struct stream_index *index = ((struct queue_engine *)data)->replica.log->index;
-    int status = index != NULL ? stream_index_admit_move(index, batch, breaks_cycle) : 0;
+    int status = index != NULL ? stream_index_admit_move(index, batch) : 0;
     return status != 0 ? status : leader_record_tied(leader_of(data), operations, size, batch);
 }
 

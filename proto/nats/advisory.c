@@ -43,6 +43,17 @@ bool advisory_pattern_is_futile(const char *pattern)
     return is_futile;
 }
 
+bool advisory_pattern_takes_moves(const char *pattern, const char *stream)
+{
+    for (size_t i = ADVISORY_MAX_DELIVERIES; i <= ADVISORY_TERMINATED; i++) {
+        char sent[ADVISORY_SUBJECT_SIZE];
+        snprintf(sent, sizeof sent, EVENT_PREFIX "%s.%s.*", kinds[i].tokens, stream);
+        if (subject_patterns_overlap(pattern, sent))
+            return true;
+    }
+    return false;
+}
+
 /* The result must be shorter than 128 bytes. */
 __attribute__((format(printf, 2, 3))) static void put(struct bytes *out, const char *format, ...)
 {

@@ -31,5 +31,8 @@ bool advisory_subject(const struct advisory *a, char subject[ADVISORY_SUBJECT_SI
 void advisory_encode(const struct advisory *a, struct bytes *out);
 /* Returns true if the pattern names only JetStream's events, and none that is ever sent. */
 bool advisory_pattern_is_futile(const char *pattern);
+/* Returns true if the pattern matches an advisory for whose storage a message of `stream` waits. `stream` may
+ * be "*". */
+bool advisory_pattern_takes_moves(const char *pattern, const char *stream);
 
 #endif

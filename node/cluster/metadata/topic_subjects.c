@@ -1,6 +1,8 @@
 #include "node/cluster/metadata/topic_subjects.h"
 
+#include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"
+#include "proto/nats/advisory.h"
 #include "proto/subject.h"
 
 bool subject_list_parse(struct subject_list *list, const char *label)
@@ -71,23 +73,36 @@ bool republish_pattern(const char *label, char pattern[SUBJECT_MAX + 1])
     return subject_pattern_is_valid(pattern);
 }
 
+/* Returns true if the consumers of `source`, which may be "*", can have to wait for those of `topic`. */
+static bool can_block(const struct topic_meta *topic, const struct subject_list *subjects, const char *source)
+{
+    for (size_t i = 0; i < subjects->count && topic_awaits_queues(&topic->config); i++)
+        if (advisory_pattern_takes_moves(subjects->patterns[i], source))
+            return true;
+    return false;
+}
+
 struct overlap_search {
-    const char *name;
+    const struct topic_meta *topic;
     struct subject_list wanted;
     char republished[SUBJECT_MAX + 1]; /* A pattern, or empty. */
-    bool is_found, would_copy;
+    bool is_found, would_copy, can_block, would_chain;
 };
 
 static void search_topic(void *data, const struct topic_meta *other)
 {
     struct overlap_search *search = data;
     const char *label = topic_setting(other, LABEL_SUBJECTS);
-    if (label == NULL || strcmp(other->name, search->name) == 0)
+    if (label == NULL || strcmp(other->name, search->topic->name) == 0)
         return;
     struct subject_list taken;
     subject_list_parse(&taken, label);
     for (size_t i = 0; i < taken.count && !search->is_found; i++)
         search->is_found = subject_list_overlaps(&search->wanted, taken.patterns[i]);
+    /* Every cycle has two such neighbors, or a stream that blocks itself. */
+    if (search->can_block && can_block(other, &taken, "*"))
+        search->would_chain |= can_block(other, &taken, search->topic->name) ||
+                               can_block(search->topic, &search->wanted, other->name);
     char republished[SUBJECT_MAX + 1];
     const char *republish = topic_setting(other, LABEL_REPUBLISH);
     search->would_copy |=
@@ -122,13 +137,20 @@ static const char *check_alone(const struct topic_meta *topic, const char *label
 int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
                          const char *republish, const char **reason)
 {
-    struct overlap_search search = {.name = topic->name};
+    struct overlap_search search = {.topic = topic};
     *reason = check_alone(topic, label, &search.wanted);
     if (*reason == NULL && republish != NULL)
         *reason = check_republish(republish, &search);
     if (*reason != NULL)
         return ERR_INVALID_CONFIG;
+    search.can_block = can_block(topic, &search.wanted, "*");
     metadata_each_topic(m, search_topic, &search);
+    if (search.would_chain || can_block(topic, &search.wanted, topic->name)) {
+        *reason = "work-queue or interest streams with discard new would capture their own or each other's "
+                  "advisories, and could stop forever when full; name other streams in the subjects, or use "
+                  "discard old or retention limits";
+        return ERR_INVALID_CONFIG;
+    }
     *reason = search.is_found ? "the subjects overlap with those of another topic"
                               : "a stream would capture the destination of another one's republish, and "
                                 "streams cannot copy each other";

@@ -62,8 +62,7 @@ static int propose(struct mover *m, uint64_t source_log_id, uint64_t sequence, c
     struct bytes operation;
     bytes_init(&operation);
     move_put_source(&operation, source_log_id, sequence);
-    int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, batch,
-                                       move_waits_for_source(m, source_log_id));
+    int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, batch);
     if (status == 0)
         status = move_table_apply(&m->ahead, operation.data, operation.size);
     bytes_close(&operation);

@@ -69,13 +69,11 @@ struct mover_engine {
      * `breaks_cycle`, they accept all. */
     int32_t (*count_fitting)(void *data, const struct batch_header *header, const struct slice *batch,
                              bool breaks_cycle);
-    /* Returns true if the moving messages of that queue can keep its consumers from the ready ones, or if
-     * the log is a topic that removes its records only once they are settled. */
+    /* Returns true if the moving messages of that queue can keep its consumers from the ready ones. */
     bool (*awaits_moves)(void *data);
     /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied
      * and stream_index_admit_move. */
-    int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch,
-                       bool breaks_cycle);
+    int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch);
     /* Schedules a call of mover_plan. */
     void (*wake)(void *data);
 };

@@ -174,24 +174,7 @@ static bool prepare(struct partition_gate *gate, struct produce_req *req, const 
     return true;
 }
 
-static int64_t doubled(int64_t limit)
-{
-    return limit > 0 && limit <= INT64_MAX / 2 ? 2 * limit : limit;
-}
-
-/* Admits one letter regardless of the limits, and the next one once a message has left. The stream does not
- * grow by that, and each letter lets its source remove a message, and so admit a letter in turn. */
-static bool admit_in_exchange(struct stream_index *x)
-{
-    struct excess *last = &x->admission.excess;
-    const struct excess now = {x->term, x->end_offset, x->end_offset - (int64_t)x->catalog.messages};
-    if (now.term == last->term && now.end_offset > last->end_offset && now.removed == last->removed)
-        return false;
-    *last = now;
-    return true;
-}
-
-int stream_index_admit_move(struct stream_index *x, const struct slice *batch, bool breaks_cycle)
+int stream_index_admit_move(struct stream_index *x, const struct slice *batch)
 {
     if (!x->is_open)
         return 0;
@@ -200,18 +183,9 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch, b
     if (!x->is_loaded || x->pager.is_damaged || !index_follow_term(x) ||
         !index_has_reached(x, raft_group_next_offset(partition_group(x->partition))))
         return ERR_OVERLOADED;
-    /* The excess needs a limit, because a record can outlast its move: another queue may need it. */
-    struct topic_config config = *x->config;
-    bool may_exceed = breaks_cycle && config.retention_policy != TOPIC_RETAIN_LIMITS;
-    if (may_exceed) {
-        config.retention_messages = doubled(config.retention_messages);
-        config.retention_bytes = doubled(config.retention_bytes);
-        if (enforcement_spares_subjects(x))
-            config.retention_subject_messages = doubled(config.retention_subject_messages);
-    }
     struct append_screen result = {0};
     struct screen *screen = screen_create(batch->data, batch->size, DECOMPRESSED_BYTES_MAX, &result);
-    const struct screen_view view = {.config = &config,
+    const struct screen_view view = {.config = x->config,
                                      .topic = partition_topic(x->partition),
                                      .messages = x->catalog.messages,
                                      .bytes = x->catalog.bytes,
@@ -221,11 +195,8 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch, b
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;
     int status = !result.is_done ? ERR_OVERLOADED : result.verdicts.size > 0 ? ERR_QUEUE_FULL : 0;
-    /* A source probes a full target with a single letter. */
-    if (status == ERR_QUEUE_FULL && may_exceed && result.verdicts.size == 1 && admit_in_exchange(x))
-        status = 0;
     /* The source holds back a letter that is too large, but the limit may have been lowered since. */
-    if (status == ERR_QUEUE_FULL && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
+    if (result.verdicts.size > 0 && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
                     "dead letters wait because the next one does not fit an empty stream",
                     "group=%s retention_bytes=%lld", x->log->name, (long long)x->config->retention_bytes);

@@ -41,12 +41,6 @@ bool enforcement_replaces(const struct stream_index *x)
     return x->config->allows_rollup || x->config->retention_subject_messages >= 0;
 }
 
-bool enforcement_spares_subjects(const struct stream_index *x)
-{
-    return x->config->discard == TOPIC_DISCARD_NEW_PER_SUBJECT &&
-           x->config->retention_policy != TOPIC_RETAIN_LIMITS;
-}
-
 bool enforcement_displaces(const struct stream_index *x)
 {
     const struct topic_config *c = x->config;
@@ -161,7 +155,7 @@ static enum step check_next_message(struct stream_index *x)
 static enum step check_subjects(struct stream_index *x)
 {
     struct enforcement *e = &x->enforcement;
-    follow_limit(e, enforcement_spares_subjects(x) ? -1 : x->config->retention_subject_messages);
+    follow_limit(e, x->config->retention_subject_messages);
     if (e->checked_limit < 0 && !x->config->allows_rollup)
         e->checked_offset = x->end_offset;
     if (e->checked_offset >= x->end_offset || e->awaits_removal)

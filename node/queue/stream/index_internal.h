@@ -101,11 +101,6 @@ struct admission {
     /* When open transactions first and last delayed a batch, and where the last one began, or -1. */
     uint64_t blocked_since_ms, blocked_ms;
     int64_t blocking_offset;
-    /* The index before the last letter that a cycle added regardless of the limits. */
-    struct excess {
-        uint64_t term;
-        int64_t end_offset, removed;
-    } excess;
 };
 
 struct republishing {
@@ -208,8 +203,6 @@ void intake_continue(struct stream_index *x);
 bool enforcement_displaces(const struct stream_index *x);
 /* Returns true if messages replace earlier ones of their subject, as in a bucket. */
 bool enforcement_replaces(const struct stream_index *x);
-/* Returns true if the limit per subject removes nothing, so that a cycle of moves may exceed it. */
-bool enforcement_spares_subjects(const struct stream_index *x);
 /* Returns true if the topic accepts changes by its index. */
 bool enforcement_is_active(const struct stream_index *x);
 /* Returns STEP_TAKEN if this replica may remove messages now. A node that has just started may not know that

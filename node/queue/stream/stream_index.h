@@ -33,9 +33,8 @@ int stream_index_call(struct stream_index *index, struct stream_call *call,
                       const struct stream_request *request,
                       void (*cb)(struct stream_call *call, int status, const struct stream_result *result));
 /* Checks a valid batch of moved messages, which bypasses the partition's gate. Returns 0, ERR_OVERLOADED if
- * the index is behind, or ERR_QUEUE_FULL if the topic discards new messages and has no room. `breaks_cycle`
- * doubles its limits, and beyond that admits one letter for each message that leaves. */
-int stream_index_admit_move(struct stream_index *index, const struct slice *batch, bool breaks_cycle);
+ * the index is behind, or ERR_QUEUE_FULL if the topic discards new messages and has no room. */
+int stream_index_admit_move(struct stream_index *index, const struct slice *batch);
 /* Returns true if the leader must not deliver the message yet, because its age has passed and the index may
  * be about to remove it. */
 bool stream_index_may_expire(const struct stream_index *index, int64_t offset, int64_t age_ms);

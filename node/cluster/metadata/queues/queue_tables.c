@@ -499,7 +499,8 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
     bool is_public = settings.topic != NULL || settings.is_stream;
     if (!is_transient && (topic == NULL || topic->meta.queue_id != (is_public ? 0 : record->id)))
         return ERR_UNKNOWN_TOPIC;
-    if (settings.is_stream && (topic->meta.internal || topic->meta.partition_count != 1))
+    if (settings.is_stream && (topic->meta.internal || topic->meta.partition_count != 1 ||
+                               topic_awaits_queues(&topic->meta.config)))
         return ERR_INVALID_TOPIC;
     if (settings.is_stream && topic_stream(m, topic->meta.id) != NULL)
         return ERR_IN_USE;

@@ -219,6 +219,10 @@ int metadata_streams_permit(const struct metadata *m, const struct topic_meta *t
         return ERR_INVALID_CONFIG;
     }
     const struct topic_config config = topic_effective_config(topic, settings, &m->defaults);
+    if (topic_awaits_queues(&config)) {
+        snprintf(reason, reason_size, "the topic has a stream queue, so " STREAM_CYCLE_REASON);
+        return ERR_INVALID_CONFIG;
+    }
     if (!stream_has_retention(&q->settings) || topic_config_deletes(&config))
         return 0;
     snprintf(reason, reason_size,

@@ -24,6 +24,16 @@ static inline bool stream_has_retention(const struct queue_settings *s)
 {
     return s->max_age_ms != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT;
 }
+/* Returns true if the topic, once full, rejects writes until its queues have settled messages. A cycle of
+ * moves through it could stop forever, so it cannot have a stream, which would make it a target of dead
+ * letters and redrives. topic_subjects_check rules out the cycles of advisories. */
+static inline bool topic_awaits_queues(const struct topic_config *c)
+{
+    return c->discard != TOPIC_DISCARD_OLD && c->retention_policy != TOPIC_RETAIN_LIMITS;
+}
+#define STREAM_CYCLE_REASON                                                                                  \
+    "dead letters could wait for each other forever once it is full; "                                       \
+    "set retention.discard=old or retention.policy=limits, or attach an ordinary queue instead"
 
 /* Returns the topic's stream, whether or not it owns the topic, or NULL. */
 const struct queue_meta *topic_stream(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE]);

@@ -67,6 +67,9 @@ static int check_topic(struct definition_op *op, const struct topic_meta *topic,
             op, ERR_INVALID_CONFIG,
             "topic '%s' cannot be a stream, because it %s; attach a queue to it, or use another name",
             topic->name, topic->internal ? "is internal" : "has several partitions");
+    if (topic_awaits_queues(&topic->config))
+        return op_fail(op, ERR_INVALID_CONFIG,
+                       "topic '%s' cannot have a stream queue, because " STREAM_CYCLE_REASON, topic->name);
     if (topic_stream(op_metadata(op), topic->id) != NULL)
         return op_fail(op, ERR_IN_USE, "topic '%s' already has another stream", topic->name);
     return op_check_stream_retention(op, topic, settings);

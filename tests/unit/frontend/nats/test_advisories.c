@@ -98,6 +98,45 @@ static void test_advisory_respects_the_configuration_of_its_stream(void **state)
     assert_int_equal(call_stream("CREATE", "t", body), 10052);
 }
 
+#define AWAITING "'retention':'interest','discard':'new','max_msgs':9"
+
+/* Defines the stream STREAM`suffix`, which captures advisories about STREAM`source`. Returns the error. */
+static int64_t define_capture(const char *operation, const char *suffix, const char *source,
+                              const char *fields)
+{
+    return call_stream(operation, suffix,
+                       text("{'name':'%s%s','subjects':['$JS.EVENT.ADVISORY.CONSUMER.*.%s%s.c'],%s}", stream,
+                            suffix, stream, source, fields));
+}
+
+static void test_cycle_of_streams_that_await_their_consumers_is_rejected(void **state)
+{
+    (void)state;
+    assert_int_equal(define_capture("CREATE", "a", "a", AWAITING), 10052);
+    assert_int_equal(define_capture("CREATE", "a", "b", AWAITING), 0);
+    assert_int_equal(define_capture("CREATE", "b", "c", AWAITING), 10052);
+    assert_int_equal(define_capture("CREATE", "c", "a", AWAITING), 10052);
+    assert_int_equal(define_capture("CREATE", "b", "a", "'retention':'interest'"), 0);
+    assert_int_equal(define_capture("UPDATE", "b", "a", AWAITING), 10052);
+    assert_int_equal(call_stream("UPDATE", "b", text("{'name':'%sb'," AWAITING "}", stream)), 0);
+}
+
+static void test_lowered_limit_per_subject_applies_to_a_work_queue(void **state)
+{
+    (void)state;
+    strcat(stream, "w");
+    for (int limit = 3; limit > 0; limit -= 2) {
+        const char *body = text("{'name':'%s','subjects':['%s.*'],'retention':'workqueue','discard':'new',"
+                                "'discard_new_per_subject':true,'max_msgs_per_subject':%d}",
+                                stream, stream, limit);
+        assert_int_equal(call_stream(limit == 3 ? "CREATE" : "UPDATE", "", body), 0);
+        if (limit == 3)
+            publish("aaa");
+        pass_seconds(1);
+        assert_int_equal(count_messages(""), limit);
+    }
+}
+
 static void test_advisory_above_max_msg_size_is_not_stored(void **state)
 {
     (void)state;
@@ -341,6 +380,8 @@ int main(void)
         TEST(test_purge_causes_no_advisory),
         TEST(test_rollup_causes_an_advisory_only_for_a_single_message),
         TEST(test_advisory_respects_the_configuration_of_its_stream),
+        TEST(test_cycle_of_streams_that_await_their_consumers_is_rejected),
+        TEST(test_lowered_limit_per_subject_applies_to_a_work_queue),
         TEST(test_advisory_above_max_msg_size_is_not_stored),
         TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
         TEST(test_late_settlement_removes_an_exhausted_message),

@@ -50,13 +50,18 @@ static void on_changed(struct admin_req *req, int status)
     outcome = (struct call_outcome){true, status};
 }
 
-static void configure(const char *name, const char *value)
+static int try_configure(const char *name, const char *value)
 {
     const struct topic_config_entry entry = {.name = name, .value = value};
     struct admin_req req = {0};
     admin_alter_topic(&f.at[0].session, &req,
                       &(struct topic_spec){.name = "t", .config = &entry, .config_count = 1}, on_changed);
-    assert_int_equal(await_call(cluster, &outcome), 0);
+    return await_call(cluster, &outcome);
+}
+
+static void configure(const char *name, const char *value)
+{
+    assert_int_equal(try_configure(name, value), 0);
     for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
         AWAIT(replica(i) != NULL && topic_config_equal(partition_config(replica(i)), &topic()->config));
 }
@@ -280,83 +285,34 @@ static void test_dead_letters_enter_as_far_as_they_fit(void **state)
     assert_int_equal(partition_high_watermark(leader()), 8);
 }
 
-/* Fills the stream with one message, which the attached queue "q" delivers to `r`. */
-static void fill_stream(const char *policy, const char *queue_settings)
+static void on_declared(struct definition_req *req, int status)
 {
-    configure("retention.messages", "1");
+    (void)req;
+    outcome = (struct call_outcome){true, status};
+}
+
+static void test_topic_that_awaits_its_queues_is_no_target_of_dead_letters(void **state)
+{
+    (void)state;
+    const struct topic_config_entry entries[] = {{.name = "retention.policy", .value = "interest"},
+                                                 {.name = "retention.discard", .value = "new"}};
     configure("retention.discard", "new");
-    configure("retention.policy", policy);
-    test_consume(r, &f.at[0], visitor_declare(&f.at[0], "q", queue_settings), 0);
-    put("a", false);
-    test_publisher_confirm(p);
-    test_receiver_expect(r, 1);
-}
-
-static void test_cycle_of_full_stream_and_full_queue_drains(void **state)
-{
-    (void)state;
-    struct test_receiver *other = &f.receivers[1];
-    uint64_t id = visitor_declare(&f.at[0], "other",
-                                  "order=key max-length=1 overflow=reject-publish dead-letter-queue=t");
-    fill_stream("workqueue", "topic=t dead-letter-queue=other");
-    test_consume(other, &f.at[0], id, 0);
-    for (unsigned i = 0; i < 2; i++) {
-        test_publish_one(p, (struct publication){.exchange = "",
-                                                 .routing_key = "other",
-                                                 .record = {.key = (const void *)"k", .key_size = 1}});
-        test_publisher_confirm(p);
-        test_receiver_expect(other, 1);
-    }
-    test_settle(other, 1, OUTCOME_DEAD);
-    test_settle(r, 1, OUTCOME_DEAD);
-    AWAIT(partition_high_watermark(leader()) == 2);
-}
-
-/* Fills a stream whose dead letters return to it, lowers `limit` to 1, and rejects all messages twice. */
-static void assert_cycle_turns(const char *discard, const char *limit, unsigned messages)
-{
-    configure("retention.discard", discard);
+    assert_int_equal(try_configure("retention.policy", "interest"), ERR_INVALID_CONFIG);
+    configure("retention.discard", "old");
     configure("retention.policy", "workqueue");
-    test_consume(r, &f.at[0], visitor_declare(&f.at[0], "q", "topic=t dead-letter-queue=t"), 0);
-    for (unsigned i = 0; i < messages; i++) {
-        put("t", false);
-        test_publisher_confirm(p);
-    }
-    configure(limit, "1");
-    for (unsigned round = 1; round <= 2; round++) {
-        test_receiver_expect(r, round * messages);
-        test_settle(r, messages, OUTCOME_DEAD);
-    }
-    test_receiver_expect(r, 3 * messages);
-    router_fixture_run(&f, 3000);
-    assert_int_equal(index_of(leader())->catalog.messages, messages);
-    assert_int_equal(index_of(leader())->shared->displaced, 0);
-}
+    assert_int_equal(try_configure("retention.discard", "new-per-subject"), ERR_INVALID_CONFIG);
 
-static void test_cycle_at_a_limit_per_subject_makes_progress(void **state)
-{
-    (void)state;
-    assert_cycle_turns("new-per-subject", "retention.subject.messages", 1);
-}
-
-static void test_cycle_beyond_twice_the_limit_makes_progress(void **state)
-{
-    (void)state;
-    assert_cycle_turns("new", "retention.messages", 3);
-}
-
-static void test_cycle_that_frees_no_record_stops_growing(void **state)
-{
-    (void)state;
-    visitor_declare(&f.at[0], "idle", "topic=t");
-    fill_stream("interest", "topic=t dead-letter-queue=t");
-    test_settle(r, 1, OUTCOME_DEAD);
-    test_receiver_expect(r, 2);
-    test_settle(r, 1, OUTCOME_DEAD);
-    test_receiver_expect(r, 3);
-    test_settle(r, 1, OUTCOME_DEAD);
-    router_fixture_run(&f, 3000);
-    assert_int_equal(partition_high_watermark(leader()), 3);
+    struct admin_req creation = {0};
+    admin_create_topic(
+        &f.at[0].session, &creation,
+        &(struct topic_spec){.name = "u", .partitions = 1, .config = entries, .config_count = 2}, on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    const struct queue_setting set[] = {{"stream", "true"}, {"topic", "u"}};
+    const struct queue_declaration stream = {
+        .vhost = VHOST_DEFAULT, .name = "s", .settings = set, .setting_count = 2};
+    struct definition_req req = {0};
+    queue_declare(&f.at[0].session, &req, &stream, on_declared);
+    assert_int_equal(await_call(cluster, &outcome), ERR_INVALID_CONFIG);
 }
 
 /* ---- an index that is behind ---- */
@@ -592,10 +548,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_only_committed_transactions_displace_messages),
         TEST(test_dead_letters_enter_as_far_as_they_fit),
-        TEST(test_cycle_of_full_stream_and_full_queue_drains),
-        TEST(test_cycle_at_a_limit_per_subject_makes_progress),
-        TEST(test_cycle_beyond_twice_the_limit_makes_progress),
-        TEST(test_cycle_that_frees_no_record_stops_growing),
+        TEST(test_topic_that_awaits_its_queues_is_no_target_of_dead_letters),
         TEST(test_stalled_index_confirms_nothing_beyond_a_limit),
         TEST(test_nothing_is_appended_during_a_rebuild),
         TEST(test_fetch_gets_no_expired_message_before_its_removal),
