@@ -333,6 +333,28 @@ static void test_queues_keep_time_when_all_restart_in_doubt(void **state)
     }
 }
 
+/* The clocks advance without the uptimes, as in a reboot, so no node has measured the outage. Node 1's clock
+ * shows half of it, and only node 3 can outvote that. */
+static void test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_clock(void **state)
+{
+    enum { STAGGER_MS = 20000, OUTAGE_MS = HOUR_MS - 60000 };
+    open_queues(state, 3);
+    int64_t due_ms = true_time_ms() + HOUR_MS;
+    stop_all();
+    for (unsigned i = 0; i < cluster.count; i++)
+        sim_host_step_wall_clock(cluster.hosts[i], OUTAGE_MS);
+    set_clock_error(-OUTAGE_MS / 2);
+    local_nodes_start_node(&cluster, 0);
+    local_nodes_start_node(&cluster, 1);
+    run_for_ms(STAGGER_MS);
+    local_nodes_start_node(&cluster, 2);
+    run_for_ms((uint64_t)(due_ms - SHORT_MS / 2 - true_time_ms()));
+    local_nodes_connect(&cluster, 0, &client);
+    assert_int_equal(count_each("delayed"), 1);
+    run_for_ms(SHORT_MS);
+    assert_int_equal(count_each("ready"), 1);
+}
+
 static void test_new_cores_ignore_the_wrong_clock_of_their_host(void **state)
 {
     open_queues(state, 3);
@@ -499,6 +521,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_one_clock_steps, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_all_restart_in_doubt, tear_down),
+        cmocka_unit_test_teardown(test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_clock,
+                                  tear_down),
         cmocka_unit_test_teardown(test_new_cores_ignore_the_wrong_clock_of_their_host, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_most_clocks_step, tear_down),
