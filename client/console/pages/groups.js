@@ -65,7 +65,7 @@ const CHARTS = [
   { title: 'Rate', format: fmt.rate, series: { committed_per_s: 'Committed' } },
 ];
 
-export const Group = component(({ name }) => {
+const StoredGroup = component(({ name }) => {
   const url = path`groups/${name}`, group = resource(() => url, { everyMs: 2000 });
 
   function reset() {
@@ -98,3 +98,11 @@ export const Group = component(({ name }) => {
       ${pageTabs({ '': 'Offsets', members: 'Members' })}
       ${route.query.tab === 'members' ? memberTable(data) : offsetTable(data)}`)}`;
 });
+
+// Alerts and traces report the readers that store no position as a group, which has only a history.
+const readers = name => html`
+  ${pageHeader({ parent: 'Consumer groups', title: name })}
+  <p class="note">The slowest Pulsar reader or stream consumer of this topic on one node.</p>
+  ${HistoryCharts({ key: name, url: path`groups/${name}/history`, charts: CHARTS.slice(0, 1), compact: true })}`;
+
+export const Group = props => /^readers:\d+( \(core \d+\))?:/.test(props.name) ? readers(props.name) : StoredGroup(props);

@@ -44,7 +44,7 @@ static const struct alert_rule rules[] = {
      "Start or add consumers, resume the queue, or delete it if it is abandoned."},
     {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers before retention deletes unread records, or delete the group if it is "
-     "abandoned."},
+     "abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up or close it."},
 
     /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
      */

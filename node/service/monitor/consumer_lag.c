@@ -9,6 +9,7 @@
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
 #include "node/service/monitor/fetch_origins.h"
+#include "node/service/queues/stream_reader.h"
 #include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
@@ -338,6 +339,13 @@ static bool coordinates(const struct service *s, const struct partition_meta *pa
     return view_is_loaded(s) && replica != NULL && coordinator_of(replica) != NULL;
 }
 
+static void end_group(struct walk *walk)
+{
+    for (struct lag_series *series = walk->last; series != NULL; series = series->previous)
+        series->is_partial = walk->is_truncated;
+    walk->lag->omitted_groups += walk->is_truncated;
+}
+
 static void visit_group(void *data, const struct group_summary *group)
 {
     struct walk *walk = data;
@@ -350,9 +358,24 @@ static void visit_group(void *data, const struct group_summary *group)
         walk->budget == 0 || !metrics_encode_label(group->name, walk->group, sizeof walk->group);
     if (!walk->is_truncated && !group_each_position(s, group, &walk->position_budget, visit_position, walk))
         walk->is_truncated = true;
-    for (struct lag_series *series = walk->last; series != NULL; series = series->previous)
-        series->is_partial = walk->is_truncated;
-    walk->lag->omitted_groups += walk->is_truncated;
+    end_group(walk);
+}
+
+static void visit_reader(void *data, const char *group, const struct group_position *position)
+{
+    struct walk *walk = data;
+    walk->name = group;
+    if (metrics_encode_label(group, walk->group, sizeof walk->group))
+        visit_position(walk, position);
+}
+
+/* At the limit on series, all readers count as one omitted group. */
+static void visit_readers(struct walk *walk)
+{
+    walk->last = NULL;
+    walk->is_truncated = false;
+    stream_readers_each_position(walk->lag->service, visit_reader, walk);
+    end_group(walk);
 }
 
 /* Deletes the series and watermarks that the current refresh has not visited. */
@@ -389,6 +412,7 @@ static void on_refresh(struct env_timer *timer)
     for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++)
         lag->coordinators += coordinates(s, &offsets->partitions[i]);
     group_each_local(s, visit_group, &walk);
+    visit_readers(&walk);
     sweep(lag);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
         query(lag, cluster_peer_at(s->cluster, i).id);

@@ -1,7 +1,7 @@
 /* Exports the metric flotilla_consumer_lag_records for each position of each group (groups/positions.h). It
  * is lag_offsets (groups/lag.h), or the unsettled records of a share group. The group's coordinator exports
  * it, because only that node knows the positions. It queries the partition's leader, and the value is NaN
- * while there is no response.
+ * while there is no response. Each node also exports its own stream readers as groups.
  *
  * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
 #ifndef SERVICE_MONITOR_CONSUMER_LAG_H

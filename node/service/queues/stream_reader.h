@@ -61,4 +61,13 @@ void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data));
 /* Ends the callbacks immediately, and frees the reader. */
 void stream_reader_close(struct stream_reader *r);
 
+struct group_position;
+/* Visits the position (groups/positions.h) of this node's slowest reader in each partition. Monitoring
+ * reports it under the group name `readers:NODE:TOPIC`, because clients give readers random names. Checks no
+ * right. */
+void stream_readers_each_position(const struct service *s,
+                                  void (*each)(void *data, const char *group,
+                                               const struct group_position *position),
+                                  void *data);
+
 #endif

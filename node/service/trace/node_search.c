@@ -5,6 +5,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/stream_reader.h"
 #include "node/service/trace/log_search.h"
 #include "node/service/trace/traced_log.h"
 #include "node/service/trace/tracer.h"
@@ -172,6 +173,17 @@ static void add_commits(struct node_search *n, uint64_t log_id)
         findings_add_problem(&n->findings, TOO_MANY_GROUPS);
 }
 
+static void add_reader(void *data, const char *group, const struct group_position *position)
+{
+    struct node_search *n = data;
+    for (uint32_t i = 0; i < n->request->n_partitions; i++) {
+        const Flotilla__Trace__Partition *p = n->request->partitions[i];
+        if (p->index == position->partition && strcmp(p->topic, position->topic->name) == 0 &&
+            authorize_permits(&n->session, ACL_DESCRIBE, ACL_GROUP, group))
+            findings_add_commit(&n->findings, group, i, position->committed);
+    }
+}
+
 /* ---- life cycle ---- */
 
 static void on_step(struct env_timer *timer)
@@ -210,6 +222,8 @@ int node_search_start(const struct session *session, struct slice request, struc
     struct node_search *n = *search = memory_alloc(sizeof(*n));
     *n = (struct node_search){.session = *session, .request = m, .id = id, .cb = cb, .data = data};
     findings_init(&n->findings);
+    if (m->n_partitions > 0)
+        stream_readers_each_position(s, add_reader, n);
     list_push(&s->tracer->searches, &n->node);
     s->tracer->search_count++;
     env_timer_start(s->env, &n->step, 0, on_step);

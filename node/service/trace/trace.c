@@ -1,5 +1,6 @@
 /* Distributes a trace among the nodes, and combines their results; see trace.h. */
 #include "node/service/trace/trace.h"
+#include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
@@ -51,7 +52,7 @@ static void on_step_ended(struct env_task *task);
 
 /* ---- parts ---- */
 
-static void assign(struct trace *t, uint32_t node_id, uint64_t log_id)
+static struct part *part_of(struct trace *t, uint32_t node_id)
 {
     struct part *part = NULL;
     LIST_FOR_EACH (node, &t->parts)
@@ -62,7 +63,12 @@ static void assign(struct trace *t, uint32_t node_id, uint64_t log_id)
         *part = (struct part){.trace = t, .node_id = node_id};
         list_push(&t->parts, &part->node);
     }
-    bytes_append(&part->log_ids, &log_id, sizeof(log_id));
+    return part;
+}
+
+static void assign(struct trace *t, uint32_t node_id, uint64_t log_id)
+{
+    bytes_append(&part_of(t, node_id)->log_ids, &log_id, sizeof(log_id));
 }
 
 static int merge_response(struct trace *t, struct slice response)
@@ -165,6 +171,17 @@ static void assign_coordinators(struct trace *t)
     }
 }
 
+/* Any node may have stream readers, and they end with it. */
+static void assign_live_nodes(struct trace *t)
+{
+    const struct service *s = t->session.service;
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
+        uint32_t id = cluster_peer_at(s->cluster, i).id;
+        if (view_node_is_alive(s, id))
+            (void)part_of(t, id);
+    }
+}
+
 static void finish(struct trace *t)
 {
     struct service *s = t->session.service;
@@ -196,6 +213,7 @@ static void on_step_ended(struct env_task *task)
     }
     if (is_first && t->request.n_partitions > 0 && !t->is_canceled) {
         assign_coordinators(t);
+        assign_live_nodes(t);
         send_parts(t, GROUPS_PERCENT);
     } else {
         finish(t);

@@ -1,7 +1,7 @@
 /* Finds every stored message with a correlation id or trace id, in the whole cluster (docs/how-to/trace.md,
  * docs/decisions/0083-the-trace-index-only-excludes.md).
  *
- *   trace.c         asks the leader of each log for its messages, and then the coordinators for the groups
+ *   trace.c         asks the leader of each log for its messages, and then all nodes for groups and readers
  *   node_search.c   executes one node's share of either step
  *   log_search.c    reads the parts of one log that its index does not exclude
  *   traced_log.c    decides what the user may see of a log, and describes a message

@@ -6,10 +6,12 @@
 #include "node/service/groups/inspect.h"
 #include "node/service/monitor/consumer_lag.h"
 #include "node/service/monitor/monitor.h"
+#include "node/service/queues/stream_reader.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -321,17 +323,25 @@ static bool is_traced(const struct test_group *g)
     return result_has("getTrace", "{'id': 'last'}", text);
 }
 
-static void assert_reported(const struct test_group *g, unsigned lag)
+static void assert_monitored(const struct test_group *g, unsigned lag)
 {
     char arguments[100], text[100];
     assert_lag(g->name, 0, lag);
     snprintf(arguments, sizeof(arguments), "{'group': '%s'}", g->name);
     snprintf(text, sizeof(text), "'lag':%u", lag);
-    assert_true(result_has("getGroup", arguments, text));
     assert_true(result_has("getGroupHistory", arguments, text));
     snprintf(text, sizeof(text), "'group %s'", g->name);
     assert_true(result_has("listAlerts", "{}", text));
     assert_true(is_traced(g));
+}
+
+static void assert_reported(const struct test_group *g, unsigned lag)
+{
+    char arguments[100], text[100];
+    assert_monitored(g, lag);
+    snprintf(arguments, sizeof(arguments), "{'group': '%s'}", g->name);
+    snprintf(text, sizeof(text), "'lag':%u", lag);
+    assert_true(result_has("getGroup", arguments, text));
 }
 
 static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace(void **state)
@@ -498,6 +508,76 @@ static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **
     assert_lag("share", (partition + 1) % NODES, 0);
 }
 
+/* ---- stream readers ---- */
+
+static void on_reader_opened(void *data)
+{
+    (void)data;
+}
+
+static bool on_reader_record(void *data, const struct record *record, struct buf *owner)
+{
+    (void)data, (void)record, (void)owner;
+    return true;
+}
+
+static struct stream_reader *open_reader(struct visitor *v, uint64_t stream_id, uint32_t credit)
+{
+    const struct stream_reader_options options = {.queue_id = stream_id,
+                                                  .topic = stream_id == 0 ? "orders" : NULL,
+                                                  .start = STREAM_START_OFFSET,
+                                                  .prefetch = credit,
+                                                  .name = "",
+                                                  .opened = on_reader_opened,
+                                                  .deliver = on_reader_record};
+    return stream_reader_open(&v->session, &options);
+}
+
+static void coordinate_on_one_node(struct node_config *config)
+{
+    config->offsets_partitions = 1;
+}
+
+static void test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace(void **state)
+{
+    enum { STEPS = 10, RECORDS_PER_STEP = 200, RECORDS = STEPS * RECORDS_PER_STEP + 1 };
+    struct visitor visitors[NODES];
+    struct stream_reader *fast[NODES], *slow[NODES];
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, NODES, coordinate_on_one_node);
+    create_orders(1, 1);
+    local_nodes_connect(&cluster, 0, &admin);
+    for (unsigned i = 0; i < NODES; i++) {
+        struct visitor *v = &visitors[i];
+        visitor_init(v, &cluster, i, NULL);
+        fast[i] = open_reader(v, 0, 2 * RECORDS);
+        slow[i] = open_reader(v, i == 0 ? visitor_declare(v, "s", "stream=true topic=orders") : 0, i);
+    }
+    for (int i = 0; i < STEPS; i++) {
+        produce_records(0, RECORDS_PER_STEP);
+        sim_run_for(cluster.sim, 10 * NS_PER_S);
+    }
+    assert_int_equal(client_run(&admin, NULL, "produceRecord",
+                                "{'topic': 'orders', 'value': 'v', 'headers': {'correlation-id': 'last'}}"),
+                     0);
+    sim_run_for(cluster.sim, 15 * NS_PER_S);
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), NODES);
+    for (unsigned i = 0; i < NODES; i++) {
+        char name[32], passed[64];
+        snprintf(name, sizeof(name), "readers:%u:orders", i + 1);
+        assert_monitored(&(struct test_group){.name = name}, RECORDS - i);
+        stream_reader_close(slow[i]);
+        assert_lag(name, 0, 0);
+        snprintf(passed, sizeof(passed), "'%s','passed':true", name);
+        assert_true(result_has("getTrace", "{'id': 'last'}", passed));
+        stream_reader_close(fast[i]);
+    }
+    sim_run_for(cluster.sim, 30 * NS_PER_S);
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
+    assert_false(result_has("listAlerts", "{}", "group_backlog"));
+    client_close(&admin);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
@@ -506,6 +586,9 @@ int main(void)
         TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_growing_lag_stays_one_alert_across_a_failover),
         TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
+        cmocka_unit_test_teardown(
+            test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace,
+            local_nodes_tear_down),
         TEST(test_lag_without_a_commit_counts_from_the_first_fetch),
         TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader),
         TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),

@@ -5,9 +5,11 @@
 
 #include "node/cluster/role.h"
 #include "node/service/charged_session.h"
+#include "node/service/groups/positions.h"
 #include "node/service/pools.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -367,4 +369,48 @@ void stream_reader_close(struct stream_reader *r)
     r->is_closed = true;
     if (!r->is_running)
         destroy(r);
+}
+
+/* ---- monitoring ---- */
+
+struct slowest_reader {
+    uint64_t raft_group_id;
+    struct group_position position;
+    UT_hash_handle hh;
+};
+
+static void note_position(struct slowest_reader **table, const struct stream_reader *r)
+{
+    const struct topic_meta *topic =
+        r->state == READER_OPEN ? metadata_topic_by_id(router_metadata(r->router), r->topic_id) : NULL;
+    if (topic == NULL || r->options.partition >= topic->partition_count)
+        return;
+    uint64_t id = topic->partitions[r->options.partition].raft_group_id;
+    struct slowest_reader *slowest;
+    HASH_FIND(hh, *table, &id, sizeof id, slowest);
+    if (slowest == NULL) {
+        slowest = memory_alloc(sizeof *slowest);
+        *slowest =
+            (struct slowest_reader){id, .position = {topic, r->options.partition, .committed = r->offset}};
+        HASH_ADD(hh, *table, raft_group_id, sizeof id, slowest);
+    }
+    slowest->position.committed = min_i64(slowest->position.committed, r->offset);
+}
+
+void stream_readers_each_position(const struct service *s,
+                                  void (*each)(void *data, const char *group,
+                                               const struct group_position *position),
+                                  void *data)
+{
+    struct slowest_reader *table = NULL, *slowest, *next;
+    LIST_FOR_EACH (node, &s->queue_router->stream_readers)
+        note_position(&table, LIST_ITEM(node, struct stream_reader, node));
+    HASH_ITER (hh, table, slowest, next) {
+        char group[256]; /* The monitor omits groups with longer names. */
+        snprintf(group, sizeof group, "readers:%s:%.200s", NODE_LABEL(cluster_self(s->cluster)),
+                 slowest->position.topic->name);
+        each(data, group, &slowest->position);
+        HASH_DEL(table, slowest);
+        free(slowest);
+    }
 }
