@@ -12,9 +12,10 @@ clean_up() {
 trap clean_up EXIT
 cd "$directory"
 
+# A pipe takes as long as its steps need CPU time, so only the time limit of the whole test ends a hang.
 exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
     local status=0
-    timeout -k 5 60 flotilla "${@:3}" >out 2>&1 || status=$?
+    flotilla "${@:3}" >out 2>&1 || status=$?
     [ $status = "$1" ] || fail "flotilla ${*:3} exited with $status: $(cat out)"
     tr -s ' \n' ' ' <out | grep -qE -- "$2" || fail "flotilla ${*:3} did not print \"$2\": $(cat out)"
 }
