@@ -212,14 +212,18 @@ static struct output *seek(struct served_queue *q, const struct request *r)
         return o;
     if ((o->result.error = check_seek(q)) != 0)
         return o;
+    /* Under this flag, the skipped messages count as purged, so it is set first and cleared last. */
     if (r->unsubscribes)
-        served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, r->evicts);
+        served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, true);
     int64_t offset = o->result.next_offset = leader_limit_offset(q->leader, &q->settings, r->seek_offset);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_SEEK_ONLY_FORWARD))
         offset = queue_state_next_unsettled(q->state, offset);
-    const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_SEEK], before = *total;
+    const uint64_t *removed = &q->state->totals[TOTAL_REMOVED];
+    const uint64_t before = removed[QUEUE_RULE_SEEK] + removed[QUEUE_RULE_PURGE];
     o->result.findings = restart_backlog(q, OPERATION_SEEK, offset, totals_backlog_below(q, offset));
-    o->result.count = *total - before;
+    o->result.count = removed[QUEUE_RULE_SEEK] + removed[QUEUE_RULE_PURGE] - before;
+    if (r->unsubscribes && !r->evicts)
+        served_queue_set_flag(q, QUEUE_UNSUBSCRIBED, false);
     served_queue_reset_position(q);
     leader_wake_in(q->leader, 0);
     return o;

@@ -269,7 +269,8 @@ static int seek(struct queue_state *q, int64_t offset, uint64_t backlog)
     /* The open messages from the offset on return to the backlog. */
     uint64_t removed = backlog + range_set_count(&q->open, 0, offset);
     uint64_t arrivals = queue_state_arrivals(q) - q->open.messages + removed;
-    q->totals[TOTAL_REMOVED + QUEUE_RULE_SEEK] += removed;
+    enum queue_rule rule = q->flags & QUEUE_UNSUBSCRIBED ? QUEUE_RULE_PURGE : QUEUE_RULE_SEEK;
+    q->totals[TOTAL_REMOVED + rule] += removed;
     range_set_clear(&q->open);
     q->timer = (struct due_position){0};
     q->marks.delivered_end = q->marks.polled_end = 0;

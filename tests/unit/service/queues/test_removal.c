@@ -604,6 +604,9 @@ static void test_discard_seek_and_trim_are_logged(void **state)
     queue_unsubscribe(session, &req, f.queue_id, 0, on_inspected);
     assert_int_equal(await_call(cluster, &deletion), 0);
     assert_logged("queue=\"q\" action=unsubscribe messages=4 cause=request user=");
+    const struct queue_stats stats = visitor_describe(&f.at[f.follower], f.queue_id);
+    assert_int_equal(stats.removed[QUEUE_RULE_SEEK], 3);
+    assert_int_equal(stats.removed[QUEUE_RULE_PURGE], 2 + 4);
     local_nodes_connect(cluster, f.leader, &c);
     assert_int_equal(client_run(&c, NULL, "trimTopic", "{'topic': 't', 'to': 'end'}"), 0);
     client_close(&c);
