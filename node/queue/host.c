@@ -369,7 +369,7 @@ static uint64_t found_in_use_ns(void *data, uint64_t queue_id)
 
 /* ---- frames and peers ---- */
 
-/* Responds to a request for a log that this node does not have: its replica is not open yet, or is gone. */
+/* Responds to a request for a log whose replica on this node is not ready yet, or is gone. */
 static void reject(struct queue_host *host, struct queue_peer from, const Flotilla__QueueFrame *request)
 {
     Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
@@ -382,29 +382,44 @@ static void reject(struct queue_host *host, struct queue_peer from, const Flotil
     queue_link_send(host->link, from, &frame, NULL, 0);
 }
 
-/* A node can see an inbox while its creation is still completing. A message that was confirmed then would be
- * missing from the scans and counts of a node that has a lease but not the inbox. Until the creation is
- * complete, which any message proves, the replica therefore responds as if it were not open. */
-static bool takes_frames(struct queue_host *host, struct hosted_engine *h)
+static void note_attached(void *found, const struct queue_meta *q)
 {
-    if (h->takes_frames)
-        return true;
-    const struct metadata *m = host_metadata(host);
+    *(bool *)found |= q->storage == QUEUE_ATTACHED;
+}
+
+/* Returns true if a node can know a queue of this log without knowing the log. Only an attached queue gains
+ * logs, and it has had its topic's first partition from the start. */
+static bool may_be_added_log(const struct metadata *m, uint64_t log_id)
+{
     const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(m, h->log_id, &partition);
-    const struct queue_meta *q = topic != NULL ? metadata_queue_by_id(m, topic->queue_id) : NULL;
-    h->takes_frames = q == NULL || q->inbox != topic || h->log->ops->high_watermark(h->log) > 0 ||
-                      cluster_definitions_are_complete(host->cluster);
-    if (!h->takes_frames)
-        host_request(host, REQUEST_INBOX_COMPLETION, q->id);
-    return h->takes_frames;
+    const struct topic_meta *topic = metadata_topic_by_group(m, log_id, &partition);
+    bool found = false;
+    if (topic != NULL && (topic->queue_id != 0 || partition->index > 0))
+        metadata_each_queue_of_topic(m, topic->id, note_attached, &found);
+    return found;
+}
+
+bool queue_host_takes_messages(struct queue_host *host, uint64_t log_id)
+{
+    struct hosted_engine *h = host_find_engine(host, log_id);
+    if (h == NULL || h->takes_messages)
+        return true;
+    /* A log with a message has passed this check, possibly on another node. */
+    h->takes_messages = !may_be_added_log(host_metadata(host), log_id) ||
+                        h->log->ops->high_watermark(h->log) > 0 ||
+                        cluster_definitions_are_complete(host->cluster);
+    if (!h->takes_messages)
+        host_request(host, REQUEST_LOG_COMPLETION, log_id);
+    return h->takes_messages;
 }
 
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
                      const struct slice *payload)
 {
-    struct hosted_engine *h = host_find_engine(data, frame->log_id);
-    if (h != NULL && takes_frames(data, h))
+    const struct hosted_engine *h = host_find_engine(data, frame->log_id);
+    const bool adds = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND ||
+                      frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE;
+    if (h != NULL && (!adds || queue_host_takes_messages(data, frame->log_id)))
         queue_engine_receive(h->engine, from, frame, payload);
     else
         reject(data, from, frame);

@@ -53,6 +53,9 @@ void queue_host_destroy(struct queue_host *host);
 struct queue_link *queue_host_link(struct queue_host *host);
 /* Returns the leader of a queue log, as far as this node knows. */
 struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_t log_id);
+/* Returns false while a node with a routing lease may know a queue of this log but not the log, so that its
+ * scans and counts would omit a message. The host then completes the definitions, and the caller retries. */
+bool queue_host_takes_messages(struct queue_host *host, uint64_t log_id);
 /* Calls queue_engine_fate on the engine of that log. */
 struct message_fate queue_host_fate(const struct queue_host *host, uint64_t log_id, uint64_t queue_id,
                                     const struct record *record);

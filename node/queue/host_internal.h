@@ -22,7 +22,7 @@ struct hosted_engine {
     struct queue_engine *engine;
     uint64_t read_generation;  /* The generation of the host in which it last read all definitions. */
     uint64_t stats_generation; /* The generation of the metrics that last included it. */
-    bool takes_frames;         /* See takes_frames in host.c. It stays true. */
+    bool takes_messages;       /* See queue_host_takes_messages. It stays true. */
     UT_hash_handle hh;
 };
 
@@ -51,7 +51,7 @@ struct recent_drop {
 enum host_request_kind {
     REQUEST_DEAD_LETTER_QUEUE,
     REQUEST_INBOX,
-    REQUEST_INBOX_COMPLETION,
+    REQUEST_LOG_COMPLETION,
     REQUEST_BREAKER,
     REQUEST_QUEUE_FENCE,
     REQUEST_TOPIC_FENCE

@@ -14,7 +14,7 @@
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
 
 struct request_key {
-    uint64_t queue_id; /* For the fence of a topic, the id of the log. */
+    uint64_t queue_id; /* For the fence of a topic and the completion of a log, the id of the log. */
     uint64_t kind;     /* An enum host_request_kind. It is this wide so that the key has no padding. */
 };
 
@@ -82,15 +82,13 @@ static void pause_queue(struct host_request *r, const struct queue_meta *q)
     cluster_alter_queue(r->host->cluster, &r->op, q->id, &paused, 1, on_done);
 }
 
-static void on_inbox_complete(struct cluster_op *op)
+static void on_log_complete(struct cluster_op *op)
 {
     struct host_request *r = container_of(op, struct host_request, op);
-    const struct metadata *m = host_metadata(r->host);
-    const struct queue_meta *q = metadata_queue_by_id(m, r->key.queue_id);
-    struct hosted_engine *h = q != NULL ? host_find_engine(r->host, queue_input_log_id(m, q, 0)) : NULL;
+    struct hosted_engine *h = host_find_engine(r->host, r->key.queue_id);
     if (h != NULL && op->status == 0)
-        h->takes_frames = true;
-    destroy(r); /* After a failure, the next frame asks again. */
+        h->takes_messages = true;
+    destroy(r); /* After a failure, the next message asks again. */
 }
 
 static void on_lifted(struct cluster_op *op)
@@ -138,8 +136,8 @@ static void on_timer(struct env_timer *timer)
     r->op = (struct cluster_op){0};
     if (r->fence != 0)
         lift_fence(r);
-    else if (r->key.kind == REQUEST_INBOX_COMPLETION)
-        cluster_complete_definitions(r->host->cluster, &r->op, on_inbox_complete);
+    else if (r->key.kind == REQUEST_LOG_COMPLETION)
+        cluster_complete_definitions(r->host->cluster, &r->op, on_log_complete);
     else if (q == NULL || !is_wanted(r, q))
         destroy(r);
     else if (r->key.kind == REQUEST_DEAD_LETTER_QUEUE)

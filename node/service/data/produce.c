@@ -4,6 +4,7 @@
 #include "node/config/config.h"
 #include "node/env/decode_pool.h"
 #include "node/partition/partition.h"
+#include "node/queue/host.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/schemas/contract.h"
@@ -14,6 +15,10 @@
 #include "proto/util/memory.h"
 #include <sodium/crypto_hash_sha256.h>
 #include <stdlib.h>
+
+/* Twice the time that a change takes to complete after a failure. The wait has a limit because a partition
+ * must work without a majority of the metadata log (decision 112). */
+enum { COMPLETION_WAIT_MS = 3000 };
 
 static void on_produced(struct produce_req *req, int status)
 {
@@ -65,6 +70,9 @@ static void run(struct partition_call *base, struct partition *partition)
         router_finish_later(base, status);
         return;
     }
+    if (!queue_host_takes_messages(base->service->queue_host, partition_group_id(partition)) &&
+        router_delay(base, COMPLETION_WAIT_MS))
+        return;
     call->req.earlier = call->earlier;
     call->req.transactional_id = call->own_id;
     call->req.adds_partition = call->adds_partition;

@@ -356,17 +356,23 @@ static void test_receipts_distinguish_topic_and_inbox(void **state)
     }
 }
 
+/* The node has a lease when it is cut off. Returns its view of the cluster. */
+static struct cluster *declare_and_cut_off(unsigned stale)
+{
+    f.queue_id = visitor_declare(&f.at[0], "q", "topic=t");
+    visitor_describe(&f.at[stale], f.queue_id);
+    for (unsigned i = 1; i < LOCAL_NODES_MAX; i++)
+        sim_link_cut(cluster->hosts[(stale + i) % LOCAL_NODES_MAX], cluster->hosts[stale]);
+    return cluster->nodes[stale]->cluster;
+}
+
 /* The first publisher waits for the creation to complete, but the second one finds the inbox. */
 static void test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it(void **state)
 {
     (void)state;
-    f.queue_id = visitor_declare(&f.at[0], "q", "topic=t");
     unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1;
     unsigned stale = (controller + 1) % LOCAL_NODES_MAX;
-    struct cluster *view = cluster->nodes[stale]->cluster;
-    visitor_describe(&f.at[stale], f.queue_id);
-    for (unsigned i = 1; i < LOCAL_NODES_MAX; i++)
-        sim_link_cut(cluster->hosts[(stale + i) % LOCAL_NODES_MAX], cluster->hosts[stale]);
+    struct cluster *view = declare_and_cut_off(stale);
     for (unsigned i = 0; i < 2; i++) {
         test_publisher_open(&f.publishers[i], &f.at[controller], (struct publisher_options){0});
         test_publish(&f.publishers[i], "q", 1);
@@ -378,6 +384,64 @@ static void test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it(void 
     sim_heal_all(cluster->sim);
     test_publisher_confirm(p);
     assert_int_equal(visitor_describe(&f.at[stale], f.queue_id).ready, 2);
+}
+
+static void on_altered(struct cluster_op *op)
+{
+    assert_int_equal(op->status, 0);
+}
+
+/* Adds partitions, and writes to one of them before that change is complete. */
+static void check_added_partition(void (*write_one)(unsigned node, const struct topic_meta *t,
+                                                    uint32_t index))
+{
+    static struct cluster_op op;
+    unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1;
+    unsigned stale = (controller + 1) % LOCAL_NODES_MAX;
+    struct cluster *view = declare_and_cut_off(stale), *current = cluster->nodes[controller]->cluster;
+    op = (struct cluster_op){0};
+    cluster_alter_topic(current, &op, "t", 1 + 2 * LOCAL_NODES_MAX, NULL, 0, 0, on_altered);
+    router_fixture_run(&f, 200);
+    const struct topic_meta *t = metadata_topic(cluster_metadata(current), "t");
+    uint32_t index = t->partition_count - 1;
+    while (index > 0 && t->partitions[index].replicas[0] != controller + 1)
+        index--;
+    assert_true(index > 0 && cluster_may_route(view));
+    write_one(controller, t, index);
+    assert_int_equal(metadata_topic(cluster_metadata(view), "t")->partition_count, 1);
+    assert_false(cluster_may_route(view));
+    sim_heal_all(cluster->sim);
+    router_fixture_run(&f, 5000);
+    assert_int_equal(visitor_describe(&f.at[stale], f.queue_id).ready, 1);
+}
+
+static void publish_one(unsigned node, const struct topic_meta *t, uint32_t index)
+{
+    test_publisher_open(p, &f.at[node], (struct publisher_options){0});
+    test_publish_one(
+        p, (struct publication){.routing_key = "", .topic = {.name = t->name, .partition = (int32_t)index}});
+    test_publisher_confirm(p);
+}
+
+static void produce_one(unsigned node, const struct topic_meta *t, uint32_t index)
+{
+    struct client c;
+    int64_t offset;
+    local_nodes_connect(cluster, node, &c);
+    assert_int_equal(produce(&c, t->id, index, "m", 1, ACKS_ALL, &offset), 0);
+    client_close(&c);
+}
+
+static void test_publish_waits_while_a_node_with_a_lease_lacks_the_partition(void **state)
+{
+    (void)state;
+    check_added_partition(publish_one);
+}
+
+static void test_produce_waits_while_a_node_with_a_lease_lacks_the_partition(void **state)
+{
+    (void)state;
+    check_added_partition(produce_one);
 }
 
 static void test_inbox_is_deleted_with_its_queue(void **state)
@@ -411,6 +475,8 @@ int main(void)
         TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart),
         TEST(test_receipts_distinguish_topic_and_inbox),
         TEST(test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it),
+        TEST(test_publish_waits_while_a_node_with_a_lease_lacks_the_partition),
+        TEST(test_produce_waits_while_a_node_with_a_lease_lacks_the_partition),
         TEST(test_inbox_is_deleted_with_its_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
