@@ -5,7 +5,7 @@
 #define API_CALL_H
 
 #include "node/api/schema.h"
-#include "node/service/names/gate.h"
+#include "node/service/name_gate.h"
 #include "node/service/relay.h"
 #include "proto/error.h"
 

@@ -1,7 +1,7 @@
 #include "node/app/host_shared.h"
 #include "node/frontend/common/spread.h"
 #include "node/security/audit.h"
-#include "node/service/host/host_limits.h"
+#include "node/session/host_limits.h"
 #include "node/storage/disk_state.h"
 #include "node/storage/wal/wal_shared.h"
 #include "proto/util/memory.h"

@@ -5,7 +5,7 @@
 #ifndef APP_INITIAL_USERS_H
 #define APP_INITIAL_USERS_H
 
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/env.h"
 
 enum { INITIAL_USERS_MAX = 100 };

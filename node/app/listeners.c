@@ -14,7 +14,7 @@
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/frontend/pulsar/pulsar_frontend.h"
 #include "node/frontend/stomp/stomp_frontend.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

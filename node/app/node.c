@@ -6,8 +6,8 @@
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/env/cores/core_count.h"
-#include "node/env/decode_pool.h"
 #include "node/env/watchdog.h"
+#include "node/env/work/decode_pool.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* An operation seals its content, calls the store until that succeeds or the patience ends, and opens what it
  * has read. It waits for one thing at a time: a job, a call, a timer or a probe. */
-#include "node/bucket/bucket.h"
 #include "node/base/assert.h"
+#include "node/bucket/bucket.h"
 #include "node/bucket/bucket_keys.h"
 #include "node/bucket/envelope.h"
 #include "node/bucket/probe.h"
 #include "node/bucket/store.h"
-#include "node/env/compute.h"
+#include "node/env/work/compute.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

@@ -1,9 +1,9 @@
 /* A search is a chain of steps, each of which reads a file or sends a request, and ends in succeed or fail.
  */
-#include "node/bucket/credentials.h"
 #include "node/bucket/aws.h"
-#include "node/env/compute.h"
+#include "node/bucket/credentials.h"
 #include "node/env/http/http_client.h"
+#include "node/env/work/compute.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <ctype.h>

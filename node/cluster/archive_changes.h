@@ -3,7 +3,7 @@
 #define CLUSTER_ARCHIVE_CHANGES_H
 
 #include "node/cluster/cluster_op.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 
 struct cluster;
 

@@ -15,7 +15,7 @@
 
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/health.h"
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/config/config.h"
 #include "node/consensus/raft_group.h"
 #include "node/rpc/rpc.h"

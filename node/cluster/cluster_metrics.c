@@ -1,6 +1,6 @@
 /* Exports the cluster's metrics to /metrics. Gauges are computed at scrape time. */
 #include "node/cluster/internal.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include <stdlib.h>
 

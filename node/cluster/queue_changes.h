@@ -10,7 +10,7 @@
 #define CLUSTER_QUEUE_CHANGES_H
 
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 enum { TRANSIENT_OWNER_DOWN_MS = 5000 };
 

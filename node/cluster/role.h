@@ -6,7 +6,7 @@
 #ifndef CLUSTER_ROLE_H
 #define CLUSTER_ROLE_H
 
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 
 struct cluster;
 

@@ -2,11 +2,11 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/env/activity.h"
-#include "node/env/compute.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
 #include "node/env/shared_dir.h"
+#include "node/env/work/compute.h"
 #include "node/env/work/flush_task.h"
 #include "proto/util/memory.h"
 #include <stdatomic.h>

@@ -5,11 +5,11 @@
 #define ENV_ENV_OPS_H
 
 #include "node/env/cores/socket.h"
-#include "node/env/decode_pool.h"
 #include "node/env/env.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/costly_job.h"
+#include "node/env/work/decode_pool.h"
 #include "node/env/work/pace.h"
 #include "proto/util/timer_heap.h"
 

@@ -10,7 +10,7 @@
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "node/partition/removal/replica.h"
 #include "node/partition/scrub.h"
 #include "node/partition/tiering/replica.h"

@@ -1,8 +1,8 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
-#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
+#include "node/env/work/decode_pool.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

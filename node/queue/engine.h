@@ -12,7 +12,7 @@
 #define QUEUE_ENGINE_H
 
 #include "node/base/logger.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/nodes/served_time.h"
 #include "node/queue/fate.h"
 #include "node/queue/link.h"

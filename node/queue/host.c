@@ -2,7 +2,7 @@
 #include "node/queue/host_internal.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"

@@ -10,7 +10,7 @@
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_op.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/queue/host.h"
 #include "node/queue/log/memory_log.h"
 #include "node/queue/log/partition_log.h"

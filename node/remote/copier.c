@@ -4,8 +4,8 @@
  * back
  *
  * If the target has the only copy, a spare is written and read back before it, and deleted afterwards. */
+#include "node/env/work/compute.h"
 #include "node/remote/copier.h"
-#include "node/env/compute.h"
 #include "node/remote/spare.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

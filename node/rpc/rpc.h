@@ -237,7 +237,7 @@ enum rpc_request_type {
     RPC_REQUEST_RECOVERY = 11,          /* recovery.PeerRequest, recovery.PeerResponse */
     RPC_REQUEST_RELAY = 12,             /* relay.Client, no response header */
     RPC_REQUEST_CLOCK = 13,             /* no request header, ClockResponse */
-    RPC_REQUEST_LOG_SIZES = 14,         /* only a payload; see service/storage/storage_quota.c */
+    RPC_REQUEST_LOG_SIZES = 14,         /* only a payload; see service/storage_quota.c */
     RPC_REQUEST_TRACE = 15,             /* like RPC_REQUEST_RELAY */
     RPC_REQUEST_REPORT = 16,            /* monitor.Report, no response header */
     RPC_REQUEST_HISTORY = 17,           /* no request header, monitor.History */

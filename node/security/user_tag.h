@@ -1,5 +1,5 @@
 /* A number that stands for a user in stored records, where it names the creator of an entry for the user's
- * share (service/creators.h). It grants no right: two users with one tag would merely have one share. */
+ * share (session/creators.h). It grants no right: two users with one tag would merely have one share. */
 #ifndef SECURITY_USER_TAG_H
 #define SECURITY_USER_TAG_H
 

@@ -4,7 +4,7 @@
 #define SERVICE_ADDRESSES_H
 
 #include "node/config/listener.h"
-#include "node/service/session.h"
+#include "node/session/session.h"
 
 struct node_address {
     const char *host; /* Valid until control returns to the event loop. */

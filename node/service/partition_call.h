@@ -10,8 +10,8 @@
 #ifndef SERVICE_PARTITION_CALL_H
 #define SERVICE_PARTITION_CALL_H
 
-#include "node/service/access/authorize.h"
 #include "node/service/wait_queue.h"
+#include "node/session/authorize.h"
 
 enum {
     LEADER_WAIT_MS = 250,

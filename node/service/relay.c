@@ -1,8 +1,8 @@
 /* Sends and receives relayed requests; see relay.h. */
-#include "node/service/relay.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/rpc.h"
-#include "node/service/pools.h"
+#include "node/service/relay.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/schema/relay_peer.pb-c.h"
 #include "proto/util/memory.h"

@@ -11,9 +11,9 @@
 
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
-#include "node/service/quota.h"
-#include "node/service/session.h"
 #include "node/service/wait_queue.h"
+#include "node/session/quota.h"
+#include "node/session/session.h"
 
 struct audit;
 struct authorizer;

@@ -3,7 +3,7 @@
 #ifndef SERVICE_TOPIC_FIGURES_H
 #define SERVICE_TOPIC_FIGURES_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/service/metadata_view.h"
 
 /* Numbers of partitions. One without a leader does not count as under-replicated. */

@@ -2,7 +2,7 @@
  * rotates its credentials. No record may fail or be lost, and a rotation must cause no election. */
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/scrape.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>

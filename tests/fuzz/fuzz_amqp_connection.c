@@ -6,7 +6,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/amqp/amqp_frontend.h"
-#include "tests/unit/support/amqp_node.h"
+#include "tests/unit/support/protocols/amqp_node.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -13,12 +13,12 @@
 #include "node/frontend/kafka/kafka_frontend.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/native_frontend.h"
-#include "node/service/access/login_internal.h"
+#include "node/session/login/login_internal.h"
 #include "proto/security/access_json.h"
 #include "tests/fuzz/support/request_generator.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
  * of registry_client.h. After a line that begins with &, the next one follows immediately, and a request that
  * begins with ! loses its client. Every request must end with a well-formed response. */
 #include "node/base/assert.h"
-#include "tests/unit/support/schemas/registry_client.h"
+#include "tests/unit/support/protocols/registry_client.h"
 #include <stdlib.h>
 #include <string.h>
 

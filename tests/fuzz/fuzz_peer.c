@@ -7,7 +7,7 @@
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>

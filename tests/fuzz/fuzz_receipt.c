@@ -1,7 +1,7 @@
 /* Fuzzes the receipts of detached leases. The input is parsed as text, and also supplies the numbers of a
  * receipt, which must parse to the same numbers exactly if they are valid. */
 #include "node/base/assert.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,12 +7,12 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
-#include "node/service/access/access.h"
+#include "node/session/access.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "tests/fuzz/support/request_generator.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -4,7 +4,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/stomp/stomp_client.h"
+#include "tests/unit/support/protocols/stomp_client.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -11,7 +11,7 @@
 #include "node/env/env_ops.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

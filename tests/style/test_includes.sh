@@ -14,10 +14,10 @@ frontend_headers=(
     node/cluster/metadata/archive/copy_job.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
-    node/cluster/metadata/metadata_access.h
-    node/cluster/metadata/metadata_archive.h
-    node/cluster/metadata/metadata_queues.h
-    node/cluster/metadata/move_tasks.h
+    node/cluster/metadata/access/metadata_access.h
+    node/cluster/metadata/archive/metadata_archive.h
+    node/cluster/metadata/queues/metadata_queues.h
+    node/cluster/metadata/queues/move_tasks.h
     node/cluster/metadata/queues/subscription.h
     node/cluster/nodes/departure.h
     node/cluster/nodes/stop_check.h
@@ -103,10 +103,10 @@ for frontend in common $frontends; do
     done
 done
 
-# Requests resolve names behind node/service/names/gate.h.
+# Requests resolve names behind node/service/name_gate.h.
 only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/host.c node/service/names/ \
     node/service/queues/router/{publisher,inspect}.c tests/
-only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions.h \
+only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions/definitions.h \
     node/service/queues/definitions/{queue,vhost}_calls.c
 only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|action)->(run|handle)|op->evaluate)\(' node/api/call.c \
     node/api/operations/topics.c node/frontend/{common/connection,sqs/server,nats/jetstream/request}.c node/service/queues/definitions/definition_op.c tests/

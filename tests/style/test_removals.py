@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that no code removes a queue, a topic or their messages without node/service/queues/removal.h.
+"""Checks that no code removes a queue, a topic or their messages without node/service/removal/removal.h.
 
 Each rule names one link of the chain from a request to the change of the state, and the only files that may use it."""
 import pathlib

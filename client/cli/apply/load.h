@@ -2,7 +2,7 @@
 #ifndef CLI_APPLY_LOAD_H
 #define CLI_APPLY_LOAD_H
 
-#include "client/cli/yaml/mistakes.h"
+#include "client/cli/util/yaml_mistakes.h"
 #include <jansson.h>
 
 /* Returns new arguments with the file's text, and the environment variables and schemas that it names; or

@@ -1,7 +1,7 @@
 #include "client/cli/pipe/plan.h"
 
 #include "client/cli/pipe/steps_build.h"
-#include "client/cli/yaml/mistakes.h"
+#include "client/cli/util/yaml_mistakes.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"

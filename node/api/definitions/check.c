@@ -6,7 +6,7 @@
 #include "node/security/acl_table.h"
 #include "node/security/names.h"
 #include "node/selector/selector.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "node/service/sns/topics.h"
 #include "proto/amqp/default_type.h"
 #include "proto/security/imported_password.h"

@@ -11,8 +11,8 @@
 #include "node/env/work/costly_job.h"
 #include "node/env/work/pace.h"
 #include "node/service/admin/admin.h"
-#include "node/service/pools.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/session/pools.h"
 
 enum { APPLY_DIGEST_SIZE = 33 }; /* Hexadecimal digits and a zero byte. */
 

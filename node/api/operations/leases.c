@@ -1,7 +1,7 @@
 /* The operations that receive messages from a queue and settle them. */
-#include "node/service/queues/leases.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
+#include "node/service/queues/consume/leases.h"
 #include <string.h>
 
 enum { RESPONSE_BYTES = 1024 * 1024 }; /* A response ends with the message that exceeds this size. */

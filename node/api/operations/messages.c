@@ -1,7 +1,7 @@
 /* The operations that publish and purge the messages of queues. */
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #define API_OPERATIONS_POLICIES_H
 
 #include "node/api/operations/queues.h"
-#include "node/service/queues/policies.h"
+#include "node/service/queues/definitions/policies.h"
 
 /* Returns a new item of listPolicies. */
 json_t *api_summarize_policy(const struct policy *p);

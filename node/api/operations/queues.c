@@ -1,11 +1,11 @@
 /* The operations on virtual hosts and queues. */
-#include "node/api/operations/queues.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/policies.h"
+#include "node/api/operations/queues.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/default_queue_type.h"
+#include "node/service/queues/definitions/default_queue_type.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <stdio.h>

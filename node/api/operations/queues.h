@@ -3,8 +3,8 @@
 #define API_OPERATIONS_QUEUES_H
 
 #include "node/api/operations.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 
 #define VHOST_PARAMETER    STRING_IN("vhost", OPTIONAL, 1, QUEUE_NAME_MAX, "The virtual host. The default is /.")
 #define QUEUE_PARAMETER    STRING_IN("queue", REQUIRED, 1, QUEUE_NAME_MAX, "The queue's name.")

@@ -3,7 +3,7 @@
 #define API_OPERATIONS_REDRIVES_H
 
 #include "node/api/schema.h"
-#include "node/service/queues/move_tasks.h"
+#include "node/service/queues/move_tasks/move_tasks.h"
 
 extern const struct field redrive_fields[];
 

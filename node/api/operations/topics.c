@@ -1,13 +1,13 @@
 /* The operations that list, describe, create, change and delete topics. */
-#include "node/api/operations/topics.h"
 #include "node/api/operations/admin.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/browse/readers.h"
 #include "node/api/operations/offsets.h"
+#include "node/api/operations/topics.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
-#include "node/service/access/authorize.h"
 #include "node/service/topic_figures.h"
+#include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
 #include "proto/label.h"
 #include <sodium.h>

@@ -1,7 +1,7 @@
 /* The operation that traces an id. */
 #include "node/api/operations.h"
 #include "node/api/values.h"
-#include "node/service/trace/trace.h"
+#include "node/monitor/trace/trace.h"
 #include "proto/trace_id.h"
 #include <sodium.h>
 

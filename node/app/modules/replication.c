@@ -10,7 +10,7 @@
 #include "node/frontend/nats/jetstream/republish.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
-#include "node/service/storage/storage_quota.h"
+#include "node/service/storage_quota.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"

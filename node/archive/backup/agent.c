@@ -1,7 +1,7 @@
 /* A node's part in a cut: it holds its proposals, reports its replicas, and uploads their entries. */
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/tiering.h"

@@ -2,7 +2,7 @@
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

@@ -2,8 +2,8 @@
  * delete the restored data, or connect the copy to anything that is in use. */
 #include "node/archive/copy/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_archive.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"

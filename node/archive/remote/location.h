@@ -8,7 +8,7 @@
 
 #include "node/bucket/bucket.h"
 #include "node/bucket/bucket_keys.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/schema/remote.pb-c.h"
 
 /* Never returns NULL: an absent Location is empty. The caller frees the result with location_free, and so may

@@ -5,7 +5,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/copy_job.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

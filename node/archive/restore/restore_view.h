@@ -3,7 +3,7 @@
 #ifndef ARCHIVE_RESTORE_RESTORE_VIEW_H
 #define ARCHIVE_RESTORE_RESTORE_VIEW_H
 
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 
 enum { RESTORE_MESSAGE_SIZE = 800, RESTORE_URL_SIZE = 1024 };
 

@@ -4,7 +4,7 @@
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/balancer/driver.h"
 #include "node/cluster/controller/controller_request.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "proto/arena.h"
 #include "proto/error.h"

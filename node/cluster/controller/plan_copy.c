@@ -2,7 +2,7 @@
  * request. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/archive/copy_job.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 #include <stdio.h>

@@ -4,7 +4,7 @@
  * them. A topic can therefore break a rule already: older versions ignored these settings, and a stream's
  * limits overwrite the topic's. A rule applies only to a change of the settings that it involves. */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>

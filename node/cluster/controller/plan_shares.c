@@ -1,6 +1,6 @@
 /* Keeps the partitions of each user within its share (docs/reference/shares.md). */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "proto/error.h"
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* The part of the cluster metadata that tracks the encryption of secrets (node/cluster/secrets/secrets.h).
+/* The part of the cluster metadata that tracks the encryption of secrets (node/cluster/secrets.h).
  * Applying a command needs no key. */
 #ifndef CLUSTER_METADATA_METADATA_SECRETS_H
 #define CLUSTER_METADATA_METADATA_SECRETS_H

@@ -1,5 +1,5 @@
 /* Builds the report of a recovery. */
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/recovery/internal.h"
 #include "proto/node_id.h"
 #include <stdlib.h>

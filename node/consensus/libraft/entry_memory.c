@@ -1,7 +1,7 @@
 /* Computes a Raft group's memory budget, and decides when it needs a snapshot. */
+#include "node/base/varied_limit.h"
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
-#include "node/env/work/varied_limit.h"
 #include "proto/batch.h"
 #include "proto/util/minmax.h"
 

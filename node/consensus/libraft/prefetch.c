@@ -1,8 +1,8 @@
 /* Lists the objects that an append and its commit touch. */
-#include "node/consensus/libraft/prefetch.h"
+#include "node/base/prefetch.h"
 #include "node/consensus/libraft/instance.h"
-#include "node/env/work/prefetch.h"
-#include "node/storage/log_prefetch.h"
+#include "node/consensus/libraft/prefetch.h"
+#include "node/storage/log/log_prefetch.h"
 
 static void prefetch_parts(const struct raft_group *g)
 {

@@ -1,7 +1,7 @@
 /* Implements the queues of costly_job.h. */
-#include "node/env/work/costly_job.h"
-#include "node/env/compute.h"
 #include "node/env/env_ops.h"
+#include "node/env/work/compute.h"
+#include "node/env/work/costly_job.h"
 #include "proto/util/memory.h"
 
 enum {

@@ -3,7 +3,7 @@
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
 #include "node/frontend/amqp1/frontend.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"

@@ -7,7 +7,7 @@
 
 #include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/common/request.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 enum {
     AMQP_HANDSHAKE_TIMEOUT_MS = 10000,

@@ -7,8 +7,8 @@
 #define FRONTEND_AMQP_CALL_H
 
 #include "node/frontend/amqp/channel.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 
 typedef void (*amqp_call_step)(struct amqp_call *call);
 

@@ -14,7 +14,7 @@
 
 #include "node/frontend/amqp/amqp_connection.h"
 #include "node/frontend/amqp/unacked.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 enum { AMQP_ERROR_TEXT_SIZE = 320 };
 

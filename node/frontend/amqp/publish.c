@@ -1,9 +1,9 @@
 /* Assembles published messages from their frames, passes them to the service, and reports their outcomes as
  * confirms and returns. A body that fits into one frame is passed on from the input buffer. */
-#include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/dispatch.h"
+#include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/source.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,4 +1,4 @@
-/* Translates AMQP's mechanisms for service/access/login.h (docs/reference/authentication.md).
+/* Translates AMQP's mechanisms for session/login/login.h (docs/reference/authentication.md).
  *
  * PLAIN and AMQPLAIN both carry a user and a password, and become a PLAIN exchange. A password that has the
  * form of a JSON Web Token becomes an OAUTHBEARER exchange if an issuer is configured, because AMQP clients

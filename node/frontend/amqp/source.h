@@ -1,4 +1,4 @@
-/* A source is a receiver (service/queues/receiver.h) from which a channel gets messages: a consumer, or the
+/* A source is a receiver (service/queues/consume/receiver.h) from which a channel gets messages: a consumer, or the
  * receiver that serves basic.get for one queue. The consumer of a stream has a stream reader instead. A
  * source that is retired delivers no more, but stays until its deliveries are settled. Internal to the AMQP
  * frontend. */
@@ -6,7 +6,7 @@
 #define FRONTEND_AMQP_SOURCE_H
 
 #include "node/frontend/amqp/call.h"
-#include "node/service/queues/stream_reader.h"
+#include "node/service/queues/consume/stream_reader.h"
 
 /* The pseudo-queue of direct reply-to. */
 #define AMQP_REPLY_QUEUE "amq.rabbitmq.reply-to"

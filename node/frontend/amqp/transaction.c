@@ -3,7 +3,7 @@
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/source.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 
 /* Call it before the transaction's error closes the channel. */
 static void excuse(struct amqp_channel *ch, int status)

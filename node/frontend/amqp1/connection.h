@@ -15,7 +15,7 @@
 #include "node/frontend/amqp1/frontend.h"
 #include "node/frontend/amqp1/message.h"
 #include "node/frontend/common/request.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 #include <proton/connection_driver.h>
 #include <proton/engine.h>
 

@@ -1,4 +1,4 @@
-/* AMQP 1.0's SASL layer, on service/access/login.h. It does not use Proton, so a client gets none of Proton's
+/* AMQP 1.0's SASL layer, on session/login/login.h. It does not use Proton, so a client gets none of Proton's
  * memory before its login. As in the 0-9-1 frontend, a PLAIN password may be a token, and EXTERNAL confirms
  * the login that the client's certificate has made. */
 #include "node/frontend/amqp1/connection.h"

@@ -1,6 +1,6 @@
 /* Opens and closes the connection and its sessions, and passes each frame to its handler. */
 #include "node/frontend/amqp1/connection.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

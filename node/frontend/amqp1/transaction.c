@@ -1,6 +1,6 @@
-/* The coordinator of local transactions, on service/queues/queue_transaction.h. */
+/* The coordinator of local transactions, on service/queues/transactions/queue_transaction.h. */
 #include "node/frontend/amqp1/connection.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -22,10 +22,10 @@
 
 #include "node/env/work/pace.h"
 #include "node/frontend/common/server.h"
-#include "node/service/access/login.h"
-#include "node/service/host/host_limits.h"
-#include "node/service/monitor/clients.h"
-#include "node/service/names/gate.h"
+#include "node/monitor/clients.h"
+#include "node/service/name_gate.h"
+#include "node/session/host_limits.h"
+#include "node/session/login/login.h"
 
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,

@@ -1,4 +1,4 @@
-/* Connects a client connection to its login (service/access/login.h): passes on what TLS has established,
+/* Connects a client connection to its login (session/login/login.h): passes on what TLS has established,
  * lifts the limits of prelogin.h after a success, and closes the connection after a failure or at the end of
  * the session. */
 #include "node/frontend/common/admission.h"

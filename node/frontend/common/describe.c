@@ -1,6 +1,6 @@
-#include "node/frontend/common/describe.h"
 #include "node/api/values.h"
-#include "node/service/queues/definitions.h"
+#include "node/frontend/common/describe.h"
+#include "node/service/queues/definitions/definitions.h"
 
 /* Only the leader knows the single active consumer. The node learns of it by the first delivery. */
 json_t *describe_consumer(const struct session *session, const struct consumer_facts *facts)

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_COMMON_DESCRIBE_H
 #define FRONTEND_COMMON_DESCRIBE_H
 
-#include "node/service/session.h"
+#include "node/session/session.h"
 #include <jansson.h>
 
 struct consumer_facts {

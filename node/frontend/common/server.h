@@ -14,8 +14,8 @@
 #include "node/frontend/common/prelogin.h"
 #include "node/frontend/common/read_queue.h"
 #include "node/net/frame_reader.h"
-#include "node/service/pools.h"
 #include "node/service/service.h"
+#include "node/session/pools.h"
 
 enum {
     /* Range of a connection's fair share: the memory that it may use regardless of the other connections. */

@@ -1,11 +1,11 @@
 /* Turns a login into a session cookie, and ends it; see auth.h. */
-#include "node/frontend/http/auth.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
 #include "node/frontend/common/api/cookies.h"
 #include "node/frontend/common/api/origin.h"
+#include "node/frontend/http/auth.h"
 #include "node/security/oauth.h"
-#include "node/service/access/browser_session.h"
+#include "node/session/login/browser_session.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

@@ -3,9 +3,9 @@
 #define FRONTEND_KAFKA_LOOKUP_H
 
 #include "node/frontend/kafka/kafka_request.h"
-#include "node/service/access/authorize.h"
 #include "node/service/addresses.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 
 /* These check the client's right to `operation` and look up the topic. They return KAFKA_ERR_NONE or
  * TOPIC_AUTHORIZATION_FAILED, which is also the result once the connection has closed. `*topic` is NULL if

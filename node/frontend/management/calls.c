@@ -5,8 +5,8 @@
 #include "node/base/assert.h"
 #include "node/env/work/pace.h"
 #include "node/frontend/management/routes.h"
-#include "node/service/pools.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/session/pools.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <string.h>

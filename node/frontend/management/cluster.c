@@ -2,7 +2,7 @@
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/frontend/management/resources.h"
-#include "node/service/access/authorize.h"
+#include "node/session/authorize.h"
 
 static const char *cluster_name(const struct api_call *call)
 {

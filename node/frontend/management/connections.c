@@ -1,8 +1,8 @@
 /* The routes of AMQP and STOMP connections, channels and consumers. Each node describes its own (clients.h).
  */
 #include "node/frontend/management/resources.h"
+#include "node/monitor/clients.h"
 #include "node/service/metadata_view.h"
-#include "node/service/monitor/clients.h"
 #include <stdlib.h>
 
 /* ---- asking the nodes ---- */

@@ -2,8 +2,8 @@
 #include "node/base/metrics_read.h"
 #include "node/config/config.h"
 #include "node/frontend/management/resources.h"
+#include "node/monitor/host_health.h"
 #include "node/service/addresses.h"
-#include "node/service/host/host_health.h"
 #include "node/service/metadata_view.h"
 #include <strings.h>
 

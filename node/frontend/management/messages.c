@@ -2,8 +2,8 @@
  * it becomes the same record as one that an AMQP client publishes. */
 #include "node/api/values.h"
 #include "node/frontend/management/resources.h"
-#include "node/service/queues/leases.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/consume/leases.h"
+#include "node/service/queues/publish/publisher.h"
 #include "proto/amqp/message.h"
 #include "proto/security/base64.h"
 #include <math.h>

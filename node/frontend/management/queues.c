@@ -2,8 +2,8 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/values.h"
 #include "node/frontend/management/resources.h"
-#include "node/service/monitor/objects.h"
-#include "node/service/queues/default_queue_type.h"
+#include "node/monitor/objects.h"
+#include "node/service/queues/definitions/default_queue_type.h"
 #include <math.h>
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* The routes of virtual hosts. */
 #include "node/frontend/management/resources.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/default_queue_type.h"
+#include "node/service/queues/definitions/default_queue_type.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>

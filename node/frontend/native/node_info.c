@@ -1,6 +1,6 @@
 /* Builds the NodeInfo messages of a response. */
 #include "node/frontend/native/node_info.h"
-#include "node/service/status_report.h"
+#include "node/monitor/status_report.h"
 
 bool node_infos_build(struct request *r, struct node_infos *nodes)
 {

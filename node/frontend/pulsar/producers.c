@@ -1,11 +1,11 @@
 /* A producer is a sequencer, and each SEND is one of its groups. A SEND is also a `struct request` until its
  * response, which limits the memory in flight. */
 #include "node/base/hash.h"
-#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/decode_pool.h"
 #include "node/frontend/common/request.h"
 #include "node/frontend/pulsar/call.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"

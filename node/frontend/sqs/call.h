@@ -6,7 +6,7 @@
 #ifndef FRONTEND_SQS_CALL_H
 #define FRONTEND_SQS_CALL_H
 
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include <jansson.h>
 
 struct http_request;

@@ -1,16 +1,16 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
-#include "node/frontend/sqs/server.h"
 #include "node/env/work/costly_job.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
 #include "node/frontend/sqs/input.h"
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/query/codec.h"
+#include "node/frontend/sqs/server.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/frontend/sqs/web_pages.h"
-#include "node/service/access/login.h"
-#include "node/service/names/gate.h"
-#include "node/service/pools.h"
+#include "node/service/name_gate.h"
+#include "node/session/login/login.h"
+#include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 

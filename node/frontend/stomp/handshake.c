@@ -1,6 +1,6 @@
 /* CONNECT: the version, the login, the virtual host, the client id and heartbeats. */
 #include "node/frontend/stomp/stomp_connection.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

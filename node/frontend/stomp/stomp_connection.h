@@ -10,7 +10,7 @@
 
 #include "node/frontend/common/request.h"
 #include "node/service/destinations/destination.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/stomp/frame.h"
 
 enum { STOMP_ID_MAX = 255 }; /* Limit in bytes on the ids of subscriptions, transactions and messages. */

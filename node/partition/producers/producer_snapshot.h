@@ -2,7 +2,7 @@
 #ifndef PARTITION_PRODUCERS_PRODUCER_SNAPSHOT_H
 #define PARTITION_PRODUCERS_PRODUCER_SNAPSHOT_H
 
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "proto/schema/storage.pb-c.h"
 
 /* Adds a producer to the table. Returns 0 or ERR_CORRUPT. */

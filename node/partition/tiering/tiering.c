@@ -1,5 +1,5 @@
 /* The views of a partition that span both places, and the events that drive tiering. */
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering/work.h"

@@ -2,9 +2,9 @@
  *
  * A chunk alternates between reading a block from the log and copying it on a worker. Neither can be
  * canceled, so a canceled upload loses its owner and ends at the next callback. */
-#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/decode_pool.h"
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_cleaning.h"

@@ -9,7 +9,7 @@
 #ifndef PARTITION_TRANSACTIONS_VERIFICATION_H
 #define PARTITION_TRANSACTIONS_VERIFICATION_H
 
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "node/partition/transactions/transactions.h"
 
 struct verification;

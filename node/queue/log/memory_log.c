@@ -5,7 +5,7 @@
 
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "node/partition/validation.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/log/spill_file.h"

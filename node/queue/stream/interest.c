@@ -4,7 +4,7 @@
  * engine. */
 #include "node/queue/stream/index_internal.h"
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/queue/subjects.h"
 
 enum { QUEUE_COST = 20, PATTERN_BYTE_COST = 8 }; /* As in pace.h. */

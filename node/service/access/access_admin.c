@@ -1,14 +1,14 @@
 /* Authorizes and validates changes of users, ACLs and quotas, submits them to the controller, and writes
  * their outcome to the audit log. The checks that depend on the metadata are in access_apply.c. */
-#include "node/service/access/access_admin.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/cluster/metadata/access/notes.h"
-#include "node/cluster/secrets/secrets.h"
-#include "node/service/access/access.h"
-#include "node/service/access/authorize.h"
+#include "node/cluster/secrets.h"
+#include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
+#include "node/session/access.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

@@ -12,7 +12,7 @@
 #ifndef SERVICE_ACCESS_ACCESS_ADMIN_H
 #define SERVICE_ACCESS_ACCESS_ADMIN_H
 
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/service/admin/admin.h"
 
 /* The describing calls return 0 or an error, and call `each` before they return. Its arguments are valid only

@@ -1,10 +1,10 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
-#include "node/env/compute.h"
+#include "node/env/work/compute.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/access_admin.h"
-#include "node/service/access/authorize.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <stdlib.h>

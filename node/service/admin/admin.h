@@ -15,7 +15,7 @@
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
 #include "node/cluster/recovery/report.h"
-#include "node/service/queues/conditions.h"
+#include "node/service/removal/conditions.h"
 #include "node/service/service.h"
 #include "proto/security/acl.h"
 

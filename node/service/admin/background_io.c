@@ -1,10 +1,10 @@
 /* Validates and applies run-time changes to the background I/O limits. */
-#include "node/service/admin/background_io.h"
 #include "node/base/logger.h"
 #include "node/config/config.h"
-#include "node/service/access/access.h"
-#include "node/service/access/authorize.h"
+#include "node/service/admin/background_io.h"
 #include "node/service/service.h"
+#include "node/session/access.h"
+#include "node/session/authorize.h"
 #include "node/storage/throttle.h"
 #include "proto/error.h"
 #include "proto/node_id.h"

@@ -3,7 +3,7 @@
 #ifndef SERVICE_ADMIN_BACKGROUND_IO_H
 #define SERVICE_ADMIN_BACKGROUND_IO_H
 
-#include "node/service/host/siblings.h"
+#include "node/service/siblings.h"
 
 #include <stdint.h>
 

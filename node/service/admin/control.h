@@ -3,7 +3,7 @@
 #define SERVICE_ADMIN_CONTROL_H
 
 #include "node/service/admin/admin.h"
-#include "node/service/host/siblings.h"
+#include "node/service/siblings.h"
 
 /* Returns 0 if the client may make this change, or an error and a static message. */
 int control_check(const struct session *session, const struct node_control *control, const char **message);

@@ -1,8 +1,8 @@
 /* Polls partitions until their preferred replicas lead; see election.h. */
-#include "node/service/admin/election.h"
-#include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
+#include "node/service/admin/election.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 

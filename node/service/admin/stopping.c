@@ -1,7 +1,7 @@
 /* Reports whether a node may be stopped now; see stopping.h. */
-#include "node/service/admin/stopping.h"
 #include "node/cluster/cluster.h"
-#include "node/service/access/authorize.h"
+#include "node/service/admin/stopping.h"
+#include "node/session/authorize.h"
 #include "proto/node_id.h"
 #include <strings.h>
 

@@ -1,11 +1,11 @@
 /* Derives the state of the backup; see backup_state.h. */
-#include "node/service/backup/backup_state.h"
 #include "node/archive/backup/backup.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
 #include "node/remote/store.h"
-#include "node/service/access/authorize.h"
+#include "node/service/backup/backup_state.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #define SERVICE_BACKUP_BACKUP_STATE_H
 
 #include "node/cluster/health.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/config/config.h"
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"

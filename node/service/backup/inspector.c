@@ -1,6 +1,6 @@
 /* The life cycle of the inspector, and its access to buckets. */
-#include "node/service/access/authorize.h"
 #include "node/service/backup/internal.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

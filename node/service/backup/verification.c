@@ -1,8 +1,8 @@
 /* Runs this node's verification of an archive, and keeps the result of the latest one. */
 #include "node/archive/verify.h"
 #include "node/cluster/cluster.h"
-#include "node/service/access/access.h"
 #include "node/service/backup/internal.h"
+#include "node/session/access.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* Implements cursors with a partition watcher and one read at a time; see cursor.h. */
-#include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
-#include "node/service/access/access.h"
+#include "node/service/data/cursor.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
+#include "node/session/access.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Starts, delays and completes a fetch. fetch_pass.c reads the records. */
 #include "node/service/data/fetch_op.h"
-#include "node/service/monitor/fetch_origins.h"
+#include "node/service/data/fetch_origins.h"
 #include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -3,9 +3,9 @@
 #define SERVICE_DATA_FETCH_OP_H
 
 #include "node/partition/partition.h"
-#include "node/service/access/access.h"
 #include "node/service/data/fetch.h"
 #include "node/service/service.h"
+#include "node/session/access.h"
 #include "proto/util/minmax.h"
 
 struct fetch_item {

@@ -1,10 +1,10 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
-#include "node/service/data/produce.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
-#include "node/env/decode_pool.h"
+#include "node/env/work/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
+#include "node/service/data/produce.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/schemas/contract.h"

@@ -8,7 +8,7 @@
 #ifndef SERVICE_DATA_READ_REPLICA_H
 #define SERVICE_DATA_READ_REPLICA_H
 
-#include "node/service/session.h"
+#include "node/session/session.h"
 
 struct partition;
 

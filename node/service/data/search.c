@@ -1,11 +1,11 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
-#include "node/service/data/search.h"
-#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/decode_pool.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/record_copy.h"
+#include "node/service/data/search.h"
 #include "node/service/schemas/text_search.h"
 #include "node/service/service.h"
 #include "proto/error.h"

@@ -1,9 +1,9 @@
 #include "node/service/data/stream_execution.h"
 
-#include "node/env/decode_pool.h"
-#include "node/service/access/access.h"
+#include "node/env/work/decode_pool.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
+#include "node/session/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -3,7 +3,7 @@
 #define SERVICE_DATA_STREAM_REMOVAL_H
 
 #include "node/service/data/partition_query.h"
-#include "node/service/queues/removal.h"
+#include "node/service/removal/removal.h"
 
 struct stream_removal {
     const struct session *session;

@@ -1,7 +1,7 @@
 /* Parses and formats the addresses of destinations; see destination.h. */
 #include "node/service/destinations/address.h"
 #include "node/service/queues/queue_access.h"
-#include "node/service/requests/result_address.h"
+#include "node/service/queues/result_address.h"
 #include "proto/error.h"
 #include "proto/util/utf8.h"
 #include <ctype.h>

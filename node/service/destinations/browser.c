@@ -1,10 +1,10 @@
 /* Lists a queue with queue_scan, and applies the selector on this node; see browser.h. */
-#include "node/service/destinations/browser.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/destinations/browser.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

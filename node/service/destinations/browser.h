@@ -3,7 +3,7 @@
 #ifndef SERVICE_DESTINATIONS_BROWSER_H
 #define SERVICE_DESTINATIONS_BROWSER_H
 
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 struct browser;
 

@@ -6,7 +6,7 @@
 #ifndef SERVICE_DESTINATIONS_DESTINATION_H
 #define SERVICE_DESTINATIONS_DESTINATION_H
 
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 
 #define TEMPORARY_TOPIC_PREFIX "amq.temp-topic."
 

@@ -1,11 +1,11 @@
 /* Configures the group coordinators and provides them with the list of topics. */
-#include "node/service/groups/coordinators.h"
 #include "node/cluster/nodes/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
-#include "node/service/access/authorize.h"
+#include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/share/share_members.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Applies a user's share to the size of its groups; see group_share.h. */
 #include "node/service/groups/group_share.h"
-#include "node/service/creators.h"
+#include "node/session/creators.h"
 #include <string.h>
 
 struct table {

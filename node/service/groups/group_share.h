@@ -1,4 +1,4 @@
-/* Divides a coordinator's space for members and offsets among users (service/creators.h). A group counts for
+/* Divides a coordinator's space for members and offsets among users (session/creators.h). A group counts for
  * each user who has made it grow. */
 #ifndef SERVICE_GROUPS_GROUP_SHARE_H
 #define SERVICE_GROUPS_GROUP_SHARE_H

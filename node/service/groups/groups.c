@@ -1,14 +1,14 @@
 /* Routes, completes and cancels calls about a consumer group; see groups.h. */
-#include "node/service/groups/groups.h"
 #include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/config/config.h"
 #include "node/coordinator/space.h"
-#include "node/service/creators.h"
 #include "node/service/groups/group_op.h"
+#include "node/service/groups/groups.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/share/share_groups.h"
+#include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>

@@ -21,9 +21,9 @@
 #define SERVICE_GROUPS_GROUPS_H
 
 #include "node/cluster/metadata/metadata.h"
-#include "node/service/access/access.h"
 #include "node/service/partition_call.h"
 #include "node/service/service.h"
+#include "node/session/access.h"
 
 struct group_op;
 struct group_req;

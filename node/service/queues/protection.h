@@ -3,7 +3,7 @@
 #ifndef SERVICE_QUEUES_PROTECTION_H
 #define SERVICE_QUEUES_PROTECTION_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/security/access_policy.h"
 #include "node/service/service.h"
 

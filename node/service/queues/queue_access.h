@@ -3,8 +3,8 @@
 #ifndef SERVICE_QUEUES_QUEUE_ACCESS_H
 #define SERVICE_QUEUES_QUEUE_ACCESS_H
 
-#include "node/cluster/metadata/metadata_queues.h"
-#include "node/service/access/authorize.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/session/authorize.h"
 
 /* The names that a node chooses begin with this prefix. No rule can name such a queue in advance, so a
  * session has every right on one that is exclusive to it. */

@@ -9,7 +9,7 @@
 #ifndef SERVICE_QUEUES_TOPIC_CONSUMER_H
 #define SERVICE_QUEUES_TOPIC_CONSUMER_H
 
-#include "node/service/queues/stream_reader.h"
+#include "node/service/queues/consume/stream_reader.h"
 
 struct topic_consumer;
 

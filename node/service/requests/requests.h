@@ -10,8 +10,8 @@
 #ifndef SERVICE_REQUESTS_REQUESTS_H
 #define SERVICE_REQUESTS_REQUESTS_H
 
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/requests/ticket.h"
 
 enum { RESULT_TTL_DEFAULT_MS = 3600 * 1000 };

@@ -5,8 +5,8 @@
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/publisher.h"
-#include "node/service/requests/callback_queues.h"
+#include "node/service/queues/publish/callback_queues.h"
+#include "node/service/queues/publish/publisher.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

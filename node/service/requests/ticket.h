@@ -7,7 +7,7 @@
 #ifndef SERVICE_REQUESTS_TICKET_H
 #define SERVICE_REQUESTS_TICKET_H
 
-#include "node/service/requests/result_address.h"
+#include "node/service/queues/result_address.h"
 
 enum { TICKET_LENGTH = 64 };
 

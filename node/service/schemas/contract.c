@@ -1,11 +1,11 @@
 /* Drives inspections to a verdict, which may need a catch-up with the metadata. The partition runs the passes
  * over a batch, and this file runs those over single messages. */
-#include "node/service/schemas/contract.h"
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
-#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/decode_pool.h"
+#include "node/service/schemas/contract.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"
 #include "proto/record.h"

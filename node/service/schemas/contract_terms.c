@@ -1,6 +1,6 @@
 /* Derives the terms of contracts from the metadata, and caches them. */
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/service/schemas/contract_terms.h"
-#include "node/cluster/metadata/metadata_queues.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

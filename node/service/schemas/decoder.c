@@ -2,15 +2,15 @@
  *
  * A page is sorted into runs of items with the same schema. Each run takes one lookup on the event loop and
  * one job on a worker thread, so a page holds one compiled schema at a time, and can end between two runs. */
-#include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
-#include "node/cluster/metadata/metadata_queues.h"
-#include "node/env/decode_pool.h"
-#include "node/service/access/authorize.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/env/work/decode_pool.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
-#include "node/service/pools.h"
+#include "node/service/schemas/decoder.h"
 #include "node/service/schemas/operation.h"
+#include "node/session/authorize.h"
+#include "node/session/pools.h"
 #include "proto/arena.h"
 #include "proto/contract.h"
 #include "proto/error.h"

@@ -1,8 +1,8 @@
 /* Lookups and results that the registry's operations share. */
-#include "node/service/schemas/operation.h"
 #include "node/base/assert.h"
-#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "node/service/schemas/operation.h"
+#include "node/session/authorize.h"
 #include <stdarg.h>
 #include <stdio.h>
 

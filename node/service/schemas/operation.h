@@ -7,11 +7,11 @@
 #define SERVICE_SCHEMAS_OPERATION_H
 
 #include "node/cluster/schema_changes.h"
-#include "node/env/decode_pool.h"
+#include "node/env/work/decode_pool.h"
 #include "node/service/admin/admin.h"
-#include "node/service/pools.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/registry.h"
+#include "node/session/pools.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 

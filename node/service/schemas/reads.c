@@ -1,7 +1,7 @@
 /* The operations that read and list stored schemas. */
-#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
+#include "node/session/authorize.h"
 
 /* Any number of versions can share a schema, so a list can be much larger than the registry. */
 enum { LISTED_BYTES_MAX = SCHEMA_REGISTRY_MAX_BYTES, BYTES_PER_REFERENCE = 32 };

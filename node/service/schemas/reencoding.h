@@ -3,7 +3,7 @@
 #ifndef SERVICE_SCHEMAS_REENCODING_H
 #define SERVICE_SCHEMAS_REENCODING_H
 
-#include "node/env/decode_pool.h"
+#include "node/env/work/decode_pool.h"
 #include "node/service/service.h"
 #include "proto/bytes.h"
 

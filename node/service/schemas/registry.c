@@ -4,10 +4,10 @@
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/service/access/access.h"
-#include "node/service/creators.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
+#include "node/session/access.h"
+#include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -188,7 +188,7 @@ static void on_proposed(struct cluster_op *proposal)
     conclude(op, status);
 }
 
-/* The key of an entry in service/creators.h. The version 0 stands for a subject that has only settings. */
+/* The key of an entry in session/creators.h. The version 0 stands for a subject that has only settings. */
 struct version_key {
     int32_t version;
     char subject[SCHEMA_SUBJECT_MAX + 1];

@@ -10,7 +10,7 @@
 #define SERVICE_SHARE_SHARE_FETCH_H
 
 #include "node/service/partition_call.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 enum {
     SHARE_EPOCH_OPEN = 0,

@@ -7,7 +7,7 @@
 
 #include "node/coordinator/partition_set.h"
 #include "node/service/groups/groups.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 enum { SHARE_JOIN = 0, SHARE_LEAVE = -1 }; /* Special member epochs. */
 

@@ -1,10 +1,10 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
-#include "node/service/share/share_offsets.h"
 #include "node/cluster/queue_changes.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/share/share_groups.h"
+#include "node/service/share/share_offsets.h"
 #include "node/service/share/share_queues.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -6,7 +6,7 @@
 #ifndef SERVICE_SHARE_SHARE_QUEUES_H
 #define SERVICE_SHARE_SHARE_QUEUES_H
 
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 /* Returns the queue in this node's view, or NULL if there is none or it is not attached to the topic. Checks
  * no right. The pointer is valid during the loop iteration. */

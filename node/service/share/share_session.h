@@ -4,8 +4,8 @@
 #define SERVICE_SHARE_SHARE_SESSION_H
 
 #include "node/base/hash.h"
-#include "node/service/pools.h"
 #include "node/service/share/share_reader.h"
+#include "node/session/pools.h"
 
 struct share_partition {
     struct partition_id id;

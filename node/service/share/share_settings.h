@@ -3,7 +3,7 @@
 #ifndef SERVICE_SHARE_SHARE_SETTINGS_H
 #define SERVICE_SHARE_SHARE_SETTINGS_H
 
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 enum { SHARE_SETTINGS = 8 };
 

@@ -5,7 +5,7 @@
 #define SERVICE_SNS_FAN_OUT_H
 
 #include "node/cluster/metadata/queues/subscription.h"
-#include "node/service/queues/router/placement.h"
+#include "node/service/queues/publish/placement.h"
 
 /* It holds the memory that placement reuses, and the metrics. */
 struct fan_out *fan_out_create(struct service *s);

@@ -1,13 +1,13 @@
 /* The queue's record has the deduplication id as its only header, so that the message's own headers cannot
  * delay or expire it. Its value is a batch of two records: the recipients, and the message. */
-#include "node/service/sns/fifo_claim.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
-#include "node/service/creators.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/result_address.h"
 #include "node/service/queues/router/appender.h"
-#include "node/service/requests/result_address.h"
+#include "node/service/sns/fifo_claim.h"
+#include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

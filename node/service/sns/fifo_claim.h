@@ -5,7 +5,7 @@
 #ifndef SERVICE_SNS_FIFO_CLAIM_H
 #define SERVICE_SNS_FIFO_CLAIM_H
 
-#include "node/service/session.h"
+#include "node/session/session.h"
 #include "proto/queue/message.h"
 
 struct fifo_message {

@@ -9,7 +9,7 @@
 #define SERVICE_SNS_TOPICS_H
 
 #include "node/cluster/metadata/queues/subscription.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 #define SNS_LABEL_TOPIC           SNS_LABEL("Topic")
 #define SNS_LABEL_POLICY          SNS_LABEL("Policy")

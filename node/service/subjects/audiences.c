@@ -1,12 +1,12 @@
 /* An index of the queues that have a deliver subject, which follows the metadata and the interests. */
-#include "node/service/subjects/audiences.h"
 #include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_queues.h"
-#include "node/service/access/access.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/service/metadata_view.h"
+#include "node/service/subjects/audiences.h"
 #include "node/service/subjects/subject_access.h"
 #include "node/service/subjects/subjects_internal.h"
+#include "node/session/access.h"
 #include "proto/util/memory.h"
 #include <jansson.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
-#include "node/service/subjects/inbox_reservations.h"
 #include "node/base/hash.h"
 #include "node/env/env.h"
-#include "node/service/access/authorize.h"
+#include "node/service/subjects/inbox_reservations.h"
 #include "node/service/subjects/subject_trie.h"
+#include "node/session/authorize.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

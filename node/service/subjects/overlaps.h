@@ -8,7 +8,7 @@
 #define SERVICE_SUBJECTS_OVERLAPS_H
 
 #include "node/base/id_map.h"
-#include "node/service/session.h"
+#include "node/session/session.h"
 
 /* A zeroed struct is empty. All fields are private. */
 struct overlaps {

@@ -1,8 +1,8 @@
 /* The authorizer lets every user read an inbox that it can name. This file restricts that right to the first
  * user who subscribes, because every responder learns the name. */
-#include "node/service/subjects/subject_access.h"
-#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "node/service/subjects/subject_access.h"
+#include "node/session/authorize.h"
 #include "proto/subject.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -2,8 +2,8 @@
 #ifndef SERVICE_SUBJECTS_SUBJECT_ACCESS_H
 #define SERVICE_SUBJECTS_SUBJECT_ACCESS_H
 
-#include "node/service/access/authorize.h"
 #include "node/service/subjects/interest.h"
+#include "node/session/authorize.h"
 
 /* Returns 0 or ERR_SUBJECT_DENIED. `interests` shows which users own which inboxes. */
 int subject_authorize_subscribe(const struct session *session, const struct interest_set *interests,

@@ -1,13 +1,13 @@
 /* Subscriptions, and the routing of a message. Routing selects all receivers before it calls the first,
  * because a receiver may end subscriptions. */
-#include "node/service/subjects/subjects.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
-#include "node/service/access/authorize.h"
 #include "node/service/subjects/audiences.h"
 #include "node/service/subjects/subject_access.h"
+#include "node/service/subjects/subjects.h"
 #include "node/service/subjects/subjects_internal.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 #ifndef SERVICE_SUBJECTS_SUBJECTS_INTERNAL_H
 #define SERVICE_SUBJECTS_SUBJECTS_INTERNAL_H
 
-#include "node/service/pools.h"
 #include "node/service/subjects/overlaps.h"
 #include "node/service/subjects/subject_links.h"
+#include "node/session/pools.h"
 
 struct subject_subscription {
     struct list node;      /* Link in interest.subscriptions. */

@@ -4,8 +4,8 @@
 #include "node/partition/extension.h"
 #include "node/service/transactions/transaction_op.h"
 
-#include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
+#include "node/session/access.h"
 #include "node/transaction/host.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* The calls of transactional producers (see transactions.h). */
-#include "node/service/creators.h"
 #include "node/service/transactions/transaction_op.h"
+#include "node/session/creators.h"
 
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"

@@ -2,8 +2,8 @@
 #include "node/service/transactions/transaction_op.h"
 
 #include "node/cluster/role.h"
-#include "node/service/access/access.h"
-#include "node/service/creators.h"
+#include "node/session/access.h"
+#include "node/session/creators.h"
 #include "node/transaction/host.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

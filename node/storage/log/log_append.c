@@ -1,9 +1,9 @@
 /* Appends entries to a log and rolls its segments. */
 #include "node/base/assert.h"
-#include "node/env/work/prefetch.h"
+#include "node/base/prefetch.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
-#include "node/storage/log_prefetch.h"
+#include "node/storage/log/log_prefetch.h"
 #include "proto/util/memory.h"
 
 /* Larger appends are split into several operations, so a flush can stop at its size limit. */

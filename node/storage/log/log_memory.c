@@ -1,6 +1,6 @@
 /* Keeps a log's memory within its own limit and the shared one, and evicts the entries that no reader is
  * about to read (decision 153). The page cache serves the readers that come later. */
-#include "node/env/work/varied_limit.h"
+#include "node/base/varied_limit.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

@@ -1,11 +1,11 @@
 /* Each writer has its own partition, and repeats record N with the same idempotency key until it succeeds.
  * Record N must therefore have offset N, in every response and every event. The last partition stays empty,
  * for long polls. */
-#include "tests/sim/api/api_workload.h"
 #include "node/api/gather.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/api/api_workload.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/name_clients.h"
 #include <inttypes.h>

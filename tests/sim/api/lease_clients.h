@@ -1,5 +1,5 @@
 /* The clients of the API workload that publish to a queue, and receive and settle its messages. They check
- * node/service/queues/leases.h (docs/internals/simulation.md). */
+ * node/service/queues/consume/leases.h (docs/internals/simulation.md). */
 #ifndef SIM_API_LEASE_CLIENTS_H
 #define SIM_API_LEASE_CLIENTS_H
 

@@ -1,6 +1,6 @@
 /* Publishers repeat old ids, while rules and an operator remove the records. The window outlasts the run, so
  * every confirmation of an id must name the same offset, and no other id may have that offset. */
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
 #include "tests/sim/clients/workload.h"

@@ -6,7 +6,7 @@
 #ifndef SIM_QUEUES_CATALOG_H
 #define SIM_QUEUES_CATALOG_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
 

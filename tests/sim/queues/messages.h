@@ -16,7 +16,7 @@
 #define SIM_QUEUES_MESSAGES_H
 
 #include "node/base/hash.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "tests/sim/queues/verifier.h"
 
 enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 5 };

@@ -1,11 +1,11 @@
 /* Sends the operator's requests. The checkers read their effects from the nodes' metadata (catalog.h). */
-#include "tests/sim/queues/operator.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/queues/operator.h"
 #include "tests/sim/queues/policies.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"

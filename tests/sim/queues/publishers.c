@@ -1,12 +1,12 @@
 /* Composes random messages, and sends them through a client or a node's service. */
-#include "tests/sim/queues/publishers.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/messages.h"
+#include "tests/sim/queues/publishers.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>
 #include <stdio.h>

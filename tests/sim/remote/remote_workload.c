@@ -1,7 +1,6 @@
 /* Draws the settings of remote storage, and leads its checks through the phases of a run. */
-#include "tests/sim/remote/remote_workload.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/partition/internal.h"
 #include "proto/error.h"
 #include "proto/schema/remote.pb-c.h"
@@ -11,6 +10,7 @@
 #include "tests/sim/compaction/key_history.h"
 #include "tests/sim/queues/plan.h"
 #include "tests/sim/remote/fetches.h"
+#include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/run_internal.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* Each burst of messages has its own publisher. A body is the message's number, which is negated to violate
  * the contract. A message goes either directly to the plain queue, or through an exchange to both queues. */
-#include "tests/sim/schemas/checked_queues.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/publish/publisher.h"
 #include "node/service/schemas/registry.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/schemas/checked_queues.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Tracks the possible states of the targets and the floors of the nodes; see access_history.h. */
-#include "tests/sim/security/access_history.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
+#include "tests/sim/security/access_history.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
 #include <string.h>

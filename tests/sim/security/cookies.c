@@ -1,9 +1,9 @@
 /* Simulated nodes have no HTTP listeners, so these sessions call the service directly. */
-#include "tests/sim/security/cookies.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
-#include "node/service/access/login_internal.h"
+#include "node/session/login/login_internal.h"
 #include "proto/util/memory.h"
+#include "tests/sim/security/cookies.h"
 #include <stdlib.h>
 
 enum { STEPS_PER_CHANGE = 11 }; /* A prime, so that the changes go to all nodes. */

@@ -1,8 +1,7 @@
 /* Runs the probes and checks their results; see probes.h. */
-#include "tests/sim/security/probes.h"
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
-#include "node/service/quota.h"
+#include "node/session/quota.h"
 #include "proto/arena.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -10,6 +9,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/security/probe_connection.h"
+#include "tests/sim/security/probes.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Simulated nodes have no HTTP listeners, so these logins call the service directly. */
-#include "tests/sim/security/signatures.h"
 #include "node/cluster/cluster.h"
 #include "node/security/sigv4.h"
-#include "node/service/access/login.h"
+#include "node/session/login/login.h"
+#include "tests/sim/security/signatures.h"
 
 /* Returns true if the node immediately accepts the signature as `user`. A login that waits is abandoned. */
 static bool is_accepted(struct service *s, const char *user, const char *secret)

@@ -1,11 +1,11 @@
-#include "tests/sim/transactions/transactors.h"
 #include "node/base/assert.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <stdio.h>
 

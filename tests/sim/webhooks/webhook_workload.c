@@ -1,10 +1,10 @@
-#include "tests/sim/webhooks/webhook_workload.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/webhooks/endpoint.h"
+#include "tests/sim/webhooks/webhook_workload.h"
 #include <string.h>
 
 #define QUEUE        "hooked"

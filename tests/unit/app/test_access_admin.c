@@ -1,14 +1,14 @@
 /* Tests the administration of users, ACLs and quotas on three simulated nodes: failover, restarts, initial
  * users and the audit log. */
 #include "node/app/node_internal.h"
-#include "node/service/access/access.h"
 #include "node/service/access/access_admin.h"
-#include "node/service/access/authorize.h"
+#include "node/session/access.h"
+#include "node/session/authorize.h"
 #include "node/storage/segment/segment.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>

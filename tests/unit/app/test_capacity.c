@@ -3,8 +3,8 @@
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"

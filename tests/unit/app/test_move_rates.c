@@ -3,8 +3,8 @@
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,12 +1,12 @@
 /* Tests the encryption of secrets on three simulated nodes, by searching their disks. */
 #include "node/app/node_internal.h"
-#include "node/cluster/secrets/secrets.h"
+#include "node/cluster/secrets.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>

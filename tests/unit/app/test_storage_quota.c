@@ -4,7 +4,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/access_admin.h"
-#include "node/service/storage/storage_quota.h"
+#include "node/service/storage_quota.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/router_fixture.h"

@@ -1,8 +1,8 @@
 /* Tests that a deleted topic leaves no files, even if the nodes are still creating its replica directories.
  * The clock is simulated. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -16,7 +16,7 @@
 #include "tests/unit/archive/helper_model.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <stdio.h>
 
 enum { PARTITIONS_MAX = 300 };

@@ -7,7 +7,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -6,7 +6,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
 #include "node/env/tls.h"
 #include "proto/util/memory.h"
 #include "tests/unit/run_until.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <openssl/ssl.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Compares the producer table with a model that derives every result from the complete log, under random
  * batches, markers, commits, lost proposals, expiry and snapshots. */
 #include "node/base/prng.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>

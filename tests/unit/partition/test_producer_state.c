@@ -1,7 +1,7 @@
 /* Tests the sequence rules for idempotent producers, both individually and against a simple reference
  * model. */
 #include "node/base/prng.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 

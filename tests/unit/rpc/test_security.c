@@ -2,7 +2,7 @@
 #include "node/config/config.h"
 #include "proto/util/units.h"
 #include "tests/unit/rpc/helper_nodes.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <openssl/pem.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,8 +2,8 @@
 #include "node/service/admin/auto_create.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

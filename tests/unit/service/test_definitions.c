@@ -1,6 +1,6 @@
 /* Tests the calls that define queues and exchanges, and their rights, on one simulated node. */
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/access_node.h"

@@ -3,9 +3,9 @@
 #ifndef UNIT_SUPPORT_ACCESS_NODE_H
 #define UNIT_SUPPORT_ACCESS_NODE_H
 
-#include "node/service/session.h"
-#include "tests/unit/support/kafka_client.h"
+#include "node/session/session.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 
 struct access_node {
     struct local_nodes cluster;

@@ -1,14 +1,14 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
-#include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/env/env_ops.h"
-#include "node/service/access/access.h"
+#include "node/session/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "tests/unit/free_port.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <arpa/inet.h>
 #include <setjmp.h>
 #include <sodium.h>

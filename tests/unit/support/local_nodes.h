@@ -11,7 +11,7 @@
 
 #include "node/app/host.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/support/native_client.h"
+#include "tests/unit/support/protocols/native_client.h"
 
 #define LOCAL_NODES_ADMIN "admin" /* The super user of a cluster with users. */
 

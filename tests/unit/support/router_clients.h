@@ -3,10 +3,10 @@
 #ifndef UNIT_SUPPORT_ROUTER_CLIENTS_H
 #define UNIT_SUPPORT_ROUTER_CLIENTS_H
 
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
-#include "node/service/queues/publisher.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/publish/publisher.h"
 #include "tests/unit/support/local_nodes.h"
 
 enum { RECORDED_MAX = 4096, SETTLE_MS = 200, AWAIT_MS = 30000 };

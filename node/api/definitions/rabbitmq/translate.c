@@ -1,9 +1,9 @@
 /* From definitions.json to a document of definitions; see translate.h. */
-#include "node/api/definitions/rabbitmq/translate.h"
 #include "node/api/definitions/definitions.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/definitions/rabbitmq/translate.h"
 #include "node/security/names.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/amqp/default_type.h"
 #include "proto/amqp/policy.h"
 #include "proto/security/imported_password.h"

@@ -1,7 +1,7 @@
 /* The operations that list, create, delete and explain ACLs. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
-#include "node/service/access/authorize.h"
+#include "node/session/authorize.h"
 #include "proto/security/access_json.h"
 
 #define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, subject or schema"

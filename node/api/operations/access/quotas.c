@@ -1,8 +1,8 @@
 /* The operations that list and change quotas. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
-#include "node/service/access/authorize.h"
-#include "node/service/storage/storage_quota.h"
+#include "node/service/storage_quota.h"
+#include "node/session/authorize.h"
 #include "proto/queue/message.h"
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* The operations on users, their passwords and their access keys. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
-#include "node/service/access/authorize.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/security/base64.h"
 #include <stdio.h>
 #include <string.h>

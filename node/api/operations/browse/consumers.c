@@ -6,7 +6,7 @@
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/consumers.h"
+#include "node/service/queues/consume/consumers.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #define API_OPERATIONS_BROWSE_FIGURES_H
 
 #include "node/api/gather.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 
 enum { FIGURES_TIMEOUT_MS = 1000 };
 

@@ -5,7 +5,7 @@
 #include "node/api/values.h"
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/policies.h"
+#include "node/service/queues/definitions/policies.h"
 #include <string.h>
 
 enum { EDGES_MAX = 2000 };

@@ -1,10 +1,10 @@
 /* The operations on the history of one topic, queue or consumer group. */
-#include "node/api/operations/browse/history.h"
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/browse/history.h"
 #include "node/api/operations/queues.h"
 #include "node/api/operations/topics.h"
-#include "node/service/monitor/monitor.h"
-#include "node/service/monitor/objects.h"
+#include "node/monitor/monitor.h"
+#include "node/monitor/objects.h"
 #include <math.h>
 #include <string.h>
 

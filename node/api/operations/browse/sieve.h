@@ -4,7 +4,7 @@
 #define API_OPERATIONS_BROWSE_SIEVE_H
 
 #include "node/api/call.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/schemas/text_search.h"
 
 /* Starts zeroed, and needs no cleanup. */

@@ -3,7 +3,7 @@
 #define API_OPERATIONS_BROWSE_TAIL_H
 
 #include "node/api/call.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 
 extern const struct field tail_parameters[];
 

@@ -1,8 +1,8 @@
 /* The operation that describes the cluster's health, from the reports of all reachable nodes. */
 #include "node/api/operations.h"
 #include "node/config/config.h"
-#include "node/service/access/authorize.h"
-#include "node/service/status_report.h"
+#include "node/monitor/status_report.h"
+#include "node/session/authorize.h"
 #include "proto/security/base64.h"
 #include "proto/util/cluster_health.h"
 #include <stdio.h>

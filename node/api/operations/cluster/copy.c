@@ -1,7 +1,7 @@
 /* The operations that restore one topic or queue into the running cluster. */
-#include "node/service/admin/copy.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
+#include "node/service/backup/copy.h"
 #include "node/service/metadata_view.h"
 #include "proto/node_id.h"
 #include <inttypes.h>

@@ -3,10 +3,10 @@
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
-#include "node/service/access/authorize.h"
 #include "node/service/admin/background_io.h"
 #include "node/service/admin/stopping.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 

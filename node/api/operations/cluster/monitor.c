@@ -1,8 +1,8 @@
 /* The operations on the nodes' figures, the history, the alerts and the client connections. */
-#include "node/service/monitor/monitor.h"
 #include "node/api/operations.h"
 #include "node/api/values.h"
-#include "node/service/monitor/clients.h"
+#include "node/monitor/clients.h"
+#include "node/monitor/monitor.h"
 #include "proto/schema/client_monitor.pb-c.h"
 
 static void respond_with_items(struct api_call *call, int error, json_t *items)

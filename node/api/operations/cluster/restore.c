@@ -1,8 +1,8 @@
 /* The operations that restore a cluster, keep and promote a standby, and demote a primary. */
-#include "node/service/admin/restore.h"
 #include "node/api/operations.h"
 #include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/values.h"
+#include "node/service/backup/restore.h"
 
 static const struct field status_fields[] = {
     STRING("cluster_mode", REQUIRED, "primary, demoted, resuming, superseded, restoring or standby."),

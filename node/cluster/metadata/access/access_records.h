@@ -3,7 +3,7 @@
 #ifndef CLUSTER_METADATA_ACCESS_ACCESS_RECORDS_H
 #define CLUSTER_METADATA_ACCESS_ACCESS_RECORDS_H
 
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 
 Flotilla__VerifierRecord verifier_encode(const struct scram_verifier *verifier);
 bool verifier_record_is_valid(const Flotilla__VerifierRecord *record);

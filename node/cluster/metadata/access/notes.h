@@ -9,7 +9,7 @@
 #ifndef CLUSTER_METADATA_ACCESS_NOTES_H
 #define CLUSTER_METADATA_ACCESS_NOTES_H
 
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 
 /* Applying a command checks these limits, so a different value changes the format. */
 enum { NOTES_BYTES_MAX = 16 << 20, USER_NOTES_MAX = 1024 };

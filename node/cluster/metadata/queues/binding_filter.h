@@ -2,7 +2,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_BINDING_FILTER_H
 #define CLUSTER_METADATA_QUEUES_BINDING_FILTER_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 /* Sets `*selector` to the binding's JMS selector, or to NULL if it has none. Returns 0, or
  * ERR_INVALID_SELECTOR with a message if a filter is invalid, or if this type of exchange would ignore it.

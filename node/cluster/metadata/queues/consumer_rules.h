@@ -3,7 +3,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_CONSUMER_RULES_H
 #define CLUSTER_METADATA_QUEUES_CONSUMER_RULES_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 /* Checks the settings of a new queue of the topic, or with `q` those of a changed one. Returns 0;
  * ERR_TOO_LARGE at the stream's max_consumers, or if the comparison would take too long; or ERR_IN_USE if

@@ -10,7 +10,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_POLICIES_H
 #define CLUSTER_METADATA_QUEUES_POLICIES_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/queue/policy.h"
 
 /* Limits for one virtual host, on its policies and on the sum of their pattern_steps. Applying a command

@@ -4,9 +4,9 @@
  * repeated or delayed batch from being applied. */
 #include "node/cluster/metadata/access/notes.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/move_tasks.h"
 #include "node/cluster/metadata/queues/bookmarks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
+#include "node/cluster/metadata/queues/move_tasks.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "proto/error.h"

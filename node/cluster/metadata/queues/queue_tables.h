@@ -14,7 +14,7 @@
 
 #include "node/base/list.h"
 #include "node/base/sorted_set.h"
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/queue/policy.h"
 
 /* The number of senders whose last batch is remembered. Each core is a sender, and the oldest is evicted. */

@@ -8,7 +8,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_REMOVALS_H
 #define CLUSTER_METADATA_QUEUES_REMOVALS_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 /* The values of both enums are stored in the metadata log and must not change. */
 enum removal_cause {

@@ -3,7 +3,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_STREAMS_H
 #define CLUSTER_METADATA_QUEUES_STREAMS_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 #define STREAM_TOPIC_PREFIX "amq.stream." /* Begins every derived name. */
 /* Marks a topic with a derived name, which the stream's creator may then own without a right on topics. */

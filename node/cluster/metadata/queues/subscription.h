@@ -5,7 +5,7 @@
 #ifndef CLUSTER_METADATA_QUEUES_SUBSCRIPTION_H
 #define CLUSTER_METADATA_QUEUES_SUBSCRIPTION_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 #define SNS_LABEL(name) LABEL_PREFIX "sns." name
 /* A message with this header is only for the subscriptions of that protocol. It is not stored. */

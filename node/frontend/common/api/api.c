@@ -1,13 +1,13 @@
 /* Takes an HTTP request through its checks to an operation, and writes the response; see api.h. */
-#include "node/frontend/common/api/api.h"
 #include "node/api/conversion.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/config/config.h"
+#include "node/frontend/common/api/api.h"
 #include "node/frontend/common/api/origin.h"
 #include "node/frontend/common/api/router.h"
 #include "node/service/metadata_view.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

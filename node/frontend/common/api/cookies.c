@@ -1,7 +1,7 @@
 /* Reads the header Cookie and writes Set-Cookie; see cookies.h. */
 #include "node/frontend/common/api/cookies.h"
 #include "node/frontend/common/api/origin.h"
-#include "node/service/access/browser_session.h"
+#include "node/session/login/browser_session.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>

@@ -8,7 +8,7 @@
 #include "node/service/service.h"
 
 enum cookie {
-    COOKIE_SESSION, /* See service/access/browser_session.h. */
+    COOKIE_SESSION, /* See session/login/browser_session.h. */
     COOKIE_FLOW,    /* The flow secrets of security/browser/oidc.h, in base64. */
 };
 

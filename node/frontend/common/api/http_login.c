@@ -1,10 +1,10 @@
 /* Turns the credentials of an HTTP request into a login; see http_login.h. */
-#include "node/frontend/common/api/http_login.h"
 #include "node/base/hash.h"
 #include "node/config/config.h"
 #include "node/frontend/common/api/cookies.h"
-#include "node/service/access/login.h"
-#include "node/service/pools.h"
+#include "node/frontend/common/api/http_login.h"
+#include "node/session/login/login.h"
+#include "node/session/pools.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

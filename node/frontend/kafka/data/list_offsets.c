@@ -2,8 +2,8 @@
  * limited number of searches by timestamp run at a time. */
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/data/fetch_origins.h"
 #include "node/service/data/positions.h"
-#include "node/service/monitor/fetch_origins.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 

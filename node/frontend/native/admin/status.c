@@ -1,6 +1,6 @@
 /* Handles CLUSTER_STATUS, which reports the state as this host knows it. */
 #include "node/frontend/native/dispatch.h"
-#include "node/service/status_report.h"
+#include "node/monitor/status_report.h"
 
 static void on_prepared(void *data, const struct host_health *health)
 {

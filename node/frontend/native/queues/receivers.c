@@ -1,9 +1,9 @@
 /* Translates between the frames of receivers and the service's receivers; see receivers.h. */
-#include "node/frontend/native/queues/receivers.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/receiver.h"
+#include "node/frontend/native/queues/receivers.h"
+#include "node/service/queues/consume/receiver.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/queue/wire_limits.h"
 #include "proto/util/units.h"

@@ -1,10 +1,10 @@
 /* Translates QUEUE_SEND into calls of a publisher; see senders.h. */
-#include "node/frontend/native/queues/senders.h"
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
-#include "node/service/queues/publisher.h"
-#include "node/service/queues/reply.h"
+#include "node/frontend/native/queues/senders.h"
+#include "node/service/queues/publish/publisher.h"
+#include "node/service/queues/router/reply.h"
 #include "proto/error.h"
 #include "proto/queue/wire_limits.h"
 #include <stdio.h>

@@ -8,8 +8,8 @@
 
 #include "node/frontend/nats/jetstream/client.h"
 #include "node/frontend/nats/jetstream/fields.h"
-#include "node/service/names/gate.h"
-#include "node/service/pools.h"
+#include "node/service/name_gate.h"
+#include "node/session/pools.h"
 
 struct js_request;
 

@@ -4,8 +4,8 @@
 
 #include "node/base/hash.h"
 #include "node/frontend/pulsar/consumers/go_client.h"
-#include "node/service/pools.h"
 #include "node/service/queues/topic_consumer.h"
+#include "node/session/pools.h"
 #include "proto/queue/message.h"
 
 enum { IDS_MAX = 65536 }; /* In one command. A consumer has no more unacknowledged messages. */

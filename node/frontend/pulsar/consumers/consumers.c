@@ -6,7 +6,7 @@
 #include "node/frontend/pulsar/consumers/consumer.h"
 #include "node/frontend/pulsar/message.h"
 #include "node/service/metadata_view.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"

@@ -1,7 +1,7 @@
 #include "node/frontend/sqs/messages/message.h"
 
 #include "node/frontend/sqs/messages/text.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include <inttypes.h>
 #include <openssl/sha.h>
 

@@ -5,7 +5,7 @@
 
 #include "node/frontend/sqs/messages/attribute.h"
 #include "node/selector/attributes.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 #define SQS_HEADER_TRACE "flotilla-sqs-trace" /* The system attribute AWSTraceHeader. */
 /* With the value "base64", this attribute marks an encoded body. It is not stored. */

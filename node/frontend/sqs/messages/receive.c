@@ -6,7 +6,7 @@
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"
 #include "node/frontend/sqs/queues/attributes.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include "proto/queue/death.h"
 #include <openssl/sha.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"
 #include "node/frontend/sqs/queues/attributes.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "proto/error.h"
 
 enum {

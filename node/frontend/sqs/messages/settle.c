@@ -2,7 +2,7 @@
 #include "node/frontend/sqs/messages/actions.h"
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/queues/attributes.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include "proto/error.h"
 
 struct settle {

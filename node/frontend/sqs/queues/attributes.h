@@ -3,7 +3,7 @@
 #ifndef FRONTEND_SQS_QUEUES_ATTRIBUTES_H
 #define FRONTEND_SQS_QUEUES_ATTRIBUTES_H
 
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 #define SQS_LABEL_CONTENT_DEDUPLICATION LABEL_PREFIX "sqs.ContentBasedDeduplication"
 #define SQS_LABEL_DEDUPLICATION_SCOPE   LABEL_PREFIX "sqs.DeduplicationScope"

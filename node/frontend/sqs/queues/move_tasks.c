@@ -1,7 +1,7 @@
 /* The actions for move tasks. A task's handle is its id in hex, followed by the name of its queue. */
-#include "node/service/queues/move_tasks.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/queues.h"
+#include "node/service/queues/move_tasks/move_tasks.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* The actions that create, read, change and delete one queue. */
-#include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/attributes.h"
+#include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/translation.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/protection.h"
 #include "proto/error.h"
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "node/frontend/sqs/messages/text.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/sns.h"
-#include "node/service/queues/publisher.h"
+#include "node/service/queues/publish/publisher.h"
 #include "node/service/sns/documents.h"
 #include "proto/error.h"
 

@@ -3,7 +3,7 @@
  */
 #include "node/env/sabotage.h"
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/service/queues/removal.h"
+#include "node/service/removal/removal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 

@@ -8,11 +8,11 @@
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
 
 #include "node/cluster/queue_changes.h"
-#include "node/service/access/access.h"
-#include "node/service/names/gate.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/name_gate.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/queue_access.h"
+#include "node/session/access.h"
 
 #define RESERVED_PREFIX "amq."
 enum { OP_PENDING = 1 }; /* Unlike a result, it is positive. */

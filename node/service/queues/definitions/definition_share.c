@@ -1,11 +1,11 @@
 /* Applies the user's share of the metadata's space to new queues, exchanges and bindings
- * (service/creators.h).
+ * (session/creators.h).
  *
  * A key is a letter for the kind, and then strings with their terminating zeros. A binding's arguments
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
-#include "node/service/creators.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/session/creators.h"
 #include <sys/param.h>
 
 enum { RECORD_BYTES = 64 }; /* The estimated size of a record without its texts. */

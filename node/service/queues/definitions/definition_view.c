@@ -1,6 +1,6 @@
 /* Shows a session the definitions that it may describe; see definitions.h. */
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/queue_access.h"
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/service/queues/policies.h"
+#include "node/service/queues/definitions/policies.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* Declares, finds, changes and deletes queues; see definitions.h. */
 #include "node/cluster/metadata/queues/policies.h"
-#include "node/cluster/secrets/secrets.h"
+#include "node/cluster/secrets.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/service/queues/removal.h"
+#include "node/service/removal/removal.h"
 #include "proto/error.h"
 #include "proto/queue/subscription_label.h"
 #include <stdio.h>

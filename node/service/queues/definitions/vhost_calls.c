@@ -2,7 +2,7 @@
  * call itself is in none. */
 #include "node/cluster/metadata/access/notes.h"
 #include "node/service/admin/admin.h"
-#include "node/service/queues/default_queue_type.h"
+#include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
 #include <stdio.h>

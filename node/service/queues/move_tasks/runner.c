@@ -2,16 +2,16 @@
  * counts the selected messages in them. It then drains one range after the other, in *passes*. A pass
  * redrives to one target. A task without a target of its own first searches for the oldest waiting message,
  * and the pass then takes the next messages that died in the same queue. */
-#include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
 #include "node/selector/selector.h"
-#include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/move_tasks/runner.h"
+#include "node/session/access.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

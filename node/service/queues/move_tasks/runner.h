@@ -8,7 +8,7 @@
 #ifndef SERVICE_QUEUES_MOVE_TASKS_RUNNER_H
 #define SERVICE_QUEUES_MOVE_TASKS_RUNNER_H
 
-#include "node/service/queues/move_tasks.h"
+#include "node/service/queues/move_tasks/move_tasks.h"
 
 /* The queue router must exist during both calls. */
 struct move_task_runner *move_task_runner_create(struct service *s);

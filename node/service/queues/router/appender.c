@@ -8,7 +8,7 @@
 #include "node/service/queues/router/appender.h"
 
 #include "node/env/sabotage.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "node/partition/transactions/claim.h"
 #include "node/queue/records/original.h"
 #include "proto/util/memory.h"

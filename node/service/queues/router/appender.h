@@ -1,6 +1,6 @@
 /* An appender appends the messages of all of this node's publishers to one queue log, in order and exactly
  * once. It merges the messages of a loop iteration into one batch, and sends its batches as an idempotent
- * producer (node/partition/producer_state.h). It exists until its log is deleted, because it owns the
+ * producer (node/partition/producers/producer_state.h). It exists until its log is deleted, because it owns the
  * sequence numbers.
  */
 #ifndef SERVICE_QUEUES_ROUTER_APPENDER_H

@@ -3,7 +3,7 @@
 #ifndef SERVICE_QUEUES_ROUTER_QUEUE_LOGS_H
 #define SERVICE_QUEUES_ROUTER_QUEUE_LOGS_H
 
-#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 
 struct queue_log_ref {
     uint64_t id;

@@ -1,5 +1,5 @@
 /* A reply address is REPLY_ADDRESS_PREFIX, the node's id, a dot, and a random token in hexadecimal. */
-#include "node/service/queues/reply.h"
+#include "node/service/queues/router/reply.h"
 
 #include "node/base/assert.h"
 #include "node/service/queues/router/router.h"

@@ -15,8 +15,8 @@
 #include "node/cluster/cluster.h"
 #include "node/queue/link.h"
 #include "node/security/fair_pool.h"
-#include "node/service/access/access.h"
-#include "node/service/queues/queue_router.h"
+#include "node/service/queues/router/queue_router.h"
+#include "node/session/access.h"
 
 #define STREAM_ADVICE "read its topic, or consume it over AMQP"
 

@@ -6,7 +6,7 @@
 #include "node/service/metadata_view.h"
 #include "node/storage/core_dirs.h"
 #include "tests/unit/app/cores/machines.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include "tests/unit/support/local_nodes.h"
 
 /* ---- the life cycle ---- */

@@ -1,6 +1,6 @@
-#include "tests/unit/app/definitions/fixture.h"
 #include "node/api/problem.h"
-#include "node/service/access/authorize.h"
+#include "node/session/authorize.h"
+#include "tests/unit/app/definitions/fixture.h"
 #include "tests/unit/seed.h"
 
 struct local_nodes nodes, *const cluster = &nodes;

@@ -1,6 +1,6 @@
 /* Tests planning, applying and pruning. */
-#include "node/service/access/authorize.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/session/authorize.h"
 #include "tests/unit/app/definitions/fixture.h"
 
 enum { QUEUES = 12, BINDINGS = 600 };

@@ -1,8 +1,8 @@
 /* Tests documents in RabbitMQ's format, and their import from a definitions-file. */
-#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "tests/unit/app/definitions/fixture.h"
-#include "tests/unit/support/schemas/registry_client.h"
+#include "tests/unit/support/protocols/registry_client.h"
 
 static int declare(const char *vhost, const char *queue, const char *amqp)
 {

@@ -2,7 +2,7 @@
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/queue/records/side_internal.h"
-#include "node/service/queues/stream_reader.h"
+#include "node/service/queues/consume/stream_reader.h"
 #include "proto/queue/message.h"
 #include "tests/unit/app/remote/readers.h"
 #include <inttypes.h>

@@ -1,11 +1,11 @@
 /* Tests that readers notice only latency when their records are in the bucket. */
+#include "node/monitor/trace/tracer.h"
 #include "node/service/data/positions.h"
 #include "node/service/groups/lag.h"
-#include "node/service/trace/tracer.h"
 #include "proto/kafka/errors.h"
 #include "proto/queue/message.h"
 #include "tests/unit/app/remote/readers.h"
-#include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <inttypes.h>
 #include <stdio.h>
 

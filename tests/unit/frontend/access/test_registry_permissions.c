@@ -3,7 +3,7 @@
  * until it has a row. */
 #include "node/frontend/http/registry/confluent.h"
 #include "tests/unit/support/access_node.h"
-#include "tests/unit/support/schemas/registry_client.h"
+#include "tests/unit/support/protocols/registry_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

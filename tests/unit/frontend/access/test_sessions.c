@@ -4,12 +4,12 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
-#include "node/service/access/browser_session.h"
-#include "node/service/access/login_internal.h"
+#include "node/session/login/browser_session.h"
+#include "node/session/login/login_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

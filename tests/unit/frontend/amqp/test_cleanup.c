@@ -2,8 +2,8 @@
  * first connection is to node 1, and the client comes back at node 2. */
 #include "node/app/node_internal.h"
 #include "tests/unit/proto/helper_cmocka.h"
-#include "tests/unit/support/amqp_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/amqp_client.h"
 
 #define Q .queue = TEXT("q")
 #define X .exchange = TEXT("x")

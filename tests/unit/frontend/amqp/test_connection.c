@@ -1,6 +1,6 @@
 /* Tests the handshake, the errors and the limits of AMQP connections and channels. */
 #include "node/frontend/amqp/amqp_connection.h"
-#include "tests/unit/support/amqp_node.h"
+#include "tests/unit/support/protocols/amqp_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

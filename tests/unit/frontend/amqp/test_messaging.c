@@ -1,6 +1,6 @@
 /* Tests how AMQP clients declare, route, consume and settle. */
 #include "proto/queue/message.h"
-#include "tests/unit/support/amqp_node.h"
+#include "tests/unit/support/protocols/amqp_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

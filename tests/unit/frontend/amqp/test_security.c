@@ -1,14 +1,14 @@
 /* Tests the logins of AMQP clients, and the rights that each method needs. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp/dispatch.h"
-#include "node/service/pools.h"
-#include "node/service/queues/stream_reader.h"
+#include "node/service/queues/consume/stream_reader.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/access_node.h"
-#include "tests/unit/support/amqp_client.h"
-#include "tests/unit/support/keys/secure_config.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/amqp_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
+#include "tests/unit/support/secure_config.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

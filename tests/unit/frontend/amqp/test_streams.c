@@ -2,7 +2,7 @@
  * compares the rest with RabbitMQ. */
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
-#include "tests/unit/support/amqp_node.h"
+#include "tests/unit/support/protocols/amqp_node.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,9 +2,9 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp1/connection.h"
 #include "tests/unit/support/access_node.h"
-#include "tests/unit/support/keys/secure_config.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
+#include "tests/unit/support/secure_config.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -4,9 +4,9 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/amqp_node.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/amqp_node.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include <errno.h>
 #include <netinet/in.h>

@@ -5,8 +5,8 @@
 #include "node/storage/log/log_cleaning.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

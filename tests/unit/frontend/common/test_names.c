@@ -1,18 +1,18 @@
 /* Tests that requests of every protocol, and all operations of the API, pass the gate of
- * node/service/names/gate.h. Node 1 lags, and the changes go through node 2. */
+ * node/service/name_gate.h. Node 1 lags, and the changes go through node 2. */
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/util/units.h"
 #include "tests/unit/proto/helper_cmocka.h"
-#include "tests/unit/support/amqp_client.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
+#include "tests/unit/support/protocols/amqp_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
+#include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include "tests/unit/support/pulsar_client.h"
-#include "tests/unit/support/stomp/stomp_client.h"
+#include "tests/unit/support/protocols/stomp_client.h"
 
 #define CHANGE(...) assert_int_equal(client_run(&admin, NULL, __VA_ARGS__), 0)
 

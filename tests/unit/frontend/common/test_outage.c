@@ -5,8 +5,8 @@
 #include "node/frontend/native/dispatch.h"
 #include "proto/util/units.h"
 #include "tests/unit/proto/helper_cmocka.h"
-#include "tests/unit/support/amqp_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/amqp_node.h"
 #include "tests/unit/support/protocols/nats_client.h"
 
 enum { SHORT_MS = 6000, LONG_MS = 16000, HUNG_MS = 90000 };

@@ -2,9 +2,9 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

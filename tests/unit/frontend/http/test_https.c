@@ -2,7 +2,7 @@
 #include "node/frontend/common/http/http.h"
 #include "proto/util/units.h"
 #include "tests/unit/run_until.h"
-#include "tests/unit/support/keys/certificates.h"
+#include "tests/unit/support/certificates.h"
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * tests/compat/registry has the tests with real clients. */
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/schemas/registry_client.h"
+#include "tests/unit/support/protocols/registry_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include "proto/kafka/errors.h"
 #include "proto/security/acl.h"
 #include "tests/unit/run_until.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <math.h>
 
 #define S(text)  kafka_string_of(text)

@@ -4,7 +4,7 @@
 #include "node/consensus/raft_group_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Tests Kafka connections: version negotiation and malformed input. */
 #include "node/base/feature_level.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

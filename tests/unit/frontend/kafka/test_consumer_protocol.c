@@ -1,8 +1,8 @@
 /* Tests how groups of Kafka's consumer protocol (KIP-848) interact with the other requests about groups. The
  * engine's tests cover reconciliation. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Tests that DeleteRecords advances the log start offset, and that the new offset survives a restart. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

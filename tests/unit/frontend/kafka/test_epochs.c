@@ -1,6 +1,6 @@
 /* Tests OffsetForLeaderEpoch, which Kafka clients use to detect log truncation after a leader change. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <sys/resource.h>

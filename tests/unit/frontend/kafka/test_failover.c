@@ -1,8 +1,8 @@
 /* Tests the responses that Kafka clients get immediately after a leader or a group coordinator fails. */
 #include "proto/kafka/errors.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -4,7 +4,7 @@
 #include "node/frontend/kafka/kafka_frontend.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

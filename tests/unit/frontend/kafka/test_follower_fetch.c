@@ -1,8 +1,8 @@
 /* Tests fetching from a follower in the client's rack (KIP-392) on three simulated nodes, one per rack. */
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
 #include "proto/batch.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

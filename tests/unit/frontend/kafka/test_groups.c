@@ -3,7 +3,7 @@
 #include "node/app/node_internal.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

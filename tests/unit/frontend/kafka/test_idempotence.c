@@ -1,11 +1,11 @@
 /* Tests idempotent producers over the Kafka protocol: pipelined batches behind a rejection, the first batch
  * of a producer, expiry, and the memory limit. Nodes run on simulated hosts. */
 #include "node/frontend/kafka/data/unacked.h"
-#include "node/partition/producer_state.h"
+#include "node/partition/producers/producer_state.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,8 +1,8 @@
 /* Tests leader changes over the Kafka protocol: DeleteRecords across a failover, preferred leader elections,
  * and the leaders of new topics. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

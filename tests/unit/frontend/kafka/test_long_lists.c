@@ -2,7 +2,7 @@
  * groups or offsets the node has. */
 #include "node/coordinator/offsets/offsets.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * connection wait behind it, however small they are. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Tests what Kafka clients see of a move. Its new node is down, so that it stays pending. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,8 +1,8 @@
 /* Tests the limits that Kafka requests carry: Fetch response sizes and timeouts. The clock is simulated. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Tests SaslHandshake, SaslAuthenticate and re-authentication on a simulated node. The mechanisms and the
  * lifetime of sessions, which all protocols share, are tested in tests/unit/service/login. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/kafka_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Tests how the Kafka configuration APIs describe and change the settings of topics and nodes. */
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>

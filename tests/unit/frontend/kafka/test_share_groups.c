@@ -8,8 +8,8 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/kafka_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

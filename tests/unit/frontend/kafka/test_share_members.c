@@ -8,9 +8,9 @@
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,8 +1,8 @@
 /* Tests the behavior that depends on the topics that group members subscribe to: restarts of static members,
  * deletion and expiry of offsets, and descriptions across the two protocols. The clock is simulated. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Tests the Kafka APIs that create, grow and delete topics. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/kafka_node.h"
+#include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

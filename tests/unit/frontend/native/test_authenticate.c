@@ -1,7 +1,7 @@
 /* Tests the login fields of HELLO, and AUTHENTICATE, on a simulated node. */
 #include "node/frontend/native/dispatch.h"
 #include "tests/unit/support/local_nodes.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

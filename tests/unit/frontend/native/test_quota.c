@@ -1,6 +1,6 @@
 /* Tests that byte-rate quotas limit native clients, and that their connections stay responsive. The clock is
  * simulated. */
-#include "node/service/quota.h"
+#include "node/session/quota.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"

@@ -9,7 +9,7 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/fields.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdio.h>

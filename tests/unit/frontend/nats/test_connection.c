@@ -3,7 +3,7 @@
 #include "node/frontend/nats/nats_connection.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Tests TLS, the logins and the rights of Pulsar clients. */
 #include "node/app/node_internal.h"
 #include "tests/unit/support/access_node.h"
-#include "tests/unit/support/keys/secure_config.h"
-#include "tests/unit/support/pulsar_client.h"
-#include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/protocols/pulsar_client.h"
+#include "tests/unit/support/protocols/sasl_client.h"
+#include "tests/unit/support/secure_config.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,7 +3,7 @@
 #include "node/frontend/pulsar/names.h"
 #include "node/partition/producers/chain.h"
 #include "proto/batch.h"
-#include "tests/unit/support/pulsar_client.h"
+#include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,9 +2,9 @@
  * scenarios that ActiveMQ passes too. */
 #include "node/app/node_internal.h"
 #include "node/service/destinations/address.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
-#include "tests/unit/support/stomp/stomp_client.h"
+#include "tests/unit/support/protocols/stomp_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -6,7 +6,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/routing_lease.h"
 #include "node/partition/removal/removal.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

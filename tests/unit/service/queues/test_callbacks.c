@@ -3,7 +3,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
-#include "node/service/requests/callback_queues.h"
+#include "node/service/queues/publish/callback_queues.h"
 #include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

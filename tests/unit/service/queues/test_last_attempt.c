@@ -1,6 +1,6 @@
 /* Tests that a message's last attempt is made alone, for consumers and for detached leases. */
-#include "node/service/monitor/monitor.h"
-#include "node/service/queues/leases.h"
+#include "node/monitor/monitor.h"
+#include "node/service/queues/consume/leases.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
 

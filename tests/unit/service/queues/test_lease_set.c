@@ -1,6 +1,6 @@
 /* Compares lease sets with a plain table of members. */
 #include "node/base/prng.h"
-#include "node/service/queues/router/lease_set.h"
+#include "node/service/queues/consume/lease_set.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,7 +1,7 @@
 /* Tests detached leases on three simulated nodes. */
 #include "node/cluster/nodes/served_time.h"
 #include "node/service/access/access_admin.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
 #include "node/service/queues/router/router.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/access_node.h"

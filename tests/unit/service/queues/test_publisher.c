@@ -1,8 +1,8 @@
 /* Tests publishers and reply addresses on three simulated nodes. */
 #include "node/env/env_ops.h"
 #include "node/env/work/pace.h"
-#include "node/service/monitor/monitor.h"
-#include "node/service/queues/reply.h"
+#include "node/monitor/monitor.h"
+#include "node/service/queues/router/reply.h"
 #include "proto/partitioner.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>

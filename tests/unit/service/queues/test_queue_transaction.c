@@ -1,8 +1,8 @@
 /* Tests that the sends and acknowledgements of a queue transaction take effect together or not at all. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/monitor/monitor.h"
 #include "node/partition/producers/own_id.h"
-#include "node/service/monitor/monitor.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 #include "node/service/transactions/transactions.h"
 #include "node/transaction/coordinator.h"
 #include "node/transaction/host.h"

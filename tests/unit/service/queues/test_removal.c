@@ -7,10 +7,10 @@
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/destinations/destination.h"
-#include "node/service/queues/leases.h"
-#include "node/service/queues/policies.h"
-#include "node/service/queues/queue_transaction.h"
+#include "node/service/queues/consume/leases.h"
+#include "node/service/queues/definitions/policies.h"
 #include "node/service/queues/router/router.h"
+#include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/util/units.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,7 +3,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/nats/advisory.h"
 #include "proto/util/memory.h"

@@ -6,7 +6,7 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 
 #include "node/frontend/nats/jetstream/fields.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 /* Returns false if the consumer's name is invalid, or the result would be too long. */
 bool js_consumer_queue_name(const char *stream, const char *consumer, char name[QUEUE_NAME_MAX + 1]);

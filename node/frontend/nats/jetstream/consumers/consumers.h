@@ -4,7 +4,7 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 
 #include "node/frontend/nats/jetstream/request.h"
-#include "node/service/queues/receiver.h"
+#include "node/service/queues/consume/receiver.h"
 
 /* ---- the handlers of $JS.API.CONSUMER ---- */
 

@@ -3,7 +3,7 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_DELIVERY_H
 
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 
 /* It starts out zeroed, and owns nothing. */
 struct js_delivery {

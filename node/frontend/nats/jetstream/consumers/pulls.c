@@ -5,7 +5,7 @@
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/service/pools.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

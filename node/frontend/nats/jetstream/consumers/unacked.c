@@ -4,8 +4,8 @@
  * client has to wait.
  */
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "node/service/queues/inspect.h"
-#include "node/service/queues/router/lease_set.h"
+#include "node/service/queues/consume/lease_set.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

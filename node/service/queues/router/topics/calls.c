@@ -1,9 +1,9 @@
 /* Implements topic_consumer_call. A call is a chain of operations, of which one is pending. It
  * keeps the consumer's memory, and with it the session, until it ends. */
 #include "node/service/data/partition_query.h"
-#include "node/service/pools.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/router/topics/consumer.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

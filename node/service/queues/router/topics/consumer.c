@@ -4,8 +4,8 @@
 
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
-#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/queue/subscription_label.h"

@@ -3,10 +3,10 @@
 #define SERVICE_QUEUES_ROUTER_TOPICS_CONSUMER_H
 
 #include "node/cluster/cluster_op.h"
-#include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
-#include "node/service/queues/receiver.h"
-#include "node/service/queues/router/lease_set.h"
+#include "node/service/queues/consume/lease_set.h"
+#include "node/service/queues/consume/receiver.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/topic_consumer.h"
 #include "proto/schema/metadata.pb-c.h"
 

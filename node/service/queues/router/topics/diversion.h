@@ -2,7 +2,7 @@
 #ifndef SERVICE_QUEUES_ROUTER_TOPICS_DIVERSION_H
 #define SERVICE_QUEUES_ROUTER_TOPICS_DIVERSION_H
 
-#include "node/service/queues/router/placement.h"
+#include "node/service/queues/publish/placement.h"
 
 /* Takes a message that has passed all checks, which the publisher then reports as a success. `data` is that
  * of the publisher's options. It may run from inside publisher_send, and never after publisher_destroy. */

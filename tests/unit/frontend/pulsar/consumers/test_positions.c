@@ -1,6 +1,6 @@
 /* Tests how a seek, an unsubscribe and a new ledger move Pulsar's subscriptions. */
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/partition/internal.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"

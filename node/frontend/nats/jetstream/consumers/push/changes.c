@@ -1,10 +1,10 @@
 /* The rules for a deliver subject that depend on more than the consumer's configuration. */
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/service/access/authorize.h"
-#include "node/service/queues/inspect.h"
-#include "node/service/queues/leases.h"
+#include "node/service/queues/consume/leases.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/subjects/audiences.h"
 #include "node/service/subjects/captures.h"
+#include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_PUSH_PUSH_H
 
 #include "node/frontend/nats/jetstream/request.h"
-#include "node/service/queues/definitions.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/queue/stats.h"
 
 /* ---- pushers.c ---- */

@@ -9,7 +9,7 @@
 #include "node/frontend/nats/jetstream/consumers/push/limits.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/inspect.h"
+#include "node/service/queues/inspect/inspect.h"
 #include "node/service/subjects/audiences.h"
 #include "node/service/subjects/captures.h"
 #include "proto/util/memory.h"

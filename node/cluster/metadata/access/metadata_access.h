@@ -1,0 +1,130 @@
+/* The part of the cluster metadata that controls clients: users, ACLs and quotas. Like the rest of
+ * `struct metadata`, it changes only by applying commands. A returned pointer is valid until the next apply
+ * or restore. */
+#ifndef CLUSTER_METADATA_ACCESS_METADATA_ACCESS_H
+#define CLUSTER_METADATA_ACCESS_METADATA_ACCESS_H
+
+#include "node/cluster/metadata/metadata.h"
+#include "node/security/acl_table.h"
+#include "proto/security/access_key.h"
+#include "proto/security/imported_password.h"
+
+/* Limits on the tables. Together they keep this part of a snapshot below 25 MiB. Applying a command checks
+ * them, so a different value changes the format. */
+enum {
+    USERS_MAX = 10000,
+    USER_KEYS_MAX = 4,
+    ACCESS_KEYS_MAX = 10000,
+    ACLS_MAX = 100000,
+    ACLS_BYTES_MAX = 8 << 20, /* See acl_table_text_bytes. */
+    QUOTAS_MAX = 10000,
+};
+
+/* Returns a number that increases when a user, an ACL or a quota changes, at a logout, and when a snapshot is
+ * restored. */
+uint64_t metadata_access_version(const struct metadata *m);
+
+/* Returns the result that applying `change` would have now, and describes an error in `message`, which never
+ * contains a part of the change. */
+int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess *change, char *message,
+                          size_t message_size);
+
+/* ---- users ---- */
+
+struct access_key {
+    char id[ACCESS_KEY_ID_LENGTH + 1]; /* Unique in the cluster. */
+    char
+        secret[ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH) + 1]; /* See node/cluster/secrets.h. */
+    int64_t created_ms;                                              /* Since the epoch. */
+};
+
+/* A user exists while it has at least one verifier or an imported password. */
+struct user_meta {
+    char name[USER_NAME_MAX + 1];
+    /* The metadata version that created the user. It distinguishes a user from a deleted one of the same
+     * name.
+     */
+    uint64_t created;
+    /* The metadata version in which a verifier was last replaced or removed; at first equal to `created`. */
+    uint64_t password_changed;
+    /* Indexed by enum scram_mechanism minus 1. The mechanism of an unused entry is 0. */
+    struct scram_verifier verifiers[SCRAM_MECHANISMS];
+    /* Logins use it only while there is no verifier. Afterwards it only identifies a repeated import of the
+     * same hash, which must not undo a change of the password. */
+    struct imported_password imported;
+    struct access_key keys[USER_KEYS_MAX]; /* From oldest to newest. */
+    unsigned key_count;
+};
+
+const struct user_meta *metadata_user(const struct metadata *m, const char *name); /* NULL if unknown. */
+/* Calls `each` for every user, in name order. */
+void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
+                        void *data);
+size_t metadata_user_count(const struct metadata *m);
+
+struct user_key {
+    const struct user_meta *user;
+    const struct access_key *key;
+};
+const struct user_key *metadata_access_key(const struct metadata *m, const char *id); /* NULL if unknown. */
+
+/* Returns true if a node has ever proposed this name as an initial user, even if the user existed already or
+ * has been deleted since. Such a name is never seeded again. */
+bool metadata_user_was_seeded(const struct metadata *m, const char *name);
+
+enum { SALT_SECRET_SIZE = 32 };
+/* Returns the cluster's random secret from which the salts of unknown users are derived, so that all nodes
+ * report the same salt. Returns NULL until the first user has been created or a node with access
+ * control has started. */
+const uint8_t *metadata_salt_secret(const struct metadata *m);
+/* Returns true if the controller must add a new secret to `change`. */
+bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change);
+
+/* ---- ACLs ---- */
+
+const struct acl_table *metadata_acls(const struct metadata *m);
+
+/* ---- quotas ---- */
+
+/* QUOTA_KINDS counts the rates. QUOTA_STORAGE is only for metadata_quota_for. */
+enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS, QUOTA_STORAGE = QUOTA_KINDS };
+
+/* Ordered from the least to the most specific. The values are stored in the metadata log. */
+enum quota_scope {
+    QUOTA_UNUSED,  /* The quota does not depend on this part of the client's identity. */
+    QUOTA_DEFAULT, /* Applies separately to each value that has no more specific quota. */
+    QUOTA_NAMED,
+};
+#define QUOTA_SCOPES (QUOTA_NAMED + 1u)
+
+/* Selects clients by user, by client id, or by both (KIP-55). At least one scope is not QUOTA_UNUSED. A name
+ * is NULL unless its scope is QUOTA_NAMED. */
+struct quota_entity {
+    enum quota_scope user_scope, client_id_scope;
+    const char *user, *client_id;
+};
+
+struct quota_meta {
+    struct quota_entity entity;
+    uint64_t bytes_per_s[QUOTA_KINDS]; /* The limit on each node; 0 if it is not set. */
+    uint64_t storage_bytes; /* The limit in the whole cluster, or 0. It does not depend on a client id. */
+};
+
+/* Returns NULL if the entity is valid, and otherwise a constant text that states the fault. */
+const char *quota_check(const struct quota_entity *entity);
+/* Returns the most specific quota that limits this kind of traffic for a client, or NULL. As in Kafka, the
+ * user scope takes precedence over the client id scope. */
+const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
+                                            const char *client_id);
+bool metadata_has_storage_quotas(const struct metadata *m);
+/* Returns the limit on the disk space of the user's topics and queues, or 0 if there is none or `user` is
+ * NULL. */
+uint64_t metadata_storage_quota(const struct metadata *m, const char *user);
+/* Returns the user whose storage quota applies to a topic, which may be private, or NULL. */
+const char *metadata_topic_owner(const struct metadata *m, const struct topic_meta *topic);
+size_t metadata_quota_count(const struct metadata *m);
+/* Calls `each` for every quota, in a deterministic order. */
+void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),
+                         void *data);
+
+#endif

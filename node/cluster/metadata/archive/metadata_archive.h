@@ -1,0 +1,60 @@
+/* The cluster's relation to an archive (docs/internals/archive.md). */
+#ifndef CLUSTER_METADATA_ARCHIVE_METADATA_ARCHIVE_H
+#define CLUSTER_METADATA_ARCHIVE_METADATA_ARCHIVE_H
+
+#include "node/cluster/metadata/metadata.h"
+
+/* The values are stored in the metadata log. Only a primary accepts writes. */
+enum cluster_role {
+    ROLE_PRIMARY = 0,
+    ROLE_DEMOTED = 1,    /* It awaits a switchover, and its cuts are final. */
+    ROLE_RESUMING = 2,   /* The switchover was canceled. It becomes the primary with its next cut. */
+    ROLE_SUPERSEDED = 3, /* A standby has been promoted. */
+    ROLE_RESTORING = 4,  /* It downloads one moment, which then replaces its data. */
+    ROLE_STANDBY = 5,    /* It downloads each new moment. */
+    CLUSTER_ROLES
+};
+
+enum { ARCHIVE_JOB_MAX_BYTES = 1 << 20 };
+
+struct archive_meta {
+    uint64_t revision; /* A random number that changes with any other field. */
+    /* A random number that names this cluster in its cuts, or 0 before the first. The cluster id will not
+     * do, because it can derive from `peers`, and so repeat. */
+    uint64_t owner;
+    enum cluster_role role;
+    bool is_paused;       /* The cluster was restored, and runs no retention, expiry or webhooks yet. */
+    int64_t paused_ms;    /* With is_paused, the time of the restored moment. */
+    bool is_frozen;       /* The nodes switch to restored data, so the metadata accepts no further command. */
+    int64_t restarted_ms; /* When the operator last asked to upload everything again, or 0. */
+    /* Identifies the URL at which the cluster has seen a cut of its own since then, or 0. If that URL has no
+     * cuts, they were lost, and the archive is not merely new. */
+    uint64_t location;
+    /* Changes with each restore that can have lost records, whose offsets are then used again. A planned
+     * switchover keeps it. */
+    uint64_t lineage;
+    /* The packed description of a restore in progress, which only node/archive/restore interprets. */
+    ProtobufCBinaryData job;
+    /* A packed flotilla.remote.Location, which only node/archive interprets. It is empty while no partition
+     * can have records in a bucket. */
+    ProtobufCBinaryData remote;
+};
+
+/* The result is valid until the next apply or restore. */
+const struct archive_meta *metadata_archive(const struct metadata *m);
+/* Returns the first producer id that was assigned after the last restore or promotion, or 0 if there was
+ * none. It differs between two restores of one moment, so it also identifies the cluster's history. */
+int64_t metadata_restored_producer_id(const struct metadata *m);
+
+/* Returns true if retention, expiry and webhooks may run. */
+static inline bool archive_is_active(const struct archive_meta *a)
+{
+    return a->role == ROLE_PRIMARY && !a->is_paused;
+}
+
+const char *role_name(enum cluster_role role);
+/* Returns the static message of ERR_NOT_PRIMARY, which names the role and the next step, or NULL for
+ * ROLE_PRIMARY. It is shorter than 160 bytes. */
+const char *role_rejection(enum cluster_role role);
+
+#endif

@@ -1,0 +1,250 @@
+/* The part of the cluster metadata that defines virtual hosts, queues, exchanges and bindings. Like the rest
+ * of `struct metadata`, it changes only by applying commands. A returned pointer is valid until the next
+ * apply or restore. Names are any bytes except zero, at most QUEUE_NAME_MAX. */
+#ifndef CLUSTER_METADATA_QUEUES_METADATA_QUEUES_H
+#define CLUSTER_METADATA_QUEUES_METADATA_QUEUES_H
+
+#include "node/cluster/metadata/metadata.h"
+#include "proto/queue/settings.h"
+
+/* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
+ * Applying a command checks them, so a different value changes the format. */
+enum {
+    VHOSTS_MAX = 1000,
+    QUEUES_MAX = 50000,
+    TOPIC_QUEUES_MAX = 1024, /* Attached to one topic. Each pass visits them all (decision 146). */
+    EXCHANGES_MAX = 50000,   /* The predefined exchanges do not count. */
+    BINDINGS_MAX = 200000,
+    BINDING_ARGUMENTS_MAX = 256,
+    DEFINITIONS_BYTES_MAX = 16 << 20, /* Limit on the encoded size of all queues, exchanges and bindings. */
+    QUEUE_BATCH_CHANGES_MAX = 512,    /* Limit on the changes in one command. */
+};
+
+struct definition_counts {
+    size_t vhosts, queues, exchanges, bindings, bytes;
+};
+struct definition_counts metadata_definition_counts(const struct metadata *m);
+/* Returns the sum, over a user's queues, exchanges and bindings, of the fraction that each takes of its
+ * tighter limit. It visits all definitions. */
+double metadata_created_definitions(const struct metadata *m, const char *user);
+/* Returns the results of the last batch of changes from the process with this rpc_session, or NULL. */
+const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender);
+
+/* Returns a number that increases when a definition changes, when the topic of a queue gains partitions, and
+ * when a topic is deleted or a snapshot is restored. */
+uint64_t metadata_queues_version(const struct metadata *m);
+
+/* ---- virtual hosts ---- */
+
+bool metadata_has_vhost(const struct metadata *m, const char *vhost); /* VHOST_DEFAULT always exists. */
+void metadata_each_vhost(const struct metadata *m, void (*each)(void *data, const char *vhost), void *data);
+
+/* ---- queues ---- */
+
+/* The values are stored in the metadata log and must not change. */
+enum queue_storage {
+    QUEUE_OWN_TOPIC = 1, /* A private topic, which is created and deleted with the queue. */
+    QUEUE_ATTACHED,      /* An ordinary topic. Deleting the topic deletes the queue. */
+    QUEUE_TRANSIENT,     /* The memory of the owner's process. */
+    /* An ordinary topic of one partition, which the queue engine does not read; see `is_stream` in struct
+     * queue_settings. queue_declare creates it from the setting stream=true, which amqp_plan_queue derives
+     * from x-queue-type=stream. The topic's name may differ from the stream's, so find it by `topic_id`.
+     * Deleting the topic deletes the stream. */
+    QUEUE_STREAM,
+};
+
+/* A process, and optionally one of its connections. */
+struct queue_owner {
+    uint32_t node_id;
+    uint64_t boot;       /* The process's rpc_session. */
+    uint64_t session_id; /* Not 0 if the queue is exclusive to that connection. */
+};
+
+/* A frontend's canonical encoding of the flags and arguments with which a queue or an exchange was first
+ * declared. It is only compared, and is empty if the native protocol created the definition. */
+struct declaration {
+    const unsigned char *data;
+    size_t size;
+};
+
+struct queue_meta {
+    uint64_t id; /* Assigned in increasing order from 1, and never reused. */
+    const char *vhost;
+    const char *name;
+    enum queue_storage storage;
+    uint8_t topic_id[TOPIC_ID_SIZE]; /* Unused for a transient queue. */
+    /* The private topic, of one partition, for the messages that are sent to an attached queue. It is NULL
+     * until the first one, and for other queues. */
+    const struct topic_meta *inbox;
+    struct queue_owner owner; /* Only for a transient queue. */
+    const char *user;         /* The user whose storage quota applies to the queue's own storage, or NULL. */
+    struct queue_settings settings;
+    const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
+    size_t set_count;
+    struct declaration declaration;
+    uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
+                      /* The cluster's time at the creation and at the last change of a setting or a label. */
+    int64_t created_ms, changed_ms;
+    const Flotilla__MoveTaskRecord *const *move_tasks; /* Newest first; see move_tasks.h. */
+    size_t move_task_count;
+    /* The policies whose values `settings` includes, or NULL; see proto/queue/policy.h. */
+    const struct policy *policy, *operator_policy;
+    bool has_policy_conflict; /* A value of theirs is not in effect, because the queue cannot have it. */
+};
+
+const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name);
+const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t id);
+/* Returns true if the queue existed and has been deleted. An id that is merely unknown may be a newer one. */
+bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id);
+uint64_t metadata_last_queue_id(const struct metadata *m);
+/* Calls `each` for every queue, in id order. */
+void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
+                         void *data);
+/* Calls `each` for the queues of the virtual host, in name order. */
+void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+void metadata_each_queue_with_prefix(const struct metadata *m, const char *vhost, const char *prefix,
+                                     void (*each)(void *data, const struct queue_meta *q), void *data);
+/* Calls `each` for every process that owns a transient queue. */
+void metadata_each_queue_process(const struct metadata *m,
+                                 void (*each)(void *data, const struct queue_owner *process), void *data);
+/* Calls `each` for the queues that read the topic, in id order. */
+void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+
+/* Returns the stream whose deletion deletes the topic, or NULL. */
+const struct queue_meta *metadata_stream_of_topic(const struct metadata *m,
+                                                  const uint8_t topic_id[TOPIC_ID_SIZE]);
+/* Returns 0, or ERR_INVALID_CONFIG if one of the topic's streams rules out this number of partitions or these
+ * settings. `reason` may be NULL. */
+int metadata_streams_permit(const struct metadata *m, const struct topic_meta *topic, size_t partitions,
+                            const struct settings *settings, char *reason, size_t reason_size);
+
+/* Each partition of a queue is stored in a queue log (node/queue/log/queue_log.h). The id of that log is the
+ * partition's Raft group id, or for a transient queue its id with this bit set. */
+#define QUEUE_LOG_TRANSIENT (UINT64_C(1) << 63)
+uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q);
+uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
+/* Returns the log for the messages that are sent to a partition of the queue: for an attached queue its
+ * inbox, or 0 if it has none yet. */
+uint64_t queue_input_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
+bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
+
+/* ---- the settings of share groups, which the metadata stores and does not interpret ---- */
+
+/* Returns the value, or NULL if it is not set. */
+const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name);
+/* Calls `each` for the groups that have a setting, in name order. */
+void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
+                                    void *data);
+
+/* ---- exchanges and bindings ---- */
+
+/* The values are stored in the metadata log and must not change. */
+enum exchange_type {
+    EXCHANGE_DIRECT = 1,
+    EXCHANGE_FANOUT,
+    EXCHANGE_TOPIC,
+    EXCHANGE_HEADERS,
+    EXCHANGE_JMS_TOPIC,
+    EXCHANGE_CONSISTENT_HASH, /* Selects one binding. The routing key of a binding is its weight. */
+    EXCHANGE_SNS              /* A topic of Amazon SNS. Its bindings are subscriptions. */
+};
+#define EXCHANGE_TYPE_NAMES "direct, fanout, topic, headers, x-jms-topic, x-consistent-hash or x-sns"
+/* Returns one of EXCHANGE_TYPE_NAMES; NULL for an invalid value. */
+const char *exchange_type_name(enum exchange_type type);
+enum exchange_type exchange_type_parse(const char *name); /* Returns 0 for an unknown name. */
+
+/* Every virtual host also has the default exchange, whose name is empty and which has no exchange_meta, and
+ * the predefined exchanges amq.direct, amq.fanout, amq.topic, amq.headers and amq.match. */
+struct exchange_meta {
+    const char *vhost;
+    const char *name;
+    enum exchange_type type;
+    bool is_internal;      /* Clients may not publish to it. */
+    bool auto_delete;      /* It is deleted with the last binding of which it is the source. */
+    const char *alternate; /* The exchange that routes the messages that match no binding, or NULL. */
+    struct declaration declaration;
+    /* What an x-consistent-hash exchange hashes instead of the routing key. At most one is not NULL. */
+    const char *hash_header;
+    const char *hash_property;   /* correlation_id, message_id or timestamp. */
+    const struct policy *policy; /* May be NULL. Its alternate exchange applies if `alternate` is NULL. */
+    const struct queue_setting *labels; /* In name order. Only an x-sns exchange has any. */
+    size_t label_count;
+};
+/* Returns the reason why `hash_header` or `hash_property` is invalid, or NULL. */
+const char *exchange_check_hash(const struct exchange_meta *e);
+
+struct binding_meta {
+    const char *source; /* The name of an exchange. */
+    const char *destination;
+    bool to_exchange;
+    const char *routing_key;
+    /* The conditions for a headers exchange, including x-match. A value is compared with the header's bytes,
+     * and a NULL value requires only that the header exists. Arguments are part of any binding's identity. */
+    const struct record_header *arguments;
+    size_t argument_count;
+};
+
+const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name);
+void metadata_each_exchange(const struct metadata *m, const char *vhost,
+                            void (*each)(void *data, const struct exchange_meta *e), void *data);
+/* The order of the binding's arguments does not matter. */
+bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding);
+/* Returns true if the binding has no x-match argument, or one of all, any, all-with-x and any-with-x. */
+bool binding_has_valid_match(const struct binding_meta *binding);
+enum { BINDING_WEIGHT_MAX = 1000000 };
+/* Returns the weight that the routing key gives a binding of an x-consistent-hash exchange, or 0 if it is
+ * invalid. */
+uint32_t binding_weight(const char *routing_key);
+/* The argument that every binding of an x-jms-topic exchange needs. */
+#define BINDING_SELECTOR "rjms_erlang_selector"
+struct selector;
+/* Compiles that argument. The results are those of selector_compile_term. */
+int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
+                             size_t message_size);
+/* Calls `each` for the bindings of which the exchange is the source. */
+void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
+                           void (*each)(void *data, const struct binding_meta *b), void *data);
+
+/* ---- routing ---- */
+
+/* Limits in estimated nanoseconds: on routing one message, and on the sum of binding_cost in a virtual host,
+ * so that one user's bindings leave room for the messages of the others. Applying a command checks neither.
+ */
+enum { ROUTING_COST_MAX = 40 * 1000 * 1000, VHOST_BINDINGS_COST_MAX = ROUTING_COST_MAX / 2 };
+/* Returns what a binding may add to the routing of an ordinary message whose key does not select it.
+ * `selector` is NULL except in an x-jms-topic exchange. */
+uint64_t binding_cost(enum exchange_type source, const struct binding_meta *binding,
+                      const struct selector *selector);
+uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost);
+/* Returns the part of that sum that a user has created. It visits the virtual host's bindings. */
+uint64_t metadata_created_bindings_cost(const struct metadata *m, const char *vhost, const char *user);
+
+struct routing_input {
+    const char *vhost;
+    const char *exchange;            /* Empty for the default exchange, which routes by queue name. */
+    const char *const *routing_keys; /* The routing key, followed by those of CC and BCC. */
+    size_t routing_key_count;
+    const struct record *record; /* Headers and x-jms-topic exchanges match its headers. */
+};
+
+struct subscription;
+
+/* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */
+struct routing {
+    const struct queue_meta **queues; /* In id order, each one once. */
+    size_t count;
+    uint64_t cost; /* Estimated nanoseconds. */
+    /* The subscriptions that select the message. Their queues are not among `queues`. */
+    const struct subscription **subscriptions;
+    size_t subscription_count;
+    size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */
+    struct routing_scratch *scratch; /* Private. */
+};
+/* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue;
+ * ERR_UNKNOWN_EXCHANGE; or ERR_TOO_LARGE without a queue, as soon as the cost exceeds ROUTING_COST_MAX. */
+int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing);
+void routing_close(struct routing *routing);
+
+#endif

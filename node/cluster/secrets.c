@@ -1,0 +1,273 @@
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_secrets.h"
+#include "node/cluster/secrets.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    CENSUS_INTERVAL_MS = 500, /* A census visits every queue and user. */
+    SECRETS_PER_COMMAND = 256,
+};
+
+/* ---- choosing the key ---- */
+
+/* Returns a node that has registered without the key, or 0. A founder that has never run cannot object. */
+static uint32_t node_without(const struct cluster *c, uint32_t key_id)
+{
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        const struct node_meta *node = metadata_node(c->metadata_log.metadata, c->peers[i].id);
+        if (node != NULL && node->id != c->self.id && node->software[0] != '\0' &&
+            !secret_key_ids_have(&node->secret_keys, key_id))
+            return node->id;
+    }
+    return 0;
+}
+
+/* Returns the first of this node's keys that all nodes have, or else the cluster's key, which may be 0. */
+static uint32_t best_key(const struct cluster *c)
+{
+    for (unsigned i = 0; i < c->self.secret_keys.count; i++)
+        if (node_without(c, c->self.secret_keys.items[i]) == 0)
+            return c->self.secret_keys.items[i];
+    return metadata_secrets(c->metadata_log.metadata)->key_id;
+}
+
+static bool has_key(const struct cluster *c, uint32_t key_id)
+{
+    return secret_key_ids_have(&c->self.secret_keys, key_id);
+}
+
+const char *cluster_encrypt_secret(const struct cluster *c, struct secret_owner owner, const char *clear,
+                                   char out[SECRET_TEXT_SIZE])
+{
+    uint32_t key_id = best_key(c);
+    if (key_id == 0 || env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR))
+        return clear;
+    if (!has_key(c, key_id))
+        return NULL;
+    secret_encrypt(&c->secrets.keys, key_id, owner, clear, out);
+    return out;
+}
+
+const char *cluster_decrypt_secret(const struct cluster *c, struct secret_owner owner, const char *stored,
+                                   char out[SECRET_TEXT_SIZE])
+{
+    return secret_decrypt(&c->secrets.keys, owner, stored, out);
+}
+
+const char *cluster_queue_setting(const struct cluster *c, const struct queue_meta *q, const char *name,
+                                  char out[SECRET_TEXT_SIZE])
+{
+    const char *value = queue_setting_value(q->set, q->set_count, name);
+    if (value == NULL || !queue_setting_is_encrypted(name, value))
+        return value;
+    return cluster_decrypt_secret(c, (struct secret_owner){name, q->vhost, q->name}, value, out);
+}
+
+/* ---- the census ---- */
+
+static void count_secret(void *data, const struct stored_secret *secret)
+{
+    struct cluster *c = data;
+    struct secret_census *census = &c->secrets.census;
+    uint32_t key_id = encrypted_text_key_id(secret->text);
+    if (key_id == 0) {
+        census->clear++;
+    } else if (has_key(c, key_id)) {
+        census->outdated += key_id != metadata_secrets(c->metadata_log.metadata)->key_id;
+    } else if (census->unreadable++ == 0) {
+        census->missing_key_id = key_id;
+        snprintf(census->example, sizeof census->example, "%s of %.100s", secret->owner.kind,
+                 secret->queue_id != 0 ? secret->owner.name : secret->owner.scope);
+    }
+}
+
+/* Returns true if the census is current. */
+static bool take_census(struct cluster *c, bool is_urgent)
+{
+    struct cluster_secrets *s = &c->secrets;
+    const struct metadata *m = c->metadata_log.metadata;
+    uint64_t now_ms = env_now_ms(c->env);
+    if (s->census.version == metadata_version(m))
+        return true;
+    if (!is_urgent && now_ms - s->census.taken_ms < CENSUS_INTERVAL_MS)
+        return false;
+    bool had_unreadable = s->census.unreadable > 0;
+    s->census = (struct secret_census){.version = metadata_version(m), .taken_ms = now_ms};
+    metadata_each_secret(m, count_secret, c);
+    if (s->census.unreadable > 0 && !had_unreadable)
+        LOG(c->logger, LOG_ERROR, "secrets cannot be decrypted: restore secrets-key-file, or set them again",
+            "secrets=%zu key_id=%08" PRIx32, s->census.unreadable, s->census.missing_key_id);
+    return true;
+}
+
+/* ---- encrypting the stored secrets, on the controller ---- */
+
+struct replacements {
+    const struct cluster *cluster;
+    Flotilla__EncryptSecrets body;
+    Flotilla__SecretReplacement items[SECRETS_PER_COMMAND], *list[SECRETS_PER_COMMAND];
+};
+
+static void add_replacement(void *data, const struct stored_secret *secret)
+{
+    struct replacements *r = data;
+    char decrypted[SECRET_TEXT_SIZE], encrypted[SECRET_TEXT_SIZE];
+    size_t at = r->body.n_replacements;
+    if (at == SECRETS_PER_COMMAND || encrypted_text_key_id(secret->text) == r->body.key_id)
+        return;
+    const char *clear = cluster_decrypt_secret(r->cluster, secret->owner, secret->text, decrypted);
+    if (clear == NULL)
+        return;
+    secret_encrypt(&r->cluster->secrets.keys, r->body.key_id, secret->owner, clear, encrypted);
+    Flotilla__SecretReplacement *item = r->list[r->body.n_replacements++] = &r->items[at];
+    flotilla__secret_replacement__init(item);
+    item->queue_id = secret->queue_id;
+    item->name = (char *)(secret->queue_id != 0 ? secret->owner.kind : secret->owner.name);
+    item->former_digest = secret_digest(secret->text);
+    item->text = memory_strdup(encrypted);
+}
+
+static void propose(struct cluster *c, Flotilla__EncryptSecrets *body)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ENCRYPT_SECRETS;
+    command.encrypt_secrets = body;
+    controller_propose_task(c, &command, &c->secrets.is_proposing);
+}
+
+static void encrypt_stored(struct cluster *c, uint32_t key_id)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    struct replacements r = {c, .body = FLOTILLA__ENCRYPT_SECRETS__INIT};
+    r.body.key_id = key_id;
+    r.body.replacements = r.list;
+    metadata_each_secret(m, add_replacement, &r);
+    if (r.body.n_replacements > 0 || key_id != metadata_secrets(m)->key_id) {
+        LOG(c->logger, LOG_INFO, "encrypting the cluster's secrets", "key_id=%08" PRIx32 " secrets=%zu",
+            key_id, r.body.n_replacements);
+        propose(c, &r.body);
+    } else {
+        c->secrets.census.outdated = 0; /* The remaining ones are corrupt. */
+    }
+    for (size_t i = 0; i < r.body.n_replacements; i++)
+        free(r.items[i].text);
+}
+
+/* ---- erasing the former texts ---- */
+
+static void on_rolled(struct proposal *p, int status)
+{
+    (void)status; /* After a failure, the next command has failed too, and both are repeated. */
+    container_of(p, struct cluster_secrets, roll)->is_rolling = false;
+}
+
+/* Makes every replica roll its segment and take a snapshot, and then records that position. A replica that is
+ * behind would have to discard its log, so this waits for all of them. */
+static void order_erasure(struct cluster *c)
+{
+    struct cluster_secrets *s = &c->secrets;
+    struct raft_group *group = c->metadata_log.group;
+    Flotilla__EncryptSecrets body = FLOTILLA__ENCRYPT_SECRETS__INIT;
+    const struct batch_compact roll = {.target_offset = log_end_offset(raft_group_log(group))};
+    if (s->is_rolling || !controller_all_in_sync(c) ||
+        raft_group_propose_compact(group, &s->roll, &roll, on_rolled) != 0)
+        return;
+    s->is_rolling = true;
+    body.key_id = metadata_secrets(c->metadata_log.metadata)->key_id;
+    body.erase_below = s->roll.base_offset;
+    propose(c, &body);
+}
+
+/* The journal keeps its former snapshots until it is rewritten. A crash may prevent that, so each process
+ * does it once. */
+static void erase_locally(struct cluster *c)
+{
+    int64_t offset = metadata_secrets(c->metadata_log.metadata)->erase_below;
+    struct raft_group *group = c->metadata_log.group;
+    if (offset <= c->secrets.erased_below || group == NULL || raft_group_log(group) == NULL ||
+        raft_group_trim(group, offset) < offset)
+        return;
+    c->secrets.erased_below = offset;
+    journal_rewrite(c->options.journal, METADATA_GROUP_ID);
+}
+
+/* ---- the interface to the cluster module ---- */
+
+void secrets_start(struct cluster *c)
+{
+    struct secret_keys *keys = &c->secrets.keys;
+    const char *path = c->options.secrets_key_file;
+    char reason[128];
+    if (path == NULL)
+        return;
+    if (path[0] == '\0' && core_of_node(c->self.id) != 0)
+        return;
+    if (path[0] == '\0')
+        LOG(c->logger, LOG_WARN,
+            "secrets-key-file is not set, so webhook secrets and access keys cannot be encrypted", "");
+    else
+        secret_keys_read(keys, c->env, path);
+    if (keys->failure != NULL)
+        LOG(c->logger, LOG_ERROR, "cannot use secrets-key-file; the node runs without a key", "reason=%s",
+            logger_quote(reason, sizeof reason, keys->failure));
+    c->self.secret_keys = keys->ids;
+}
+
+void secrets_step(struct cluster *c)
+{
+    struct cluster_secrets *s = &c->secrets;
+    const struct secrets_meta *meta = metadata_secrets(c->metadata_log.metadata);
+    erase_locally(c);
+    if (!c->membership.is_loaded)
+        return;
+    bool leads =
+        c->metadata_log.is_ready && !s->is_proposing && !env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR);
+    uint32_t key_id = leads ? best_key(c) : 0;
+    bool can_encrypt = has_key(c, key_id);
+    if (!take_census(c,
+                     can_encrypt && (key_id != meta->key_id || s->census.clear + s->census.outdated > 0)) ||
+        !can_encrypt)
+        return;
+    if (key_id != meta->key_id || s->census.clear + s->census.outdated > 0)
+        encrypt_stored(c, key_id);
+    else if (meta->needs_erasure)
+        order_erasure(c);
+}
+
+void secrets_check(struct cluster *c, struct problem_list *list)
+{
+    const struct cluster_secrets *s = &c->secrets;
+    const struct secrets_meta *meta = metadata_secrets(c->metadata_log.metadata);
+    const char *cause = s->keys.failure != NULL  ? s->keys.failure
+                        : s->keys.ids.count == 0 ? "it is not set"
+                                                 : "it has other keys";
+    (void)take_census(c, false);
+    if (s->census.unreadable > 0)
+        problem_add(list, PROBLEM_SECRETS_UNREADABLE,
+                    "%zu secrets cannot be used, such as the %s; they need the key %08" PRIx32
+                    " in secrets-key-file, but %s",
+                    s->census.unreadable, s->census.example, s->census.missing_key_id, cause);
+    else if (meta->key_id != 0 && !has_key(c, best_key(c)))
+        problem_add(list, PROBLEM_SECRETS_KEY_MISSING,
+                    "the node needs the cluster's key %08" PRIx32 " in secrets-key-file, but %s",
+                    meta->key_id, cause);
+    else if (s->keys.failure != NULL)
+        problem_add(list, PROBLEM_SECRETS_KEY_MISSING, "cannot use secrets-key-file: %s", cause);
+
+    if (s->census.clear > 0)
+        problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
+                    "%zu secrets are stored in clear text, until all nodes have the same key",
+                    s->census.clear);
+    else if (has_key(c, meta->key_id) && s->keys.ids.items[0] != meta->key_id)
+        problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
+                    "keep the key %08" PRIx32 ": the cluster uses it until all nodes have the key %08" PRIx32
+                    " first",
+                    meta->key_id, s->keys.ids.items[0]);
+    else if (meta->needs_erasure || s->erased_below < meta->erase_below)
+        problem_add(
+            list, PROBLEM_SECRETS_UNENCRYPTED,
+            "the metadata log holds former copies of secrets, which are erased once all nodes are in sync");
+}

@@ -1,0 +1,148 @@
+/* Defines the rules of the alerts; see alert.h. */
+#include "node/base/metrics.h"
+#include "node/cluster/health.h"
+#include "node/monitor/alert.h"
+#include <string.h>
+
+enum { WARNING, ERROR };
+
+#define DISK_RUNBOOK    "how-to/troubleshoot.md#the-disk-is-full"
+#define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
+
+static const struct alert_rule rules[] = {
+    {"node_down", ALERT_ON_NODE, ERROR, 400, 400, "how-to/repair-corruption.md#restart-a-failed-node",
+     "Start the node, or repair the network to its peer port. Stop no other node meanwhile."},
+    {"leaderless", ALERT_ON_CLUSTER, ERROR, 3000, 400,
+     "reference/alerts.md#partitions-lack-a-leader-or-replicas",
+     "Start the missing nodes. A partition needs a majority of its replicas."},
+    {"under_replicated", ALERT_ON_CLUSTER, WARNING, 5000, 1400,
+     "reference/alerts.md#partitions-lack-a-leader-or-replicas",
+     "Start the missing nodes, or wait until they have caught up. Stop no other node meanwhile."},
+    {"replica_missing", ALERT_ON_CLUSTER, WARNING, 30000, 5000, "how-to/nodes.md#remove-a-dead-node",
+     "Add a node, or lower the replication factor."},
+    {"majority_lost", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/lost-majority.md",
+     "Run flotilla cluster recover."},
+    {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
+     "Enlarge the disk or shorten retention before it is full."},
+    {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#dead-letters-arrive",
+     "Read the errors with flotilla queue dead list, fix the cause, and redrive the messages."},
+    {"move_blocked", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-move-is-blocked",
+     "Remove the cause that the alert names. The messages stay in their queue, and then move by themselves."},
+    {"transaction_stuck", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#a-transaction-is-stuck",
+     "Find the client with flotilla queue consumers. Make it commit more often, or raise the limit."},
+    {"messages_dropped", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#messages-are-dropped",
+     "Give the queue a dead-letter queue, or bind a queue to its dead-letter exchange."},
+    {"messages_unroutable", ALERT_ON_NODE, WARNING, 0, 10000, "reference/alerts.md#messages-are-dropped",
+     "Add the missing binding or an alternate exchange, or publish with the flag mandatory."},
+    {"storage_quota_reached", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/users-and-acls.md#limit-disk-space",
+     "Consume or delete the user's messages, or raise the limit with flotilla quota set."},
+    {"topic_fragmented", ALERT_ON_NODE, WARNING, 0, 10000, "reference/alerts.md#a-topic-is-fragmented",
+     "Consume or delete the topic's oldest messages, or spread its subjects over several topics."},
+    {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "queues/policies.md#conflicts",
+     "Change the policy or its pattern, or give the queue its own value of that setting."},
+    {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
+     "Start or add consumers, resume the queue, or delete it if it is abandoned."},
+    {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
+     "Start or add consumers before retention deletes unread records, or delete the group if it is "
+     "abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up or close it."},
+
+    /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
+     */
+    {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/alerts.md#problem-codes", NULL},
+    {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/nodes.md#add-a-node", NULL},
+    {"catching_up", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/repair-corruption.md#restart-a-failed-node",
+     NULL},
+    {"out_of_sync", ALERT_ON_NODE, WARNING, 30000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
+    {"awaiting_bootstrap", ALERT_ON_NODE, ERROR, 10000, 400, "how-to/deploy.md#bootstrap-a-new-cluster",
+     NULL},
+    {"no_majority", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/lost-majority.md", NULL},
+    {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/alerts.md#problem-codes", NULL},
+    {"core_unresponsive", ALERT_ON_NODE, ERROR, 5000, 1400, "reference/alerts.md#problem-codes", NULL},
+    {"disk_failed", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-failing-disk", NULL},
+    {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
+    {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,
+     "how-to/lost-majority.md#disks-that-are-lost-or-rolled-back", NULL},
+    {"wal_loss", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-corrupt-write-ahead-log",
+     NULL},
+    {"disk_full", ALERT_ON_NODE, ERROR, 0, 10000, DISK_RUNBOOK, NULL},
+    {"disk_low", ALERT_ON_NODE, WARNING, 0, 30000, DISK_RUNBOOK, NULL},
+    {"disk_stalled", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
+    {"disk_slow", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
+    {"clock_skewed", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-wrong-clock", NULL},
+    {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000,
+     "how-to/deploy.md#serve-clients-on-several-networks", NULL},
+    {"link_relayed", ALERT_ON_NODE, WARNING, 10000, 5000, "how-to/troubleshoot.md#a-failed-link", NULL},
+    {"secrets_unreadable", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/secrets-key.md#a-lost-or-wrong-key",
+     NULL},
+    {"secrets_key_missing", ALERT_ON_NODE, WARNING, 3000, 5000, "how-to/secrets-key.md#a-lost-or-wrong-key",
+     NULL},
+    {"restore_stuck", ALERT_ON_CLUSTER, ERROR, 0, 5000, "how-to/back-up.md#a-restore-or-standby-is-stuck",
+     NULL},
+    {"secrets_unencrypted", ALERT_ON_NODE, WARNING, 30000, 5000, "how-to/secrets-key.md#give-a-cluster-a-key",
+     NULL},
+    {"disks_unencrypted", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
+    {"superseded", ALERT_ON_NODE, ERROR, 0, 5000, "reference/alerts.md#problem-codes", NULL},
+    {"demoted", ALERT_ON_NODE, WARNING, 60000, 1400, "reference/alerts.md#problem-codes", NULL},
+    {"restore_unfinished", ALERT_ON_NODE, WARNING, 60000, 1400, "reference/alerts.md#problem-codes", NULL},
+    {"backup_behind", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#the-backup-is-behind", NULL},
+    {"backup_conflict", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#two-clusters-use-one-archive",
+     NULL},
+    {"remote_storage_failing", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/topics.md#the-bucket-is-unavailable",
+     NULL},
+    {"remote_object_damaged", ALERT_ON_NODE, ERROR, 0, 5000,
+     "how-to/topics.md#an-object-of-a-topic-is-damaged", NULL},
+    {"definitions_failed", ALERT_ON_NODE, ERROR, 3000, 5000,
+     "reference/rabbitmq-definitions.md#at-the-start-of-a-node", NULL},
+    {"cores_limited", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
+    {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
+};
+
+const struct alert_rule *alert_rule_find(const char *code)
+{
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+        if (strcmp(rules[i].code, code) == 0)
+            return &rules[i];
+    return NULL;
+}
+
+const char *alert_rule_advice(const struct alert_rule *rule)
+{
+#define X(name, problem_code, severity, advice)                                                              \
+    if (strcmp(rule->code, problem_code) == 0)                                                               \
+        return advice;
+    PROBLEM_TABLE(X)
+#undef X
+    return rule->advice;
+}
+
+/* Clients choose the names, and JSON can hold only UTF-8. Other text is percent-encoded, as in the metrics.
+ */
+static void set_text(json_t *object, const char *member, const char *text)
+{
+    char encoded[3 * ALERT_SUBJECT_SIZE];
+    if (json_object_set_new(object, member, json_string(text)) == 0)
+        return;
+    metrics_encode_label(text, encoded, sizeof(encoded));
+    json_object_set_new(object, member, json_string(encoded));
+}
+
+json_t *alert_to_json(const struct alert *alert)
+{
+    const struct alert_rule *rule = alert->rule;
+    json_t *object =
+        json_pack("{ss ss}", "code", rule->code, "severity", rule->is_error ? "error" : "warning");
+    set_text(object, "subject", alert->subject);
+    set_text(object, "message", alert->message);
+    set_text(object, "advice", alert_rule_advice(rule));
+    set_text(object, "runbook", rule->runbook);
+    json_object_set_new(object, "since_ms", json_integer(alert->since_ms));
+    if (rule->scope == ALERT_ON_NODE) {
+        json_object_set_new(object, "node", json_integer(alert->node_id));
+    } else if (rule->scope == ALERT_ON_QUEUE) {
+        set_text(object, "queue", alert->name);
+        set_text(object, "vhost", alert->vhost);
+    } else if (rule->scope == ALERT_ON_GROUP) {
+        set_text(object, "group", alert->name);
+    }
+    return object;
+}

@@ -1,0 +1,257 @@
+/* Keeps the topic __events in agreement with the alert table; see events.h. */
+#include "node/base/assert.h"
+#include "node/env/sabotage.h"
+#include "node/monitor/events.h"
+#include "node/partition/partition.h"
+#include "proto/batch.h"
+#include "proto/queue/message.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
+
+enum { CHUNK_BYTES = 64 * 1024 }; /* Limit on one read or append, which the event loop parses or encodes. */
+
+#define STATE_FIRING   "firing"
+#define STATE_RESOLVED "resolved"
+
+/* An alert whose last event has the state firing. */
+struct open_event {
+    json_t *event;
+    UT_hash_handle hh;
+    char key[];
+};
+
+struct event_writer {
+    struct service *service;
+    const struct alert_table *alerts;
+    bool may_resolve, is_stopped;
+    bool is_busy; /* True while a read or an append is in flight. */
+    uint64_t term;
+    int64_t next_offset;
+    struct open_event *open; /* Hash table: the result of the events before next_offset. */
+    struct fetch_req fetch;
+    struct env_timer pause;
+    struct produce_req produce;
+    uint64_t appending, written;
+    struct metric written_metric;
+};
+
+static void advance(struct event_writer *w);
+
+/* ---- reading ---- */
+
+static struct open_event *find_open(const struct event_writer *w, const void *key, size_t size)
+{
+    struct open_event *open;
+    HASH_FIND(hh, w->open, key, size, open);
+    return open;
+}
+
+static void remove_open(struct event_writer *w, struct open_event *open)
+{
+    HASH_DEL(w->open, open);
+    json_decref(open->event);
+    free(open);
+}
+
+static void restart_at(struct event_writer *w, int64_t offset)
+{
+    while (w->open != NULL)
+        remove_open(w, w->open);
+    w->next_offset = offset;
+}
+
+static void apply_record(struct event_writer *w, const struct record *r)
+{
+    if (r->key == NULL)
+        return;
+    json_t *event = json_loadb((const char *)r->value, r->value_size, 0, NULL);
+    const char *state = json_string_value(json_object_get(event, "state"));
+    struct open_event *open = find_open(w, r->key, r->key_size);
+    if (open != NULL)
+        remove_open(w, open);
+    if (state != NULL && strcmp(state, STATE_FIRING) == 0) {
+        open = memory_zalloc(sizeof(*open) + r->key_size + 1);
+        open->event = json_incref(event);
+        memcpy(open->key, r->key, r->key_size);
+        HASH_ADD(hh, w->open, key, r->key_size, open);
+    }
+    json_decref(event);
+}
+
+static void apply_batches(struct event_writer *w, struct slice batches)
+{
+    struct batch_header header;
+    for (size_t at = 0;
+         batch_header_decode(batches.data + at, batches.size - at, batches.size - at, &header) == 0;
+         at += header.size) {
+        struct batch_reader reader;
+        struct record record;
+        if (batch_reader_init(&reader, batches.data + at, header.size, BATCH_MAX_SIZE) != 0)
+            continue;
+        while (batch_reader_next(&reader, &record) == 1)
+            apply_record(w, &record);
+        batch_reader_close(&reader);
+    }
+}
+
+static void on_pause_ended(struct env_timer *timer)
+{
+    advance(container_of(timer, struct event_writer, pause));
+}
+
+static void on_read(struct fetch_req *req, int status)
+{
+    struct event_writer *w = container_of(req, struct event_writer, fetch);
+    w->is_busy = false;
+    if (status != 0)
+        return;
+    for (unsigned i = 0; i < req->read.n; i++) {
+        apply_batches(w, req->read.slices[i]);
+        slice_unref(&req->read.slices[i]);
+    }
+    if (req->read.next_offset > w->next_offset) {
+        w->next_offset = req->read.next_offset;
+        /* A read from a cache completes in the same loop iteration, so a timer lets other work run. */
+        if (!w->is_stopped)
+            env_timer_start(w->service->env, &w->pause, NS_PER_MS, on_pause_ended);
+    }
+}
+
+/* ---- writing ---- */
+
+static struct record_header header_from(const json_t *event, const char *name)
+{
+    const json_t *value = json_object_get(event, name);
+    return (struct record_header){name, strlen(name), (const unsigned char *)json_string_value(value),
+                                  json_string_length(value)};
+}
+
+/* Takes over `alert`. */
+static void add_event(const struct service *s, struct batch_builder *batch, const char *key,
+                      const char *state, json_t *alert)
+{
+    static const unsigned char content_type[] = "application/json";
+    int64_t time_ms = cluster_time_ms(s->cluster);
+    json_t *event = json_pack("{ss ss sI}", "type", "alert", "state", state, "time_ms", (json_int_t)time_ms);
+    json_object_set_new(event, "cluster", json_string(s->config->cluster_id));
+    json_object_update_missing_new(event, alert);
+    const struct record_header headers[] = {
+        header_from(event, "state"),
+        header_from(event, "code"),
+        header_from(event, "severity"),
+        {HEADER_CONTENT_TYPE, strlen(HEADER_CONTENT_TYPE), content_type, sizeof(content_type) - 1}};
+    char *text = json_dumps(event, JSON_COMPACT);
+    ASSERT(text != NULL);
+    batch_builder_add(batch, time_ms, key, strlen(key), text, strlen(text), headers,
+                      sizeof(headers) / sizeof(headers[0]));
+    free(text);
+    json_decref(event);
+}
+
+/* The tables of two nodes change at slightly different times. A pending or recovering alert therefore causes
+ * no event, which could contradict the previous leader's. */
+static void add_differences(const struct event_writer *w, struct batch_builder *batch)
+{
+    for (const struct alert_entry *e = w->alerts->entries;
+         e != NULL && batch_builder_size(batch) < CHUNK_BYTES; e = e->hh.next)
+        if (e->state == ALERT_FIRING && find_open(w, e->key, strlen(e->key)) == NULL)
+            add_event(w->service, batch, e->key, STATE_FIRING, alert_to_json(&e->alert));
+    for (const struct open_event *open = w->open; open != NULL && batch_builder_size(batch) < CHUNK_BYTES;
+         open = open->hh.next) {
+        const struct alert_entry *e = alert_table_find(w->alerts, open->key);
+        if (w->may_resolve && (e == NULL || e->state == ALERT_INACTIVE))
+            add_event(w->service, batch, open->key, STATE_RESOLVED, json_incref(open->event));
+    }
+}
+
+static void on_appended(struct produce_req *req, int status)
+{
+    struct event_writer *w = container_of(req, struct event_writer, produce);
+    w->is_busy = false;
+    w->written += status == 0 ? w->appending : 0;
+}
+
+static void append_differences(struct event_writer *w, struct partition *p)
+{
+    static const struct batch_options options = {
+        .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    struct batch_builder builder;
+    struct bytes bytes;
+    batch_builder_init(&builder);
+    bytes_init(&bytes);
+    add_differences(w, &builder);
+    if (builder.count > 0 && batch_builder_finish(&builder, &options, &bytes) == 0) {
+        struct slice batch = slice_copy(bytes.data, bytes.size);
+        w->is_busy = true;
+        w->appending = (uint64_t)builder.count;
+        w->produce = (struct produce_req){0};
+        partition_produce(p, &w->produce, &batch, ACKS_ALL, on_appended);
+        slice_unref(&batch);
+    }
+    bytes_close(&bytes);
+    batch_builder_close(&builder);
+}
+
+/* ---- life cycle ---- */
+
+/* Returns the topic's partition if this node is its ready leader, and otherwise NULL. */
+static struct partition *led_partition(const struct service *s)
+{
+    uint32_t leader_id;
+    int32_t epoch;
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(s->cluster), EVENTS_TOPIC);
+    if (topic == NULL || !topic_holds_events(topic))
+        return NULL;
+    struct partition *p = broker_partition(s->broker, topic->partitions[0].raft_group_id);
+    return p != NULL && partition_check_leader(p, &leader_id, &epoch) == 0 ? p : NULL;
+}
+
+static void advance(struct event_writer *w)
+{
+    struct partition *p = w->is_busy ? NULL : led_partition(w->service);
+    if (p == NULL)
+        return;
+    /* The recovery from a lost majority can replace committed records, so each term starts over. */
+    uint64_t term = raft_group_term(partition_group(p));
+    if (term != w->term || w->next_offset < partition_start_offset(p))
+        restart_at(w, env_sabotaged(w->service->env, SABOTAGE_EVENTS_UNREAD) ? partition_high_watermark(p)
+                                                                             : partition_start_offset(p));
+    w->term = term;
+    if (w->next_offset < partition_high_watermark(p)) {
+        w->is_busy = true;
+        w->fetch = (struct fetch_req){0};
+        partition_fetch(p, &w->fetch, w->next_offset, CHUNK_BYTES, NULL, on_read);
+    } else if (w->next_offset == partition_end_offset(p)) {
+        append_differences(w, p);
+    }
+}
+
+struct event_writer *event_writer_create(struct service *s, const struct alert_table *alerts)
+{
+    struct event_writer *w = memory_zalloc(sizeof(*w));
+    w->service = s;
+    w->alerts = alerts;
+    metrics_add_counter(s->metrics, &w->written_metric, "flotilla_alert_events_total",
+                        "Events that this node has written to the topic __events.", "", &w->written);
+    return w;
+}
+
+void event_writer_update(struct event_writer *w, bool is_complete)
+{
+    w->may_resolve = is_complete;
+    advance(w);
+}
+
+void event_writer_stop(struct event_writer *w)
+{
+    w->is_stopped = true;
+    env_timer_stop(w->service->env, &w->pause);
+}
+
+void event_writer_destroy(struct event_writer *w)
+{
+    ASSERT(!w->is_busy);
+    restart_at(w, 0);
+    metrics_remove(&w->written_metric);
+    free(w);
+}

@@ -1,0 +1,421 @@
+/* Builds this node's report; see observer.h. */
+#include "node/base/metrics_read.h"
+#include "node/cluster/metadata/queues/policies.h"
+#include "node/monitor/observer.h"
+#include "node/partition/extension.h"
+#include "node/partition/metrics.h"
+#include "node/partition/partition.h"
+#include "node/partition/removal/removal.h"
+#include "node/queue/host.h"
+#include "node/queue/host_figures.h"
+#include "node/service/queues/definitions/policies.h"
+#include "node/service/queues/router/queue_router.h"
+#include "node/service/storage_quota.h"
+#include "proto/queue/obstacle.h"
+#include "proto/schema/monitor_peer.pb-c.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* A health check visits every partition. In a stable cluster, its interval grows with their number, so that
+ * the cost of an idle node does not. */
+enum {
+    CHECK_MIN_MS = 900,
+    HEALTHY_US_PER_PARTITION = 3000,
+    RECENT_US_PER_PARTITION = 500, /* For clients, and for a lasting problem. */
+    LASTING_MS = 35000, /* Exceeds the for_ms of every rule, so that one result cannot fire an alert. */
+};
+/* One dead letter or dropped message is reported for this long, so that it also reaches a writer of events
+ * that starts later. */
+enum { DEAD_LETTER_WINDOW_MS = 50000 };
+
+/* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
+struct watched {
+    char *key, *vhost, *name; /* The key is that of its backlog alert. */
+    bool is_group;
+    uint64_t backlog;
+    bool is_unknown; /* True if `backlog` lacks a partition. */
+    bool has_dead_letters;
+    struct backlog_trend trend;
+    UT_hash_handle hh;
+};
+
+/* ---- queues and groups ---- */
+
+static struct watched *watch(struct observer *o, bool is_group, const char *vhost, const char *name)
+{
+    char key[ALERT_KEY_SIZE];
+    struct watched *w;
+    alert_table_key(
+        &(struct alert_condition){is_group ? "group_backlog" : "queue_backlog", .vhost = vhost, .name = name},
+        key);
+    HASH_FIND_STR(o->watched, key, w);
+    if (w != NULL)
+        return w;
+    w = memory_alloc(sizeof(*w));
+    *w =
+        (struct watched){memory_strdup(key), memory_strdup(vhost), memory_strdup(name), .is_group = is_group};
+    HASH_ADD_KEYPTR(hh, o->watched, w->key, strlen(w->key), w);
+    /* After an election, the alert of the previous leader continues. */
+    w->trend.has_grown = alert_is_shown(alert_table_find(o->alerts, key));
+    w->trend.peak = BACKLOG_ALERT_MIN;
+    return w;
+}
+
+static void unwatch(struct observer *o, struct watched *w)
+{
+    HASH_DEL(o->watched, w);
+    free(w->key);
+    free(w->vhost);
+    free(w->name);
+    free(w);
+}
+
+/* The backlog includes the messages in flight, because a consumer without a prefetch limit, which is the
+ * default in AMQP, falls behind without leaving any ready. Dead letters have an alert of their own. */
+static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
+{
+    struct observer *o = data;
+    uint64_t backlog = f->is_dead_letter_queue ? 0 : f->ready + f->in_flight;
+    bool has_dead_letters =
+        f->dead_letter_ms != 0 && env_now_ms(o->service->env) - f->dead_letter_ms < DEAD_LETTER_WINDOW_MS;
+    /* A transient queue ends with its node, so the cluster's total does not wait for it. */
+    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
+    o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
+    if (backlog == 0 && !has_dead_letters)
+        return;
+    struct watched *w = watch(o, false, q->vhost, q->name);
+    w->backlog += backlog;
+    w->has_dead_letters |= has_dead_letters;
+}
+
+static void count_group(void *data, const char *group, int64_t lag)
+{
+    struct observer *o = data;
+    struct watched *w = watch(o, true, "", group);
+    if (lag < 0) {
+        w->is_unknown = true;
+        return;
+    }
+    w->backlog += (uint64_t)lag;
+    o->sample.values[SAMPLE_LAG_RECORDS] += (uint64_t)lag;
+}
+
+static void sample_backlogs(struct observer *o)
+{
+    struct watched *w, *next;
+    for (w = o->watched; w != NULL; w = w->hh.next) {
+        w->backlog = 0;
+        w->is_unknown = false;
+        w->has_dead_letters = false;
+    }
+    queue_host_each_figures(o->service->queue_host, count_queue, o);
+    o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
+    HASH_ITER (hh, o->watched, w, next) {
+        if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
+            continue;
+        backlog_trend_add(&w->trend, w->backlog);
+        if (w->backlog == 0 && !w->has_dead_letters)
+            unwatch(o, w);
+    }
+}
+
+/* ---- samples and health checks ---- */
+
+static void sample_traffic(struct observer *o, uint64_t elapsed_ms)
+{
+    const struct service *s = o->service;
+    const struct broker_metrics *broker = broker_metrics_of(s->broker);
+    struct traffic transient = queue_host_transient_traffic(s->queue_host),
+                   delivered = queue_router_delivered(s->queue_router);
+    const uint64_t totals[SAMPLE_COUNTS] = {
+        [SAMPLE_RECORDS_IN] = broker->produced.records + transient.records,
+        [SAMPLE_BYTES_IN] = broker->produced.bytes + transient.bytes,
+        [SAMPLE_RECORDS_OUT] = broker->fetched.records + delivered.records,
+        [SAMPLE_BYTES_OUT] = broker->fetched.bytes + delivered.bytes,
+    };
+    /* After a pause of the process, the counts cover several intervals. */
+    uint64_t intervals = elapsed_ms > HISTORY_INTERVAL_MS ? elapsed_ms / HISTORY_INTERVAL_MS : 1;
+    for (size_t i = 0; i < SAMPLE_COUNTS; i++) {
+        o->sample.values[i] = (totals[i] - o->totals[i]) / intervals;
+        o->totals[i] = totals[i];
+    }
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        o->latencies[i] = broker->stages[STAGE_ACK].counts[i] - o->latency_totals[i];
+        o->latency_totals[i] += o->latencies[i];
+    }
+}
+
+/* Only the production environment measures its iterations. */
+static void sample_utilization(struct observer *o, uint64_t elapsed_ms)
+{
+    const struct histogram *iterations =
+        metrics_read_histogram(o->service->metrics, "flotilla_event_loop_iteration_seconds");
+    if (iterations == NULL || elapsed_ms == 0)
+        return;
+    uint64_t busy_us = (iterations->sum_ns - min_u64(o->busy_ns, iterations->sum_ns)) / 1000;
+    o->utilization_permille = (uint32_t)min_u64(1000, max_u64(1, busy_us / elapsed_ms));
+    o->busy_ns = iterations->sum_ns;
+}
+
+static bool sample_if_due(struct observer *o, uint64_t now_ms)
+{
+    const struct service *s = o->service;
+    struct env_disk_usage disk = service_disk_usage(s);
+    int64_t time_ms = sample_time_at(cluster_time_ms(s->cluster));
+    /* The estimate of the cluster's time can step back across the end of an interval. */
+    if (time_ms == o->sample.time_ms || time_ms == o->sample.time_ms - HISTORY_INTERVAL_MS)
+        return false;
+    o->sample = (struct sample){.time_ms = time_ms, .values[SAMPLE_COVERED_NODES] = 1};
+    sample_traffic(o, now_ms - o->sampled_ms);
+    sample_utilization(o, now_ms - o->sampled_ms);
+    sample_backlogs(o);
+    free(o->objects);
+    o->objects = objects_pack_shares(s, &o->lag, &o->objects_size);
+    if (disk.size_bytes != 0)
+        disk_trend_add(&o->disk, disk.free_bytes, disk.size_bytes);
+    o->sampled_ms = now_ms;
+    return true;
+}
+
+static bool is_stable(const struct observer *o)
+{
+    const struct cluster_status *status = &o->status;
+    for (unsigned i = 0; i < status->problems.count; i++)
+        if (status->problems.items[i].severity != SEVERITY_WARNING)
+            return false;
+    return o->checked_version == view_version(o->service) && view_controller(o->service) != 0 &&
+           status->leaderless == 0 && status->under_replicated == 0;
+}
+
+static void check_health(struct observer *o)
+{
+    const struct service *s = o->service;
+    o->checked_ms = env_now_ms(s->env);
+    if (is_stable(o) || o->checked_version != view_version(s))
+        o->changed_ms = o->checked_ms;
+    o->checked_version = view_version(s);
+    o->has_new_check = true;
+    o->nodes = memory_realloc(o->nodes, view_max_nodes(s) * sizeof(*o->nodes));
+    o->node_count = view_hosts(s, o->nodes);
+    view_health(s, &o->status, o->nodes, o->node_count);
+}
+
+static bool is_outdated(const struct observer *o, uint64_t us_per_partition)
+{
+    uint64_t age_ms = env_now_ms(o->service->env) - o->checked_ms;
+    return o->checked_version != view_version(o->service) ||
+           age_ms >= o->status.partitions * us_per_partition / 1000;
+}
+
+void observer_refresh(struct observer *o)
+{
+    if (is_outdated(o, RECENT_US_PER_PARTITION))
+        check_health(o);
+}
+
+static bool check_is_due(const struct observer *o, uint64_t now_ms, bool has_sampled)
+{
+    if (now_ms - o->checked_ms < CHECK_MIN_MS)
+        return false;
+    if (is_stable(o))
+        return has_sampled && is_outdated(o, HEALTHY_US_PER_PARTITION);
+    return now_ms - o->changed_ms < LASTING_MS || is_outdated(o, RECENT_US_PER_PARTITION);
+}
+
+bool observer_update(struct observer *o)
+{
+    uint64_t now_ms = env_now_ms(o->service->env);
+    bool has_sampled = sample_if_due(o, now_ms);
+    if (check_is_due(o, now_ms, has_sampled))
+        check_health(o);
+    bool has_changed = has_sampled || o->has_new_check;
+    o->has_new_check = false;
+    return has_changed;
+}
+
+/* ---- the report ---- */
+
+struct condition_list {
+    size_t count;
+    Flotilla__Monitor__Condition *pointers[REPORT_CONDITIONS_MAX], items[REPORT_CONDITIONS_MAX];
+    char messages[REPORT_CONDITIONS_MAX][ALERT_MESSAGE_SIZE];
+};
+
+/* `w` is NULL for a condition of the node. */
+__attribute__((format(printf, 4, 5))) static void
+add_condition(struct condition_list *list, const char *code, const struct watched *w, const char *format, ...)
+{
+    if (list->count == REPORT_CONDITIONS_MAX)
+        return;
+    Flotilla__Monitor__Condition *c = list->pointers[list->count] = &list->items[list->count];
+    flotilla__monitor__condition__init(c);
+    c->code = (char *)(uintptr_t)code;
+    c->message = list->messages[list->count++];
+    if (w != NULL) {
+        c->vhost = w->vhost;
+        c->name = w->name;
+    }
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(c->message, ALERT_MESSAGE_SIZE, format, arguments);
+    va_end(arguments);
+}
+
+static void add_drop(void *list, const char *vhost, const char *name, const char *cause)
+{
+    const struct watched names = {.vhost = (char *)(uintptr_t)vhost, .name = (char *)(uintptr_t)name};
+    add_condition(list, "messages_dropped", &names, "the queue drops messages that %s", cause);
+}
+
+/* The partitions of one queue must not use up the report. */
+static void add_obstacle(struct condition_list *list, const char *code, const struct queue_meta *q,
+                         enum queue_obstacle obstacle, const char *target)
+{
+    char text[OBSTACLE_TEXT_SIZE];
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].name == q->name && strcmp(list->items[i].code, code) == 0)
+            return;
+    const struct watched names = {.vhost = (char *)(uintptr_t)q->vhost, .name = (char *)(uintptr_t)q->name};
+    add_condition(list, code, &names, "%s", queue_obstacle_text(obstacle, target, text));
+}
+
+static void add_obstacles(void *list, const struct queue_meta *q, const struct queue_obstacles *obstacles,
+                          const struct queue_meta *target)
+{
+    if (obstacles->move != OBSTACLE_NONE)
+        add_obstacle(list, "move_blocked", q, obstacles->move, target != NULL ? target->name : NULL);
+    if (obstacles->transaction != OBSTACLE_NONE)
+        add_obstacle(list, "transaction_stuck", q, obstacles->transaction, NULL);
+}
+
+static void add_policy_conflict(void *data, const struct queue_meta *q)
+{
+    struct condition_list *list = data;
+    struct policy_outcome outcome;
+    if (!q->has_policy_conflict || list->count == REPORT_CONDITIONS_MAX)
+        return;
+    const struct watched names = {.vhost = (char *)(uintptr_t)q->vhost, .name = (char *)(uintptr_t)q->name};
+    (void)view_inheritance(q, &outcome);
+    add_condition(list, "policy_conflict", &names, "%s", outcome.conflict);
+}
+
+static void find_most_fragmented(void *data, struct partition *p)
+{
+    const struct partition **worst = data;
+    if (partition_leader_term(p) != 0 &&
+        (*worst == NULL || partition_removed_runs(p) > partition_removed_runs(*worst)))
+        *worst = p;
+}
+
+static void add_fragmentation(const struct service *s, struct condition_list *list)
+{
+    enum { ALERT_RUNS = REMOVED_RUNS_MAX / 2 };
+    const struct partition *worst = NULL;
+    /* The gauge spares a healthy node the visit of every partition. */
+    if (metrics_gauge_sum(s->metrics, "flotilla_cleaner_removed_runs") >= ALERT_RUNS)
+        broker_each_partition(s->broker, find_most_fragmented, &worst);
+    if (worst != NULL && partition_removed_runs(worst) >= ALERT_RUNS)
+        add_condition(list, "topic_fragmented", NULL,
+                      "partition %s has %" PRIu64 " gaps between its messages, and rejects new ones at %d",
+                      partition_name(worst), partition_removed_runs(worst), REMOVED_RUNS_MAX);
+}
+
+static void list_conditions(const struct observer *o, struct condition_list *list)
+{
+    const struct problem_list *problems = &o->status.problems;
+    list->count = 0;
+    for (unsigned i = 0; i < problems->count; i++)
+        add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
+    if (o->disk.is_filling) {
+        add_condition(list, "disk_filling", NULL,
+                      "at its present rate, the disk will be full in %" PRIu64 " minutes",
+                      o->disk.minutes_left);
+        queue_host_describe_space(o->service->queue_host, list->messages[list->count - 1],
+                                  ALERT_MESSAGE_SIZE);
+    }
+    const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
+    if (unroutable != NULL)
+        add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);
+    const char *rejection = storage_quota_last_rejection(o->service, DEAD_LETTER_WINDOW_MS);
+    if (rejection != NULL)
+        add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
+    add_fragmentation(o->service, list);
+    queue_host_each_obstacle(o->service->queue_host, add_obstacles, list);
+    queue_host_each_drop(o->service->queue_host, DEAD_LETTER_WINDOW_MS, add_drop, list);
+    for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
+        if (w->has_dead_letters)
+            add_condition(list, "dead_letters", w, "messages are becoming dead letters");
+        if (w->trend.has_grown && w->is_group)
+            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records",
+                          w->is_unknown ? w->trend.peak : w->backlog);
+        else if (w->trend.has_grown)
+            add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
+                          w->backlog);
+    }
+    /* Every node has the same conflicts, so one reports them. */
+    const struct metadata *m = view_metadata(o->service);
+    if (metadata_policy_conflicts(m) > 0 && view_controller(o->service) == cluster_self(o->service->cluster))
+        metadata_each_queue(m, add_policy_conflict, list);
+}
+
+static void measure_node(const struct service *s, Flotilla__Monitor__Report *report)
+{
+    struct env_disk_usage disk = service_disk_usage(s);
+    struct env_process_usage process;
+    if (disk.size_bytes != 0) {
+        report->disk_bytes = disk.size_bytes;
+        report->disk_used_bytes = disk.size_bytes - disk.free_bytes;
+    }
+    env_process_usage(s->env, &process);
+    report->session = rpc_session(s->rpc);
+    report->uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS;
+    report->memory_bytes = process.resident_bytes;
+    report->memory_limit_bytes = env_memory_bytes(s->env);
+    report->connections = (uint32_t)metrics_gauge_sum(s->metrics, "flotilla_connections");
+}
+
+void *observer_pack_report(struct observer *o, size_t *size)
+{
+    Flotilla__Monitor__Report report = FLOTILLA__MONITOR__REPORT__INIT;
+    Flotilla__Monitor__Sample sample = FLOTILLA__MONITOR__SAMPLE__INIT;
+    struct condition_list conditions;
+    measure_node(o->service, &report);
+    list_conditions(o, &conditions);
+    report.conditions = conditions.pointers;
+    report.n_conditions = conditions.count;
+    report.under_replicated = o->status.under_replicated;
+    report.utilization_permille = o->utilization_permille;
+    sample.time_ms = o->sample.time_ms;
+    sample.values = o->sample.values;
+    sample.n_values = SAMPLE_VALUES;
+    report.sample = &sample;
+    report.objects = (ProtobufCBinaryData){o->objects_size, o->objects};
+    report.latency_counts = o->latencies;
+    /* Offset commits have latencies too, which would appear as traffic. */
+    report.n_latency_counts = o->sample.values[SAMPLE_RECORDS_IN] > 0 ? HISTOGRAM_BUCKETS : 0;
+    void *packed = memory_alloc(flotilla__monitor__report__get_packed_size(&report));
+    *size = flotilla__monitor__report__pack(&report, packed);
+    return packed;
+}
+
+void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts)
+{
+    o->service = s;
+    o->alerts = alerts;
+    o->sampled_ms = env_now_ms(s->env);
+    o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));
+    consumer_lag_start(&o->lag, s, s->rpc);
+}
+
+void observer_stop(struct observer *o)
+{
+    consumer_lag_stop(&o->lag);
+    free(o->nodes);
+    free(o->objects);
+    while (o->watched != NULL)
+        unwatch(o, o->watched);
+}

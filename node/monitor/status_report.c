@@ -1,0 +1,163 @@
+/* Builds this node's status report; see status_report.h. */
+#include "node/cluster/role.h"
+#include "node/config/config.h"
+#include "node/monitor/monitor.h"
+#include "node/monitor/status_report.h"
+#include "node/service/addresses.h"
+#include "node/session/authorize.h"
+#include "proto/error.h"
+#include <string.h>
+
+/* NodeInfo has one host for all protocols, so a listener on another host is reported as absent. */
+static uint16_t port_on_host(const struct session *session, uint32_t node_id, enum listener_protocol protocol,
+                             const char *host)
+{
+    struct node_address address = service_node_address(session, node_id, protocol);
+    return strcmp(address.host, host) == 0 ? address.port : 0;
+}
+
+void status_report_node(const struct session *session, const struct node_view *node, Flotilla__NodeInfo *info)
+{
+    flotilla__node_info__init(info);
+    info->id = node->id;
+    info->alive = node->is_alive;
+    if (node->meta == NULL) { /* Port 0 means that clients cannot connect yet. */
+        info->host = (char *)(uintptr_t)node->peer_host;
+        return;
+    }
+    struct node_address address = service_node_address(session, node->id, LISTENER_NATIVE);
+    info->host = (char *)(uintptr_t)address.host;
+    info->port = address.port;
+    info->http_port = port_on_host(session, node->id, LISTENER_HTTP, address.host);
+    info->kafka_port = port_on_host(session, node->id, LISTENER_KAFKA, address.host);
+    info->rack = node->meta->rack;
+    info->draining = node->meta->draining;
+}
+
+static bool add_listeners(const struct session *session, struct arena *arena, Flotilla__NodeStatus *node)
+{
+    unsigned count;
+    const struct endpoint *listeners = service_node_listeners(session, node->node->id, &count);
+    Flotilla__ListenerInfo *infos = arena_alloc(arena, count * sizeof(*infos));
+    node->listeners = arena_alloc(arena, count * sizeof(*node->listeners));
+    if (infos == NULL || node->listeners == NULL)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        flotilla__listener_info__init(&infos[i]);
+        infos[i].name = (char *)(uintptr_t)listeners[i].name;
+        infos[i].protocol = (char *)(uintptr_t)listener_protocol_name(listeners[i].protocol);
+        infos[i].security = (char *)(uintptr_t)listener_security_name(listeners[i].security);
+        infos[i].host = (char *)(uintptr_t)listeners[i].address.host;
+        infos[i].port = listeners[i].address.port;
+        node->listeners[node->n_listeners++] = &infos[i];
+    }
+    return true;
+}
+
+/* Returns NULL if the arena is full. */
+static Flotilla__NodeStatus *describe_node(const struct session *session, enum status_report_kind kind,
+                                           struct arena *arena, const struct node_view *view)
+{
+    Flotilla__NodeStatus *node = arena_alloc(arena, sizeof(*node));
+    Flotilla__NodeInfo *info = arena_alloc(arena, sizeof(*info));
+    if (node == NULL || info == NULL)
+        return NULL;
+    flotilla__node_status__init(node);
+    flotilla__node_info__init(info);
+    node->node = info;
+    info->id = view->id;
+    info->alive = view->is_alive;
+    node->cores = view->live_cores;
+    node->unreachable_cores = view->unreachable_cores;
+    if (kind == STATUS_REPORT_BRIEF && !nodes_share_host(view->id, session->service->config->node_id))
+        return node;
+    status_report_node(session, view, info);
+    if (kind != STATUS_REPORT_NATIVE && info->port == 0 && view->meta != NULL &&
+        view->meta->client_host != NULL) {
+        info->host = view->meta->client_host;
+        info->port = view->meta->client_port;
+    }
+    node->max_feature_level = view_max_feature_level(session->service, view->id);
+    node->leads = view->leaders;
+    node->replicas = view->replicas;
+    node->preferred = view->preferred_leaders;
+    node->state = view->meta != NULL ? view->meta->state : NODE_ACTIVE;
+    node->wanted_cores = view->meta != NULL ? view->meta->cores : 0;
+    node->is_learner = view->is_learner;
+    if (view->meta != NULL && view->meta->software != NULL)
+        node->software = view->meta->software;
+    return add_listeners(session, arena, node) ? node : NULL;
+}
+
+/* The report then points into `list`. Returns false if the arena is full. */
+static bool add_problems(struct arena *arena, struct problem_list *list,
+                         Flotilla__ClusterStatusResponse *report)
+{
+    Flotilla__NodeProblem *problems = arena_alloc(arena, list->count * sizeof(*problems));
+    report->problems = arena_alloc(arena, list->count * sizeof(*report->problems));
+    if (problems == NULL || report->problems == NULL)
+        return false;
+    for (unsigned i = 0; i < list->count; i++) {
+        flotilla__node_problem__init(&problems[i]);
+        problems[i].code = (char *)(uintptr_t)list->items[i].code;
+        problems[i].message = list->items[i].message;
+        problems[i].advice = (char *)(uintptr_t)list->items[i].advice;
+        problems[i].warning = list->items[i].severity == SEVERITY_WARNING;
+        report->problems[report->n_problems++] = &problems[i];
+    }
+    return true;
+}
+
+void status_report_prepare(const struct session *session, enum status_report_kind kind, host_health_cb cb,
+                           void *data)
+{
+    /* status_report_build records a denial. */
+    if (!authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        cb(data, NULL);
+    else
+        host_health_query(session->service,
+                          kind == STATUS_REPORT_NATIVE ? HEALTH_STATUS : HEALTH_POLLED_STATUS, cb, data);
+}
+
+int status_report_build(const struct session *session, enum status_report_kind kind,
+                        const struct host_health *health, struct arena *arena,
+                        Flotilla__ClusterStatusResponse *report)
+{
+    const struct service *s = session->service;
+    struct node_view *views = arena_alloc(arena, view_max_nodes(s) * sizeof(*views));
+    struct cluster_status *totals = arena_alloc(arena, sizeof(*totals));
+    flotilla__cluster_status_response__init(report);
+    report->nodes = arena_alloc(arena, view_max_nodes(s) * sizeof(*report->nodes));
+    if (views == NULL || totals == NULL || report->nodes == NULL)
+        return ERR_TOO_LARGE;
+    report->n_nodes = view_hosts(s, views);
+    int denial = (kind == STATUS_REPORT_NATIVE ? view_cluster_status : monitor_cluster_status)(
+        session, totals, views, report->n_nodes);
+    if (denial != 0)
+        return denial;
+    if (health == NULL)
+        return ERR_CLUSTER_DENIED;
+    uint32_t self = host_of_node(s->config->node_id), utilization = host_health_complete(health, totals);
+    for (size_t i = 0; i < report->n_nodes; i++) {
+        if ((report->nodes[i] = describe_node(session, kind, arena, &views[i])) == NULL)
+            return ERR_TOO_LARGE;
+        if (views[i].id != self)
+            continue;
+        report->nodes[i]->uptime_ms = totals->uptime_ms;
+        report->nodes[i]->utilization_permille = utilization;
+    }
+    report->cluster_id = (char *)(uintptr_t)s->config->cluster_id;
+    report->answered_by = self;
+    report->controller_id = host_of_node(view_controller(s));
+    report->feature_level = view_feature_level(s);
+    report->metadata_missing = !view_is_loaded(s);
+    report->role = (char *)(uintptr_t)role_name(cluster_role(s->cluster));
+    report->topics = totals->topics;
+    report->partitions = totals->partitions;
+    report->leaderless = totals->leaderless;
+    report->under_replicated = totals->under_replicated;
+    report->moving = totals->moving;
+    report->on_retired_nodes = totals->on_retired_nodes;
+    report->without_majority = totals->without_majority;
+    return add_problems(arena, &totals->problems, report) ? 0 : ERR_TOO_LARGE;
+}

@@ -1,0 +1,171 @@
+/* Orders and connects the messages of a trace; see timeline.h. */
+#include "node/monitor/trace/timeline.h"
+#include <stdlib.h>
+#include <string.h>
+
+#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
+
+static bool equals(const char *a, const char *b)
+{
+    return strcmp(a, b) == 0;
+}
+
+static uint64_t death_count(const Flotilla__Trace__Message *m)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->n_deaths; i++)
+        count += (uint64_t)m->deaths[i]->count;
+    return count;
+}
+
+/* Returns a number that grows with every move of a message. */
+static uint64_t stage_of(const Flotilla__Trace__Message *m)
+{
+    return 2 * death_count(m) + !equals(m->event, TRACE_DEAD_LETTERED);
+}
+
+static int compare_logs(const Flotilla__Trace__Message *a, const Flotilla__Trace__Message *b)
+{
+    int order = strcmp(a->vhost, b->vhost);
+    if (order == 0)
+        order = strcmp(a->name, b->name);
+    return order != 0 ? order : COMPARE(a->partition, b->partition);
+}
+
+static int compare_messages(const void *left, const void *right)
+{
+    const Flotilla__Trace__Message *a = *(Flotilla__Trace__Message *const *)left;
+    const Flotilla__Trace__Message *b = *(Flotilla__Trace__Message *const *)right;
+    int order = COMPARE(a->timestamp_ms, b->timestamp_ms);
+    if (order == 0)
+        order = COMPARE(stage_of(a), stage_of(b));
+    if (order == 0)
+        order = compare_logs(a, b);
+    return order != 0 ? order : COMPARE(a->offset, b->offset);
+}
+
+static bool was_carried_to(const Flotilla__Trace__Message *m, const Flotilla__Trace__Message *copy)
+{
+    return copy->is_carried && m->digest == copy->digest && m->timestamp_ms == copy->timestamp_ms &&
+           compare_logs(m, copy) == 0 && m->n_queues == 1 && equals(m->queues[0]->state, TRACE_SETTLED);
+}
+
+static void replace_carried(Flotilla__Trace__PeerResponse *found)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < found->n_messages; i++) {
+        size_t at = 0;
+        while (at < kept && !was_carried_to(found->messages[at], found->messages[i]))
+            at++;
+        found->messages[at] = found->messages[i];
+        kept += at == kept;
+    }
+    found->n_messages = kept;
+}
+
+/* Returns the queue in which `origin` was settled to become `moved`, or NULL. The clocks of two leaders can
+ * differ, so the timestamps are not compared. */
+static Flotilla__Trace__Queue *find_departure(const Flotilla__Trace__Message *origin,
+                                              const Flotilla__Trace__Message *moved)
+{
+    bool is_death = equals(moved->event, TRACE_DEAD_LETTERED);
+    const char *dead_queue = moved->deaths[0]->queue;
+    if (origin->digest != moved->digest || death_count(origin) + is_death != death_count(moved))
+        return NULL;
+    if (!is_death && (!equals(origin->event, TRACE_DEAD_LETTERED) || origin->n_deaths == 0 ||
+                      !equals(origin->deaths[0]->queue, dead_queue)))
+        return NULL;
+    for (size_t i = 0; i < origin->n_queues; i++) {
+        Flotilla__Trace__Queue *q = origin->queues[i];
+        if (equals(q->state, TRACE_SETTLED) && (!is_death || equals(q->name, dead_queue)) &&
+            (moved->vhost[0] == '\0' || equals(q->vhost, moved->vhost)))
+            return q;
+    }
+    return NULL;
+}
+
+static void explain_origin(const Flotilla__Trace__PeerResponse *found, const Flotilla__Trace__Message *moved)
+{
+    Flotilla__Trace__Queue *q = NULL;
+    for (size_t i = 0; i < found->n_messages && q == NULL; i++)
+        q = find_departure(found->messages[i], moved);
+    if (q == NULL)
+        return;
+    q->state = moved->event;
+    if (equals(moved->event, TRACE_DEAD_LETTERED))
+        q->deliveries = moved->dead_deliveries;
+}
+
+void timeline_arrange(struct findings *f)
+{
+    Flotilla__Trace__PeerResponse *found = &f->found;
+    if (found->n_messages == 0)
+        return;
+    qsort(found->messages, found->n_messages, sizeof(*found->messages), compare_messages);
+    replace_carried(found);
+    for (size_t i = 0; i < found->n_messages; i++)
+        if (found->messages[i]->n_deaths > 0 && !equals(found->messages[i]->event, TRACE_PUBLISHED))
+            explain_origin(found, found->messages[i]);
+}
+
+/* ---- groups ---- */
+
+static bool is_in_partition(const Flotilla__Trace__Message *m, const Flotilla__Trace__Partition *p)
+{
+    return m->partition == p->index && m->vhost[0] == '\0' && equals(m->name, p->topic);
+}
+
+static size_t position_of(const Flotilla__Trace__PeerRequest *request, const Flotilla__Trace__Message *m)
+{
+    size_t at = 0;
+    while (at < request->n_partitions && !is_in_partition(m, request->partitions[at]))
+        at++;
+    return at;
+}
+
+void timeline_list_partitions(struct findings *f, Flotilla__Trace__PeerRequest *request)
+{
+    for (size_t i = 0; i < f->found.n_messages; i++) {
+        const Flotilla__Trace__Message *m = f->found.messages[i];
+        if (m->vhost[0] != '\0' || position_of(request, m) < request->n_partitions)
+            continue;
+        Flotilla__Trace__Partition *p = findings_allocate(f, sizeof(*p));
+        flotilla__trace__partition__init(p);
+        p->topic = m->name;
+        p->index = m->partition;
+        request->partitions = findings_grow(f, request->partitions, request->n_partitions);
+        request->partitions[request->n_partitions++] = p;
+    }
+}
+
+static int compare_commits(const void *a, const void *b)
+{
+    return strcmp((*(Flotilla__Trace__Commit *const *)a)->group,
+                  (*(Flotilla__Trace__Commit *const *)b)->group);
+}
+
+void timeline_add_groups(struct findings *f, const Flotilla__Trace__PeerRequest *request)
+{
+    size_t added = 0;
+    if (f->found.n_commits == 0)
+        return;
+    qsort(f->found.commits, f->found.n_commits, sizeof(*f->found.commits), compare_commits);
+    for (size_t i = 0; i < f->found.n_messages; i++) {
+        Flotilla__Trace__Message *m = f->found.messages[i];
+        size_t position = position_of(request, m);
+        for (size_t k = 0; k < f->found.n_commits; k++) {
+            const Flotilla__Trace__Commit *commit = f->found.commits[k];
+            if (commit->partition != position)
+                continue;
+            if (added++ == TRACE_COMMITS_MAX) {
+                findings_add_problem(f, TOO_MANY_GROUPS);
+                return;
+            }
+            m->groups = findings_grow(f, m->groups, m->n_groups);
+            Flotilla__Trace__Group *group = m->groups[m->n_groups++] = findings_allocate(f, sizeof(*group));
+            flotilla__trace__group__init(group);
+            group->name = commit->group;
+            group->passed = commit->offset > m->offset;
+        }
+    }
+}

@@ -1,0 +1,130 @@
+#include "node/archive/copy/runner.h"
+#include "node/cluster/archive_changes.h"
+#include "node/cluster/cluster.h"
+#include "node/service/backup/copy.h"
+#include "node/service/metadata_view.h"
+#include "node/service/storage_quota.h"
+#include "node/session/access.h"
+#include "node/session/authorize.h"
+#include "proto/util/memory.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+static void finish(struct copy_req *req, int status, const char *message)
+{
+    access_change_end(req->change, status);
+    req->cb(req, status, message);
+}
+
+static void on_changed(struct cluster_op *op)
+{
+    finish(container_of(op, struct copy_req, op), op->status, op->message);
+}
+
+/* Returns false if it has completed the request. */
+static bool begin(const struct session *session, struct copy_req *req, copy_cb cb)
+{
+    int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    req->service = session->service;
+    req->cb = cb;
+    if (status == 0 && req->service->is_stopped)
+        status = ERR_SHUTTING_DOWN;
+    if (status == 0 && !view_is_loaded(req->service))
+        status = ERR_LEADER_NOT_AVAILABLE;
+    if (status != 0)
+        finish(req, status, NULL);
+    return status == 0;
+}
+
+/* The copy has the owner of the original. */
+static int check_quota(const struct service *s, const Flotilla__CopyJob *job, char message[COPY_MESSAGE_SIZE])
+{
+    const char *owner = job->topic->name[0] != '\0' ? job->topic->owner : job->queue->user;
+    uint64_t limit = owner[0] != '\0' ? metadata_storage_quota(cluster_metadata(s->cluster), owner) : 0;
+    int64_t used = limit != 0 ? storage_quota_used_bytes(s, owner) : 0;
+    uint64_t nodes = metadata_host_count(cluster_metadata(s->cluster)),
+             replicas = job->topic->wanted_replicas;
+    uint64_t needed =
+        job->replica_bytes * (replicas < nodes ? replicas : nodes) + (uint64_t)(used > 0 ? used : 0);
+    if (limit == 0 || needed <= limit)
+        return 0;
+    snprintf(message, COPY_MESSAGE_SIZE,
+             "with the copy, user '%s' would store %" PRIu64 " bytes, and has a storage quota of %" PRIu64
+             "; raise it with flotilla quota set",
+             owner, needed, limit);
+    return ERR_STORAGE_QUOTA_EXCEEDED;
+}
+
+static void on_planned(void *data, int status, const Flotilla__CopyJob *job, const char *message)
+{
+    struct copy_req *req = data;
+    char reason[COPY_MESSAGE_SIZE];
+    req->is_planning = false;
+    if (status == 0 && (status = check_quota(req->service, job, reason)) != 0)
+        message = reason;
+    if (status != 0) {
+        finish(req, status, message);
+        return;
+    }
+    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
+    env_random_bytes(req->service->env, &change.id, sizeof change.id);
+    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_START;
+    change.start = (Flotilla__CopyJob *)(uintptr_t)job;
+    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_changed);
+}
+
+void admin_start_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+{
+    char message[COPY_MESSAGE_SIZE];
+    if (!begin(session, req, cb))
+        return;
+    snprintf(message, sizeof message, "source=%s", req->source);
+    req->change =
+        access_change_begin(session, "restore", req->vhost != NULL ? "queue" : "topic", req->name, message);
+    const struct copy_query query = {req->url, req->vhost, req->source, req->name, req->at_ms};
+    int status = copy_plan(req->service->copy_runner, &query, on_planned, req, message);
+    req->is_planning = status == 0;
+    if (status != 0)
+        finish(req, status, message);
+}
+
+void admin_abandon_copy(struct copy_req *req)
+{
+    if (req->is_planning)
+        copy_plan_cancel(req->service->copy_runner, ERR_CANCELED);
+}
+
+static void on_canceled(struct cluster_op *op)
+{
+    finish(container_of(op, struct copy_req, op), op->status,
+           op->status == ERR_CONFLICT ? "the copy is complete; delete it like any other" : op->message);
+}
+
+void admin_cancel_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+{
+    if (!begin(session, req, cb))
+        return;
+    const Flotilla__CopyJob *job = metadata_copy_job(cluster_metadata(req->service->cluster));
+    if (job == NULL) {
+        finish(req, view_missing_error(req->service, ERR_NOT_FOUND), "no topic or queue is being restored");
+        return;
+    }
+    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
+    change.id = job->id;
+    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_CANCEL;
+    change.cancel = true;
+    req->change = access_change_begin(session, "cancel-restore", job->queue != NULL ? "queue" : "topic",
+                                      copy_job_name(job), "");
+    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_canceled);
+}
+
+int admin_describe_copy(const struct session *session, const Flotilla__CopyJob **job)
+{
+    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0)
+        return denial;
+    if (!view_is_loaded(session->service))
+        return ERR_LEADER_NOT_AVAILABLE;
+    *job = metadata_copy_job(cluster_metadata(session->service->cluster));
+    return *job != NULL ? 0 : view_missing_error(session->service, ERR_NOT_FOUND);
+}

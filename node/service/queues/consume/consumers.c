@@ -1,0 +1,161 @@
+/* Collects the receivers, the takes and the waiting requests of one queue; see consumers.h. */
+#include "node/service/queues/consume/consumers.h"
+
+#include "node/env/sabotage.h"
+#include "node/monitor/clients.h"
+#include "node/service/queues/consume/lease_client.h"
+#include "node/service/queues/consume/receiver_internal.h"
+#include "node/service/queues/consume/stream_reader_internal.h"
+#include "node/service/queues/consume/takers.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "proto/util/memory.h"
+#include <stdlib.h>
+#include <string.h>
+
+struct listing {
+    const struct session *session;
+    void (*each)(void *data, const struct consumer_view *view);
+    void *data;
+    uint64_t now_ms;
+    bool sees_all;
+    uint64_t *sessions; /* The sorted ids of those that are connections, or NULL until they are needed. */
+    size_t session_count;
+};
+
+static int64_t age_ms(uint64_t now_ms, uint64_t time_ms)
+{
+    return time_ms == UINT64_MAX ? -1 : (int64_t)(now_ms - time_ms);
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    const uint64_t *x = a, *y = b;
+    return (*x > *y) - (*x < *y);
+}
+
+/* Over HTTP, a session lasts for one request. Any other connection may have closed since the take. */
+static bool is_connected(struct listing *l, const struct taker *t)
+{
+    if (strcmp(t->protocol, "sqs") == 0 || strcmp(t->protocol, "http") == 0)
+        return false;
+    if (l->sessions == NULL) {
+        const struct list *clients = &l->session->service->clients;
+        size_t count = 0;
+        LIST_FOR_EACH (node, clients)
+            count++;
+        l->sessions = memory_alloc((count + 1) * sizeof *l->sessions);
+        LIST_FOR_EACH (node, clients)
+            l->sessions[l->session_count++] = LIST_ITEM(node, struct client_entry, node)->session->id;
+        qsort(l->sessions, count, sizeof *l->sessions, compare_ids);
+    }
+    return bsearch(&t->session_id, l->sessions, l->session_count, sizeof *l->sessions, compare_ids) != NULL;
+}
+
+/* `session_id` is 0 if the client has no connection. */
+static void report(const struct listing *l, struct consumer_view view, uint64_t session_id)
+{
+    char connection[CLIENTS_ID_SIZE] = "";
+    if (session_id != 0)
+        clients_format_id(l->session->service, session_id, connection);
+    view.connection = connection;
+    bool is_own = l->session->is_authenticated && strcmp(view.user, l->session->user) == 0;
+    view.is_hidden = !l->sees_all && !is_own;
+    l->each(l->data, &view);
+}
+
+/* STOMP adds this prefix to its clients' selectors. */
+static const char *shown_selector(const char *text)
+{
+    static const char prefix[] = "convert_string_expressions:";
+    return text != NULL && strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : text;
+}
+
+static void report_receiver(const struct listing *l, struct receiver *r)
+{
+    const struct receiver_options *o = &r->options;
+    bool is_consumer = o->is_consumer || o->polls_as_consumer;
+    struct consumer_view view = {.kind = o->webhook_user != NULL ? CONSUMER_WEBHOOK
+                                         : is_consumer           ? CONSUMER_SUBSCRIBED
+                                                                 : CONSUMER_POLLING,
+                                 .boot = queue_link_self(r->owner.router->link).boot,
+                                 .receiver_id = o->has_partition ? 0 : r->holders[0]->id,
+                                 .is_waiting = is_consumer && r->goal == HOLDER_STAY,
+                                 .protocol = r->session->frontend,
+                                 .user = r->session->user,
+                                 .peer = r->session->peer,
+                                 .client_id = r->session->client_id,
+                                 .name = r->name != NULL ? r->name : "",
+                                 .affinity = r->owner.affinity,
+                                 .selector = shown_selector(r->owner.selector)};
+    if (env_sabotaged(l->session->service->env, SABOTAGE_HOLDER_MISNAMED))
+        view.client_id =
+            LIST_ITEM(list_first(&r->owner.router->receivers), struct receiver, node)->session->client_id;
+    if (!o->settles_on_delivery)
+        view.prefetch = o->prefetch == 0 && r->pool != NULL ? r->pool->limit : o->prefetch;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct holder *h = r->holders[i];
+        view.number = h->id;
+        view.age_ms = age_ms(l->now_ms, delivery_times_update(&h->times, &h->held, &h->buffered));
+        view.times = &h->times;
+        view.is_active = h->role == HOLDER_ACTIVE;
+        view.is_standby = h->role == HOLDER_STANDBY;
+        report(l, view, r->session->is_internal ? 0 : r->session->id);
+    }
+}
+
+/* It has no leases. */
+static void report_stream_reader(const struct listing *l, const struct stream_reader *r)
+{
+    report(l,
+           (struct consumer_view){CONSUMER_SUBSCRIBED, queue_link_self(r->router->link).boot, r->id, -1,
+                                  r->id, .is_waiting = true, .prefetch = r->options.prefetch,
+                                  .protocol = r->session->frontend, .user = r->session->user,
+                                  .peer = r->session->peer, .client_id = r->session->client_id,
+                                  .name = r->options.name},
+           r->session->id);
+}
+
+static void report_taker(void *data, const struct taker *t)
+{
+    struct listing *l = data;
+    bool is_waiting = t->number == 0;
+    report(l,
+           (struct consumer_view){CONSUMER_REQUEST, t->boot, t->number,
+                                  is_waiting ? -1 : age_ms(l->now_ms, t->time_ms), .is_waiting = is_waiting,
+                                  .protocol = t->protocol, .user = t->user, .peer = t->peer,
+                                  .client_id = t->client_id, .name = ""},
+           is_connected(l, t) ? t->session_id : 0);
+}
+
+int consumers_each(const struct session *session, uint64_t queue_id,
+                   void (*each)(void *data, const struct consumer_view *view), void *data)
+{
+    struct queue_router *router = session->service->queue_router;
+    const struct queue_meta *q = view_queue(session, queue_id);
+    if (q == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    struct listing l = {session, each, data, env_now_ms(router->env),
+                        .sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME)};
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        if (r->options.queue_id == queue_id && !r->is_closed && r->logs.count > 0)
+            report_receiver(&l, r);
+    }
+    LIST_FOR_EACH (node, &router->stream_readers) {
+        const struct stream_reader *r = LIST_ITEM(node, struct stream_reader, node);
+        if (r->options.queue_id == queue_id && r->state == READER_OPEN)
+            report_stream_reader(&l, r);
+    }
+    struct queue_logs logs = {0};
+    for (struct queue_log_ref log; queue_logs_add(&logs, router_metadata(router), q, &log);)
+        takers_each(router->takers, queue_id, log.id, report_taker, &l);
+    polls_each(router, queue_id, report_taker, &l);
+    free(l.sessions);
+    return 0;
+}
+
+int64_t consumer_message_age_ms(const struct service *s, const struct consumer_view *view, int64_t offset)
+{
+    return view->times != NULL ? age_ms(env_now_ms(s->env), delivery_times_find(view->times, offset))
+                               : view->age_ms;
+}

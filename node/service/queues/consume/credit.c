@@ -1,0 +1,333 @@
+/* Decides how many messages a consumer asks for, and from which partition.
+ *
+ * Standing credit is the fast way: the leader leases a message in the same commit that stores it, or that
+ * settles an earlier one. But credit at an idle partition would be missing at a busy one. So a consumer whose
+ * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
+ * have reported work, and a poll leaves no credit behind.
+ *
+ * A client's own credit (receiver_set_credit) is one more limit. A drain withdraws the standing credit, and
+ * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
+#include "node/base/assert.h"
+#include "node/service/queues/consume/pauses.h"
+#include "node/service/queues/consume/receiver_internal.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
+
+enum {
+    WINDOW_MAX_BYTES = 4 * 1024 * 1024,
+    WINDOW_MIN_BYTES = 128 * 1024,
+    WINDOW_OVERLOADED_BYTES = 4 * 1024,
+};
+
+/* Returns the limit on the messages that all receivers of the node buffer. */
+static size_t node_limit_bytes(const struct queue_router *router)
+{
+    return router->service->config->queue_delivery_bytes;
+}
+
+/* Returns the part of `limit` that `used` leaves. */
+static size_t room(size_t limit, size_t used)
+{
+    return used < limit ? limit - used : 0;
+}
+
+/* ---- pools ---- */
+
+static void on_pool_task(struct env_task *task);
+
+struct prefetch_pool *prefetch_pool_create(struct service *s, struct last_attempt_turn *turn)
+{
+    struct prefetch_pool *pool = memory_zalloc(sizeof *pool);
+    pool->env = s->env;
+    pool->turn = turn;
+    list_init(&pool->members);
+    return pool;
+}
+
+void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit)
+{
+    pool->limit = limit;
+    LIST_FOR_EACH (node, &pool->members)
+        receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
+}
+
+void prefetch_pool_set_spare(struct prefetch_pool *pool, uint32_t spare)
+{
+    pool->spare = spare;
+}
+
+void prefetch_pool_destroy(struct prefetch_pool *pool)
+{
+    ASSERT(list_empty(&pool->members));
+    env_task_cancel(pool->env, &pool->task);
+    free(pool);
+}
+
+static bool has_limited_pool(const struct receiver *r)
+{
+    return r->pool != NULL && r->pool->limit > 0;
+}
+
+static void set_reserved(struct receiver *r, size_t reserved)
+{
+    if (r->pool == NULL)
+        return;
+    r->pool->reserved = r->pool->reserved - r->pool_reserved + reserved;
+    r->pool_reserved = reserved;
+    fair_hold_set(&r->pool_share, r->unsettled + reserved);
+}
+
+/* ---- unsettled messages ---- */
+
+void credit_open(struct receiver *r)
+{
+    const struct receiver_options *options = &r->options;
+    r->pool = options->is_consumer && !options->settles_on_delivery ? options->pool : NULL;
+    if (r->pool != NULL)
+        list_push(&r->pool->members, &r->pool_node);
+    if (r->pool != NULL && options->webhook_user != NULL)
+        fair_hold_open(&r->pool_share, service_pool(r->owner.router->service, POOL_WEBHOOK_REQUESTS),
+                       options->webhook_user);
+    last_attempt_join(r);
+}
+
+void credit_close(struct receiver *r)
+{
+    if (r->pool == NULL)
+        return;
+    last_attempt_leave(r);
+    set_reserved(r, 0);
+    fair_hold_close(&r->pool_share);
+    r->pool->unsettled -= r->unsettled;
+    list_remove(&r->pool_node);
+    r->pool->has_more_room = true;
+    env_defer(r->pool->env, &r->pool->task, on_pool_task);
+    r->pool = NULL;
+}
+
+static size_t prefetch_of(const struct receiver *r)
+{
+    const struct receiver_options *options = &r->options;
+    bool applies = options->is_consumer && !options->settles_on_delivery && !options->has_credit &&
+                   options->prefetch > 0;
+    return applies ? min_size(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
+}
+
+static size_t credit_of(const struct receiver *r)
+{
+    return r->is_rewinding ? 0 : r->options.has_credit ? r->credit : SIZE_MAX;
+}
+
+bool credit_allows_delivery(const struct receiver *r)
+{
+    return credit_of(r) > 0 && r->unsettled < prefetch_of(r) &&
+           (!has_limited_pool(r) || r->pool->unsettled < r->pool->limit);
+}
+
+void credit_delivered(struct receiver *r, uint32_t count)
+{
+    if (r->options.has_credit)
+        r->credit -= count;
+    if (r->options.settles_on_delivery)
+        return;
+    r->unsettled += count;
+    pauses_note_progress(r);
+    if (r->pool != NULL)
+        r->pool->unsettled += count;
+}
+
+void credit_settled(struct receiver *r, uint32_t count)
+{
+    r->unsettled -= count;
+    pauses_note_progress(r);
+    if (r->pool != NULL) {
+        r->pool->unsettled -= count;
+        set_reserved(r, r->pool_reserved);
+        r->pool->has_more_room = true;
+    }
+}
+
+/* ---- asking for messages ---- */
+
+/* The window never closes completely, so that slow consumers cannot stop the others. */
+size_t credit_window_bytes(const struct receiver *r)
+{
+    const struct queue_router *router = r->owner.router;
+    size_t window = min_size(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
+    if (router->buffered_bytes >= node_limit_bytes(router))
+        window = WINDOW_OVERLOADED_BYTES;
+    else if (window < WINDOW_MIN_BYTES)
+        window = WINDOW_MIN_BYTES;
+    size_t quota = session_fetch_limit(r->session);
+    return min_size(window, quota > 0 ? quota : 1);
+}
+
+/* A message of any size can exceed the window, so the window alone does not limit the node's memory. The
+ * holder must have no credit left, or later messages could overtake the returned ones. */
+bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
+{
+    if (credit_of(r) == 0 && h->is_idle)
+        return true;
+    return (r->is_paused || r->awaits_output) &&
+           r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) && h->credit_bytes <= 0 &&
+           !log_request_is_pending(&h->poll);
+}
+
+static void top_up(struct holder *h, size_t messages, size_t bytes)
+{
+    if (!holder_may_ask(h))
+        return;
+    int64_t more_messages = (int64_t)messages - h->credit_messages;
+    int64_t more_bytes = (int64_t)bytes - h->credit_bytes;
+    if (more_messages > 0 || more_bytes > (int64_t)bytes / 4)
+        holder_add_credit(h, more_messages > 0 ? (uint32_t)more_messages : 0,
+                          more_bytes > 0 ? (uint64_t)more_bytes : 0);
+}
+
+static bool can_poll(const struct receiver *r, const struct holder *h)
+{
+    return holder_may_ask(h) && (r->drain != NULL ? !h->is_drained : h->has_work);
+}
+
+/* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */
+static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
+{
+    size_t candidates = 0, asked = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        candidates += can_poll(r, r->holders[i]);
+    if (candidates == 0 || bytes == 0)
+        return 0;
+    size_t bytes_each = bytes / r->logs.count + 1;
+    while (candidates > 0 && asked < messages) {
+        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
+        if (!can_poll(r, h))
+            continue;
+        size_t share = (messages - asked + candidates - 1) / candidates;
+        holder_poll(h, (uint32_t)share, bytes_each, r->drain == NULL);
+        asked += share;
+        candidates--;
+    }
+    return asked;
+}
+
+/* Attaching again withdraws standing credit, and drops a pending poll. */
+static void select_mode(struct receiver *r)
+{
+    bool is_standing = r->logs.count == 1 && !has_limited_pool(r);
+    if (is_standing == r->has_standing_credit)
+        return;
+    struct holder *h = r->holders[0];
+    if (r->has_standing_credit || log_request_is_pending(&h->poll))
+        holder_reattach(h);
+    r->has_standing_credit = is_standing;
+}
+
+/* Returns the number of messages that the receiver has buffered or polled for. */
+static size_t count_reserved(const struct receiver *r)
+{
+    size_t reserved = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
+    return reserved;
+}
+
+/* Takes back what the leaders could lease beyond the client's credit. */
+static void withdraw_excess(struct receiver *r)
+{
+    bool has_returned = true;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        has_returned &= r->holders[i]->is_idle && r->holders[i]->buffered.size == 0;
+    r->is_rewinding &= !has_returned;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct holder *h = r->holders[i];
+        size_t allowed = r->drain != NULL ? 0 : room(credit_of(r), h->buffered.size);
+        bool awaits_return = (r->is_rewinding || (r->credit == 0 && h->buffered.size > 0)) && !h->is_idle;
+        if (h->is_attached && !log_request_is_pending(&h->poll) &&
+            (h->credit_messages > (int64_t)allowed || awaits_return))
+            holder_withdraw_credit(h);
+    }
+}
+
+bool credit_is_drained(const struct receiver *r)
+{
+    if (r->is_rewinding)
+        return false;
+    if (!credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
+        return true;
+    bool is_empty = true;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        if (log_request_is_pending(&r->holders[i]->poll))
+            return false;
+        is_empty &= r->holders[i]->is_drained && r->holders[i]->buffered.size == 0;
+    }
+    /* A last attempt would wait for settlements, which the client may only send after the drain. */
+    return is_empty || (last_attempt_is_pending(r) && !last_attempt_may_begin(r));
+}
+
+/* Asks for at most `limit` messages. Returns the number that it polled for. */
+static size_t ask(struct receiver *r, size_t limit)
+{
+    if (!r->options.is_consumer || !r->is_opened || r->goal != HOLDER_STAY)
+        return 0;
+    select_mode(r);
+    if (r->is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
+        return 0;
+    size_t wanted = min_size(room(prefetch_of(r), r->unsettled), credit_of(r));
+    size_t messages = min_size(room(wanted, count_reserved(r)), limit);
+    size_t bytes = credit_window_bytes(r);
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        bytes = room(bytes, r->holders[i]->buffered_bytes);
+    if (!r->has_standing_credit || r->drain != NULL)
+        return poll_partitions(r, messages, bytes);
+    top_up(r->holders[0], messages, bytes);
+    return 0;
+}
+
+static size_t pool_room_for(const struct receiver *r)
+{
+    size_t unused = room(r->pool->limit, r->pool->unsettled + r->pool->reserved);
+    if (r->pool_share.account != NULL)
+        unused = min_size(unused, (size_t)fair_hold_room(&r->pool_share));
+    if (unused > r->pool->spare)
+        return unused - r->pool->spare;
+    return r->unsettled + r->pool_reserved == 0 ? min_size(unused, 1) : 0;
+}
+
+/* Offers the pool's room to its members in turn. Otherwise the member that settles a message would always
+ * take the room that this frees. */
+static void on_pool_task(struct env_task *task)
+{
+    struct prefetch_pool *pool = container_of(task, struct prefetch_pool, task);
+    struct list served;
+    list_init(&served);
+    for (struct list *node = list_first(&pool->members), *next; node != &pool->members; node = next) {
+        next = node->next;
+        struct receiver *r = LIST_ITEM(node, struct receiver, pool_node);
+        if (pool->has_more_room && r->pool_reserved > 0)
+            receiver_wake(r);
+        size_t asked = pool->limit > 0 ? ask(r, pool_room_for(r)) : 0;
+        if (asked > 0) {
+            set_reserved(r, r->pool_reserved + asked);
+            list_remove(node);
+            list_push(&served, node);
+        }
+    }
+    pool->has_more_room = false;
+    while (!list_empty(&served)) {
+        struct list *node = list_first(&served);
+        list_remove(node);
+        list_push(&pool->members, node);
+    }
+}
+
+void credit_replenish(struct receiver *r)
+{
+    if (r->options.has_credit && r->goal == HOLDER_STAY)
+        withdraw_excess(r);
+    if (has_limited_pool(r))
+        env_defer(r->pool->env, &r->pool->task, on_pool_task);
+    else
+        ask(r, PREFETCH_MAX);
+    set_reserved(r, count_reserved(r));
+}

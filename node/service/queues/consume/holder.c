@@ -1,0 +1,865 @@
+#include "node/service/queues/consume/holder.h"
+
+#include "node/base/assert.h"
+#include "node/env/sabotage.h"
+#include "proto/queue/attempts.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
+
+enum {
+    SETTLEMENTS_PER_REQUEST = 32,
+    RANGES_PER_SETTLEMENT = 1024, /* Adding one moves the others, and a client chooses their order. */
+    /* Each lease is settled once, but a client can extend it any number of times while there is no leader. */
+    SETTLE_REQUESTS_MAX = 2 * PREFETCH_MAX / SETTLEMENTS_PER_REQUEST,
+};
+
+struct buffered_run {
+    struct list node;
+    struct record_run run;
+    uint32_t delivery, failures;
+    bool is_alone;
+    struct slice bytes;
+};
+
+/* Messages with the same outcome. */
+struct settlement {
+    struct lease_set leases;
+    enum message_outcome outcome;
+    int64_t delay_ms;
+    char *error;
+};
+
+struct settle_request {
+    struct list node;
+    struct holder *holder;
+    struct log_request request;
+    uint64_t position;
+    unsigned attempts;
+    size_t count, foreign_acks;
+    struct settlement settlements[SETTLEMENTS_PER_REQUEST];
+};
+
+static struct settle_request *settle_request_of(struct list *node)
+{
+    return LIST_ITEM(node, struct settle_request, node);
+}
+
+static Flotilla__QueueFrame frame_of(const struct holder *h, Flotilla__QueueFrame__BodyCase body)
+{
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = h->owner->queue_id;
+    frame.holder = h->id;
+    frame.attachment = h->attachment;
+    frame.body_case = body;
+    return frame;
+}
+
+static void fail(struct holder *h, int status, const char *text)
+{
+    holder_end(h);
+    h->owner->failed(h->owner, status, text);
+}
+
+/* Returns true for a success. After an error, the holder attaches again or ends. */
+static bool check_result(struct holder *h, const Flotilla__QueueResult *result)
+{
+    h->owner->changed(h->owner);
+    if (result->error == 0)
+        return true;
+    if (log_error_is_temporary(result->error))
+        log_client_retry(&h->client);
+    else
+        fail(h, result->error, log_result_text(result));
+    return false;
+}
+
+/* ---- ranges on the wire ---- */
+
+/* Returns an empty range for invalid values. */
+static struct lease_range checked_range(int64_t first, uint32_t count, uint32_t delivery)
+{
+    bool is_valid = first >= 0 && first <= INT64_MAX - count;
+    return is_valid ? (struct lease_range){first, count, delivery} : (struct lease_range){0};
+}
+
+static int64_t decode_offset(const struct holder *h, int64_t offset)
+{
+    return offset >= 0 && offset < INBOX_FIRST_OFFSET ? h->first_offset + offset : -1;
+}
+
+static struct lease_range decode_range(const struct holder *h, const Flotilla__LeaseRange *range)
+{
+    return checked_range(decode_offset(h, range->first), range->count, range->delivery);
+}
+
+Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset)
+{
+    size_t count = set->range_count;
+    if (count == 0)
+        return NULL;
+    Flotilla__LeaseRange **pointers = memory_alloc(count * (sizeof *pointers + sizeof **pointers));
+    Flotilla__LeaseRange *ranges = (Flotilla__LeaseRange *)(pointers + count);
+    for (size_t i = 0; i < count; i++) {
+        flotilla__lease_range__init(&ranges[i]);
+        ranges[i].first = set->ranges[i].first - first_offset;
+        ranges[i].count = set->ranges[i].count;
+        ranges[i].delivery = set->ranges[i].delivery;
+        pointers[i] = &ranges[i];
+    }
+    return pointers;
+}
+
+/* ---- lost leases ---- */
+
+static void report_lost(struct holder *h, struct lease_range range, int cause)
+{
+    for (uint32_t i = 0; i < range.count; i++)
+        h->owner->lease_lost(h->owner, (struct message_ref){h->partition, range.delivery, range.first + i},
+                             cause);
+}
+
+static void lose_leases(struct holder *h, Flotilla__LeaseRange *const *ranges, size_t count, int cause)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct lease_range range = decode_range(h, ranges[i]), taken;
+        lease_set_remove(&h->buffered, range);
+        while (lease_set_take(&h->held, range, &taken)) {
+            lease_set_add(&h->lost, taken);
+            report_lost(h, taken, cause);
+        }
+    }
+}
+
+/* ---- settlements ---- */
+
+static bool matches(const struct settlement *s, enum message_outcome outcome, int64_t delay_ms,
+                    const char *error)
+{
+    return s->leases.range_count < RANGES_PER_SETTLEMENT && s->outcome == outcome &&
+           s->delay_ms == delay_ms &&
+           strncmp(s->error != NULL ? s->error : "", error, MESSAGE_ERROR_MAX) == 0;
+}
+
+static char *copy_error(const char *error)
+{
+    size_t length = strnlen(error, MESSAGE_ERROR_MAX);
+    if (length == 0)
+        return NULL;
+    char *copy = memory_dup(error, length + 1);
+    copy[length] = '\0';
+    return copy;
+}
+
+/* Joins only the last settlement, because an extension must stay ahead of a later outcome of its message. */
+static void add_settlement(struct holder *h, struct lease_range range, enum message_outcome outcome,
+                           int64_t delay_ms, const char *error)
+{
+    if (h->has_ended)
+        return;
+    struct settle_request *r =
+        list_empty(&h->settlements) ? NULL : settle_request_of(list_last(&h->settlements));
+    bool is_open = r != NULL && r->attempts == 0;
+    if (!is_open || !matches(&r->settlements[r->count - 1], outcome, delay_ms, error)) {
+        if (!is_open || r->count == SETTLEMENTS_PER_REQUEST) {
+            r = memory_zalloc(sizeof *r);
+            r->holder = h;
+            r->position = ++h->owner->settle_position;
+            list_push(&h->settlements, &r->node);
+            h->settle_count++;
+        }
+        r->settlements[r->count++] =
+            (struct settlement){.outcome = outcome, .delay_ms = delay_ms, .error = copy_error(error)};
+    }
+    lease_set_add(&r->settlements[r->count - 1].leases, range);
+    if (outcome == OUTCOME_UNSENT)
+        h->unsent_position = r->position;
+}
+
+static void remove_settle_request(struct holder *h, struct settle_request *r)
+{
+    list_remove(&r->node);
+    h->settle_count--;
+    h->foreign_acks -= r->foreign_acks;
+}
+
+static void free_settle_request(struct settle_request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        lease_set_clear(&r->settlements[i].leases);
+        free(r->settlements[i].error);
+    }
+    free(r);
+}
+
+/* Returns true if the client must learn that this settlement had no effect. Any repeated outcome other than
+ * OUTCOME_DONE may lack an effect because its first attempt had one. */
+static bool is_loss_reported(const struct settle_request *r, const struct settlement *s)
+{
+    return s->outcome == OUTCOME_DONE ||
+           (r->attempts == 1 && s->outcome != OUTCOME_EXTEND && s->outcome != OUTCOME_UNSENT);
+}
+
+static void on_settled(struct log_request *req, const Flotilla__QueueResult *result,
+                       const struct slice *payload)
+{
+    (void)payload;
+    struct settle_request *r = container_of(req, struct settle_request, request);
+    struct holder *h = r->holder;
+    if (!check_result(h, result))
+        return;
+    remove_settle_request(h, r);
+    for (size_t i = 0; i < r->count; i++) {
+        struct settlement *s = &r->settlements[i];
+        for (size_t j = 0; j < result->n_lost; j++) {
+            struct lease_range taken;
+            while (lease_set_take(&s->leases, decode_range(h, result->lost[j]), &taken)) {
+                if (is_loss_reported(r, s))
+                    report_lost(h, taken, ERR_LEASE_LOST);
+                else if (s->outcome == OUTCOME_EXTEND)
+                    lose_leases(h, &result->lost[j], 1, ERR_LEASE_LOST);
+            }
+        }
+    }
+    free_settle_request(r);
+}
+
+static void send_settle_request(struct holder *h, struct settle_request *r, bool is_awaited)
+{
+    Flotilla__QueueSettlement settlements[SETTLEMENTS_PER_REQUEST], *pointers[SETTLEMENTS_PER_REQUEST];
+    for (size_t i = 0; i < r->count; i++) {
+        const struct settlement *s = &r->settlements[i];
+        pointers[i] = &settlements[i];
+        flotilla__queue_settlement__init(&settlements[i]);
+        settlements[i].ranges = lease_set_encode(&s->leases, h->first_offset);
+        settlements[i].n_ranges = s->leases.range_count;
+        for (size_t j = 0;
+             j < s->leases.range_count && s->outcome == OUTCOME_DONE && h->owner->is_topic_consumer; j++)
+            settlements[i].ranges[j]->delivery = 0;
+        settlements[i].outcome = s->outcome;
+        settlements[i].delay_ms = s->delay_ms;
+        if (s->error != NULL)
+            settlements[i].error = s->error;
+    }
+    Flotilla__QueueSettle settle = FLOTILLA__QUEUE_SETTLE__INIT;
+    settle.settlements = pointers;
+    settle.n_settlements = r->count;
+    settle.is_awaited = h->is_awaited = is_awaited;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_SETTLE);
+    frame.settle = &settle;
+    r->attempts++;
+    log_client_request(&h->client, &r->request, &frame, NULL, on_settled);
+    for (size_t i = 0; i < r->count; i++)
+        free(settlements[i].ranges);
+}
+
+/* Ends the leader's wait for other operations, in which the settlements that were sent earlier may be. */
+static void send_haste(struct holder *h)
+{
+    Flotilla__QueueSettle settle = FLOTILLA__QUEUE_SETTLE__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_SETTLE);
+    settle.is_awaited = h->is_awaited = true;
+    frame.settle = &settle;
+    log_client_send(&h->client, &frame, NULL);
+}
+
+/* The requests that are not pending are at the end of the list. */
+static void send_settlements(struct holder *h, bool is_awaited)
+{
+    struct list *node = list_last(&h->settlements);
+    while (node != &h->settlements && !log_request_is_pending(&settle_request_of(node)->request))
+        node = node->prev;
+    for (node = node->next; node != &h->settlements; node = node->next)
+        send_settle_request(h, settle_request_of(node), is_awaited);
+    if (is_awaited && !h->is_awaited && !list_empty(&h->settlements))
+        send_haste(h);
+}
+
+int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
+                  const char *error)
+{
+    return holder_settle_range(h, checked_range(ref.offset, 1, ref.delivery), outcome, delay_ms, error);
+}
+
+int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+                        int64_t delay_ms, const char *error)
+{
+    bool is_held = lease_set_overlaps(&h->held, range);
+    if (!is_held && !lease_set_overlaps(&h->lost, range))
+        return ERR_INVALID_ARGUMENT;
+    if (outcome != OUTCOME_EXTEND) {
+        lease_set_take(is_held ? &h->held : &h->lost, range, NULL);
+        lease_set_remove(&h->overdue, range);
+        lease_set_remove(&h->excusable, range);
+    } else if (h->settle_count >= SETTLE_REQUESTS_MAX) {
+        return ERR_OVERLOADED;
+    }
+    /* A late acknowledgement still counts unless another holder has the message. */
+    if (is_held || outcome == OUTCOME_DONE)
+        add_settlement(h, range, outcome, delay_ms, error != NULL ? error : "");
+    return 0;
+}
+
+int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end)
+{
+    if (h->has_ended)
+        return 0;
+    if (h->foreign_acks >= PREFETCH_MAX || h->settle_count >= SETTLE_REQUESTS_MAX)
+        return ERR_OVERLOADED;
+    first = max_i64(max_i64(first, h->first_offset), end - INT32_MAX);
+    for (struct lease_range range; lease_set_find(&h->buffered, first, end, &range);) {
+        lease_set_remove(&h->buffered, range);
+        add_settlement(h, range, OUTCOME_DONE, -1, "");
+    }
+    add_settlement(h, (struct lease_range){first, (uint32_t)(end - first), 0}, OUTCOME_DONE, -1, "");
+    settle_request_of(list_last(&h->settlements))->foreign_acks++;
+    h->foreign_acks++;
+    return 0;
+}
+
+bool holder_has_settled(const struct holder *h, uint64_t position)
+{
+    return list_empty(&h->settlements) || settle_request_of(list_first(&h->settlements))->position > position;
+}
+
+/* ---- buffered messages ---- */
+
+static struct buffered_run *first_run(const struct holder *h)
+{
+    return LIST_ITEM(list_first(&h->runs), struct buffered_run, node);
+}
+
+static struct lease_range leases_of_run(const struct buffered_run *run)
+{
+    return (struct lease_range){run->run.first_offset, run->run.count, run->delivery};
+}
+
+static void drop_first_run(struct holder *h)
+{
+    struct buffered_run *run = first_run(h);
+    h->buffered_bytes -= run->bytes.size;
+    h->owner->router->buffered_bytes -= run->bytes.size;
+    h->last_attempt_runs -= run->is_alone;
+    h->is_reading = false;
+    run_reader_close(&h->reader); /* Its array of headers can be far larger than the run. */
+    list_remove(&run->node);
+    slice_unref(&run->bytes);
+    free(run);
+}
+
+static void drop_runs(struct holder *h)
+{
+    while (!list_empty(&h->runs))
+        drop_first_run(h);
+    lease_set_clear(&h->buffered);
+}
+
+static void buffer_run(struct holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
+{
+    struct lease_range range = checked_range(decode_offset(h, wire->first), wire->count, wire->deliveries);
+    struct buffered_run *run = memory_alloc(sizeof *run);
+    *run = (struct buffered_run){
+        .run = {range.first, range.count, wire->base_timestamp_ms, wire->is_log_append_time},
+        .delivery = range.delivery,
+        .failures = wire->failures,
+        .is_alone = attempt_is_alone(h->owner->max_attempts, wire->failures) &&
+                    !env_sabotaged(h->owner->router->env, SABOTAGE_LAST_ATTEMPT_SHARED),
+        .bytes = bytes};
+    h->last_attempt_runs += run->is_alone;
+    list_push(&h->runs, &run->node);
+    delivery_times_add(&h->times, range, env_now_ms(h->owner->router->env), &h->held, &h->buffered);
+    lease_set_add(&h->buffered, range);
+    h->buffered_bytes += bytes.size;
+    h->owner->router->buffered_bytes += bytes.size;
+}
+
+static void use_credit(struct holder *h, const Flotilla__RecordRun *run)
+{
+    if (log_request_is_pending(&h->poll)) {
+        h->polled_messages -= run->count < h->polled_messages ? run->count : h->polled_messages;
+        h->poll_is_empty = false;
+    } else {
+        h->credit_messages -= run->count;
+        h->credit_bytes -= run->size;
+    }
+}
+
+static void receive_messages(struct holder *h, const Flotilla__QueueDeliver *deliver,
+                             const struct slice *payload)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < deliver->n_runs; i++) {
+        const Flotilla__RecordRun *run = deliver->runs[i];
+        if (run->size > payload->size - at) {
+            log_client_retry(&h->client);
+            return;
+        }
+        buffer_run(h, run, slice_sub(*payload, at, run->size));
+        at += run->size;
+        if (!deliver->is_repeated)
+            use_credit(h, run);
+    }
+}
+
+/* Counts a failure for the messages that cannot be decoded, so that they end as dead letters. */
+static void fail_rest_of_run(struct holder *h, const struct buffered_run *run)
+{
+    struct lease_range taken;
+    while (lease_set_take(&h->buffered, leases_of_run(run), &taken))
+        add_settlement(h, taken, OUTCOME_RETRY, -1, "the record cannot be decoded");
+}
+
+static bool is_waiting(const struct holder *h, const struct buffered_run *run)
+{
+    return lease_set_overlaps(&h->buffered, leases_of_run(run));
+}
+
+static bool is_waiting_last_attempt(const struct holder *h, const struct buffered_run *run)
+{
+    return run->is_alone && is_waiting(h, run);
+}
+
+static bool is_selected(const struct buffered_run *run, enum holder_selection selection)
+{
+    return selection == SELECT_ALL ||
+           (!run->is_alone && (selection == SELECT_ALL_BUT_LAST_ATTEMPTS || run->delivery == 1));
+}
+
+bool holder_has_last_attempt(const struct holder *h)
+{
+    if (h->last_attempt_runs == 0)
+        return false;
+    LIST_FOR_EACH (node, &h->runs)
+        if (is_waiting_last_attempt(h, LIST_ITEM(node, struct buffered_run, node)))
+            return true;
+    return false;
+}
+
+void holder_extend_buffered(struct holder *h)
+{
+    for (size_t i = 0; i < h->buffered.range_count && h->settle_count < SETTLE_REQUESTS_MAX; i++)
+        add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
+}
+
+bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery)
+{
+    while (!list_empty(&h->runs)) {
+        const struct buffered_run *run = first_run(h);
+        if (!is_selected(run, selection) && is_waiting(h, run))
+            return false;
+        if (!h->is_reading)
+            run_reader_start(&h->reader, &run->run, run->bytes.data, run->bytes.size);
+        h->is_reading = true;
+        int status = run_reader_next(&h->reader, &delivery->record);
+        if (status < 0)
+            fail_rest_of_run(h, run);
+        if (status <= 0) {
+            drop_first_run(h);
+            continue;
+        }
+        struct lease_range range = {delivery->record.offset, 1, run->delivery};
+        if (!lease_set_take(&h->buffered, range, NULL))
+            continue; /* The lease has ended. */
+        lease_set_add(&h->held, range);
+        if (attempt_is_excusable(h->owner->max_attempts, run->failures))
+            lease_set_add(&h->excusable, range);
+        delivery->ref = (struct message_ref){h->partition, range.delivery, range.first};
+        delivery->failures = run->failures;
+        delivery->is_alone = run->is_alone;
+        delivery->owner = run->bytes.owner;
+        return true;
+    }
+    return false;
+}
+
+/* Stores a reference to the bytes of a part of the run. Returns false if the run is malformed. */
+static bool slice_run(const struct buffered_run *run, struct lease_range part, struct slice *bytes)
+{
+    struct run_reader reader = {0};
+    run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
+    if (run_reader_skip(&reader, (uint32_t)(part.first - run->run.first_offset)) != 0)
+        return false;
+    const unsigned char *start = run_reader_position(&reader);
+    if (run_reader_skip(&reader, part.count) != 0)
+        return false;
+    *bytes = slice_sub(run->bytes, (size_t)(start - run->bytes.data),
+                       (size_t)(run_reader_position(&reader) - start));
+    return true;
+}
+
+bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out)
+{
+    for (; !list_empty(&h->runs); drop_first_run(h)) {
+        const struct buffered_run *run = first_run(h);
+        struct lease_range taken;
+        if (!lease_set_take(&h->buffered, leases_of_run(run), &taken))
+            continue;
+        if (taken.count > max) {
+            lease_set_add(&h->buffered,
+                          (struct lease_range){taken.first + max, taken.count - max, taken.delivery});
+            taken.count = max;
+        }
+        *out = (struct delivered_run){.partition = h->partition,
+                                      .delivery = taken.delivery,
+                                      .is_alone = run->is_alone,
+                                      .run = run->run};
+        out->run.first_offset = taken.first;
+        out->run.count = taken.count;
+        if (slice_run(run, taken, &out->bytes)) {
+            lease_set_add(&h->held, taken);
+            return true;
+        }
+        lease_set_add(&h->buffered, taken);
+        fail_rest_of_run(h, run);
+    }
+    return false;
+}
+
+void holder_release_taken(struct holder *h)
+{
+    if (h->buffered.size == 0)
+        while (!list_empty(&h->runs))
+            drop_first_run(h);
+}
+
+void holder_return_buffered(struct holder *h)
+{
+    for (size_t i = 0; i < h->buffered.range_count; i++)
+        add_settlement(h, h->buffered.ranges[i], OUTCOME_UNSENT, -1, "");
+    drop_runs(h);
+}
+
+void holder_release_held(struct holder *h)
+{
+    for (size_t i = 0; i < h->held.range_count; i++)
+        add_settlement(h, h->held.ranges[i], OUTCOME_RELEASE, 0, "");
+    lease_set_clear(&h->held);
+    lease_set_clear(&h->excusable);
+}
+
+void holder_release_excusable(struct holder *h)
+{
+    for (size_t i = 0; i < h->excusable.range_count; i++)
+        for (struct lease_range range; lease_set_take(&h->held, h->excusable.ranges[i], &range);)
+            add_settlement(h, range, OUTCOME_RELEASE, 0, "");
+    lease_set_clear(&h->excusable);
+}
+
+/* ---- asking for messages ---- */
+
+/* OUTCOME_UNSENT frees a delivery number, so the message's next lease looks like the returned one. If the
+ * result were lost, the next attachment would claim that lease, and the leader would resend only the later
+ * messages. */
+bool holder_may_ask(const struct holder *h)
+{
+    return h->is_attached && !log_request_is_pending(&h->poll) && holder_has_settled(h, h->unsent_position);
+}
+
+void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
+{
+    ASSERT(holder_may_ask(h));
+    Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
+    credit.messages = messages;
+    credit.bytes = bytes;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CREDIT);
+    frame.credit = &credit;
+    h->is_idle = false;
+    h->credit_messages += messages;
+    h->credit_bytes += (int64_t)bytes;
+    log_client_send(&h->client, &frame, NULL);
+}
+
+void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause)
+{
+    Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
+    credit.pause = pause;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CREDIT);
+    frame.credit = &credit;
+    log_client_send(&h->client, &frame, NULL);
+}
+
+static void on_polled(struct log_request *req, const Flotilla__QueueResult *result,
+                      const struct slice *payload)
+{
+    (void)payload;
+    struct holder *h = container_of(req, struct holder, poll);
+    h->polled_messages = 0;
+    if (!check_result(h, result))
+        return;
+    h->was_polled = true;
+    h->remaining = result->count;
+    h->is_idle = h->credit_messages <= 0;
+    h->is_drained |= h->poll_is_empty;
+}
+
+static void send_poll(struct holder *h, Flotilla__QueuePoll *poll)
+{
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_POLL);
+    poll->is_prefetch = h->owner->prefetches;
+    frame.poll = poll;
+    h->polled_messages = poll->messages;
+    h->has_work = !poll->notify;
+    h->is_idle = false;
+    h->poll_is_empty = poll->messages > 0 && !poll->notify;
+    log_client_request(&h->client, &h->poll, &frame, NULL, on_polled);
+}
+
+void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify)
+{
+    ASSERT(holder_may_ask(h));
+    Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
+    poll.messages = messages;
+    poll.bytes = bytes;
+    poll.notify = notify;
+    send_poll(h, &poll);
+}
+
+void holder_withdraw_credit(struct holder *h)
+{
+    Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
+    poll.withdraws_credit = true;
+    h->credit_messages = h->credit_bytes = 0;
+    send_poll(h, &poll);
+}
+
+void holder_begin_drain(struct holder *h)
+{
+    h->is_drained = h->poll_is_empty = false;
+}
+
+/* ---- attaching ---- */
+
+static void on_attached(struct log_request *req, const Flotilla__QueueResult *result,
+                        const struct slice *payload)
+{
+    (void)payload;
+    struct holder *h = container_of(req, struct holder, attach);
+    h->owner->has_dropped_settlements |= result->error == ERR_LEASE_LOST && !list_empty(&h->settlements);
+    if (result->error == ERR_OVERLOADED && !h->was_attached) {
+        fail(h, result->error, log_result_text(result));
+    } else if (check_result(h, result)) {
+        h->is_attached = h->was_attached = h->has_work = true;
+        lose_leases(h, result->lost, result->n_lost, ERR_LEASE_LOST);
+    }
+}
+
+static void add_all(struct lease_set *to, const struct lease_set *from)
+{
+    for (size_t i = 0; i < from->range_count; i++)
+        lease_set_add(to, from->ranges[i]);
+}
+
+static size_t count_redeliveries(const struct lease_set *set)
+{
+    size_t count = 0;
+    for (size_t i = set->range_count; i > 0 && set->ranges[i - 1].delivery > 1; i--)
+        count += set->ranges[i - 1].count;
+    return count;
+}
+
+size_t holder_awaited_redeliveries(const struct holder *h)
+{
+    size_t unsettled = count_redeliveries(&h->held) + count_redeliveries(&h->lost);
+    size_t overdue = count_redeliveries(&h->overdue);
+    return unsettled > overdue ? unsettled - overdue : 0;
+}
+
+void holder_mark_overdue(struct holder *h)
+{
+    lease_set_clear(&h->overdue);
+    add_all(&h->overdue, &h->held);
+    add_all(&h->overdue, &h->lost);
+}
+
+static void on_connected(struct log_client *c)
+{
+    struct holder *h = container_of(c, struct holder, client);
+    struct lease_set known = {0};
+    add_all(&known, &h->held);
+    add_all(&known, &h->buffered);
+    LIST_FOR_EACH (node, &h->settlements) {
+        for (size_t i = 0; i < settle_request_of(node)->count; i++)
+            add_all(&known, &settle_request_of(node)->settlements[i].leases);
+    }
+    Flotilla__QueueAttach attach = FLOTILLA__QUEUE_ATTACH__INIT;
+    attach.held = lease_set_encode(&known, h->first_offset);
+    attach.n_held = known.range_count;
+    attach.lease_ms = h->owner->lease_ms;
+    attach.is_consumer = h->owner->is_consumer;
+    attach.is_exclusive = h->owner->is_consumer && h->owner->is_exclusive;
+    attach.priority = h->owner->priority;
+    if (h->owner->selector != NULL)
+        attach.selector = h->owner->selector;
+    attach.selector_is_jms = h->owner->selector_is_jms;
+    attach.affinity = h->owner->affinity;
+    attach.is_failover = h->owner->is_failover;
+    attach.is_evictable = h->owner->is_topic_consumer;
+    h->attachment++;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_ATTACH);
+    frame.attach = &attach;
+    log_client_request(c, &h->attach, &frame, NULL, on_attached);
+    free(attach.held);
+    lease_set_clear(&known);
+}
+
+static void on_disconnected(struct log_client *c)
+{
+    struct holder *h = container_of(c, struct holder, client);
+    h->is_attached = h->is_canceled = h->has_handed_over = h->is_idle = false;
+    h->credit_messages = h->credit_bytes = 0;
+    h->polled_messages = 0;
+    h->owner->changed(h->owner);
+}
+
+void holder_reattach(struct holder *h)
+{
+    if (!h->has_ended)
+        log_client_reconnect(&h->client);
+}
+
+void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload)
+{
+    struct holder *h;
+    HASH_FIND(hh, r->holders, &frame->holder, sizeof frame->holder, h);
+    if (h == NULL || frame->attachment != h->attachment || !log_client_is_connected(&h->client))
+        return;
+    h->owner->changed(h->owner);
+    switch (frame->body_case) {
+    case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
+        receive_messages(h, frame->deliver, payload);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
+        h->has_work = true;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_ACTIVE:
+        h->role = frame->active->is_active ? HOLDER_ACTIVE : HOLDER_STANDBY;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST:
+        lose_leases(h, frame->leases_lost->ranges, frame->leases_lost->n_ranges, ERR_TIMED_OUT);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_DETACHED:
+        if (frame->detached->error == ERR_UNKNOWN_QUEUE)
+            fail(h, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+        else if (frame->detached->error == ERR_LEASE_LOST)
+            fail(h, ERR_LEASE_LOST, "a seek has restarted the queue");
+        else if (frame->detached->error == ERR_QUEUE_STATE_FULL)
+            fail(h, ERR_QUEUE_STATE_FULL,
+                 "the selector cannot reach its next message, because too many earlier messages do not match "
+                 "it; consume or purge those, and try again");
+        else
+            log_client_retry(&h->client);
+        break;
+    default:
+        break;
+    }
+}
+
+/* ---- leaving ---- */
+
+static void on_canceled(struct log_request *req, const Flotilla__QueueResult *result,
+                        const struct slice *payload)
+{
+    (void)payload;
+    struct holder *h = container_of(req, struct holder, cancel);
+    h->is_canceled = check_result(h, result);
+}
+
+static void on_detached(struct log_request *req, const Flotilla__QueueResult *result,
+                        const struct slice *payload)
+{
+    (void)payload;
+    struct holder *h = container_of(req, struct holder, detach);
+    h->is_detached = check_result(h, result);
+}
+
+static void send_cancel(struct holder *h)
+{
+    Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
+    cancel.is_lost = h->owner->is_lost;
+    frame.cancel = &cancel;
+    log_client_request(&h->client, &h->cancel, &frame, NULL, on_canceled);
+}
+
+/* It needs no result, because a new connection repeats it. */
+static void send_handover(struct holder *h)
+{
+    Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
+    cancel.hands_over = h->has_handed_over = true;
+    frame.cancel = &cancel;
+    log_client_send(&h->client, &frame, NULL);
+}
+
+static void send_detach(struct holder *h)
+{
+    Flotilla__QueueDetach detach = FLOTILLA__QUEUE_DETACH__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_DETACH);
+    frame.detach = &detach;
+    log_client_request(&h->client, &h->detach, &frame, NULL, on_detached);
+}
+
+/* The cancel precedes the settlements, so that leftover credit does not lease the returned messages again.
+ * The detach waits for the cancel's result, so that it counts no failure for a message that was still in
+ * flight. So does the handover, so that the successor receives such a message before the later ones. */
+void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
+{
+    if (goal != HOLDER_STAY && (h->attachment == 0 || (h->is_detached && list_empty(&h->settlements))))
+        holder_end(h);
+    if (!h->is_attached)
+        return;
+    if (goal != HOLDER_STAY && !h->is_canceled && !log_request_is_pending(&h->cancel))
+        send_cancel(h);
+    send_settlements(h, is_awaited);
+    if (goal == HOLDER_CANCEL && h->is_canceled && h->owner->hands_over_on_cancel && !h->has_handed_over)
+        send_handover(h);
+    if (goal == HOLDER_LEAVE && h->is_canceled && !h->is_detached && !log_request_is_pending(&h->poll) &&
+        !log_request_is_pending(&h->detach))
+        send_detach(h);
+}
+
+void holder_end(struct holder *h)
+{
+    /* While the link is up, the leader would keep the holder and its leases. */
+    if (log_client_is_connected(&h->client) && !h->is_detached && !log_request_is_pending(&h->detach))
+        send_detach(h);
+    log_client_close(&h->client);
+    h->has_ended = true;
+    h->is_attached = false;
+    h->polled_messages = 0;
+    while (!list_empty(&h->settlements)) {
+        struct settle_request *r = settle_request_of(list_first(&h->settlements));
+        remove_settle_request(h, r);
+        free_settle_request(r);
+    }
+}
+
+struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
+{
+    static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
+    struct queue_router *r = owner->router;
+    struct holder *h = memory_zalloc(sizeof *h);
+    h->owner = owner;
+    h->partition = log.partition;
+    h->first_offset = log.first_offset;
+    h->id = ++r->last_id;
+    list_init(&h->runs);
+    list_init(&h->settlements);
+    HASH_ADD(hh, r->holders, id, sizeof h->id, h);
+    log_client_open(&h->client, r, log.id, &callbacks);
+    return h;
+}
+
+void holder_destroy(struct holder *h)
+{
+    holder_end(h);
+    drop_runs(h);
+    run_reader_close(&h->reader);
+    lease_set_clear(&h->held);
+    lease_set_clear(&h->lost);
+    lease_set_clear(&h->overdue);
+    lease_set_clear(&h->excusable);
+    delivery_times_close(&h->times);
+    HASH_DEL(h->owner->router->holders, h);
+    free(h);
+}

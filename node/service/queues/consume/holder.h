@@ -1,0 +1,156 @@
+/* A holder is a receiver's part in one queue log. It attaches to the log's leader, buffers the leased
+ * messages, and repeats its settlements until they are committed. The receiver decides when it gets credit.
+ *
+ * A message passes through these sets:
+ *
+ *      leader -> buffered -> held -> (lost) -> settlements -> leader
+ *
+ * A new attachment lists the buffered, held and settled messages, so the leader neither returns them to the
+ * queue nor delivers them again. */
+#ifndef SERVICE_QUEUES_CONSUME_HOLDER_H
+#define SERVICE_QUEUES_CONSUME_HOLDER_H
+
+#include "node/service/queues/consume/delivery_times.h"
+#include "node/service/queues/consume/lease_set.h"
+#include "node/service/queues/consume/receiver.h"
+#include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/queue_logs.h"
+
+/* The state that the holders of one receiver share. The callbacks must not destroy a holder. */
+struct holder_owner {
+    struct queue_router *router;
+    uint64_t queue_id;
+    uint64_t lease_ms;
+    int64_t max_attempts;
+    bool is_lost;    /* As in struct session. */
+    bool prefetches; /* The client has not asked for each poll. */
+    bool is_consumer, is_exclusive, hands_over_on_cancel;
+    bool is_failover, selector_is_jms;
+    enum key_affinity affinity;
+    char *selector; /* Owned by the receiver; may be NULL. */
+    int32_t priority;
+    bool is_topic_consumer;
+    bool has_dropped_settlements; /* A leader has rejected a holder that came back with some. */
+    uint64_t settle_position;     /* Counts the holders' requests to settle. */
+
+    void (*changed)(struct holder_owner *owner); /* Reports that holder_advance or a delivery may be due. */
+    void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);
+    /* Reports that a holder has ended because of an error. */
+    void (*failed)(struct holder_owner *owner, int status, const char *text);
+};
+
+/* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */
+struct holder {
+    struct holder_owner *owner;
+    struct log_client client;
+    uint32_t partition;
+    int64_t first_offset; /* The holder uses the offsets that clients see, which are higher by this much. */
+    uint64_t id;
+    UT_hash_handle hh;
+
+    uint32_t attachment;
+    struct log_request attach, poll, cancel, detach;
+    bool is_attached;
+    bool was_attached;
+    bool is_canceled; /* The leader has confirmed the cancel, and sends no more messages. */
+    bool has_handed_over;
+    bool is_detached;
+    bool has_ended;
+    enum holder_role {
+        HOLDER_ROLE_UNKNOWN,
+        HOLDER_ACTIVE,
+        HOLDER_STANDBY
+    } role,
+        reported_role; /* For failover. */
+
+    int64_t credit_messages, credit_bytes; /* Standing credit that is not known to be used. */
+    uint32_t polled_messages;              /* The part of the pending poll that has not arrived. */
+    bool has_work;                         /* A poll may find messages. */
+    bool was_polled;                       /* Set by the result of a poll. */
+    uint64_t remaining;                    /* The ready messages that the last poll left. */
+    bool is_idle;                          /* The leader has no credit, and no message is on its way. */
+    bool poll_is_empty; /* The pending poll belongs to the drain, and has found nothing so far. */
+    bool is_drained;    /* A poll without `notify` has found nothing since holder_begin_drain. */
+
+    struct list runs; /* The bytes of the buffered messages. */
+    struct run_reader reader;
+    bool is_reading; /* `reader` is in the first run. */
+    size_t buffered_bytes;
+    size_t last_attempt_runs;
+    struct lease_set buffered;
+    struct lease_set held;       /* Delivered and not settled. */
+    struct lease_set lost;       /* The same, but the lease has ended. */
+    struct lease_set overdue;    /* Those of `held` and `lost` for which a last attempt does not wait. */
+    struct lease_set excusable;  /* Those of `held` and `lost` to which attempt_is_excusable applies. */
+    struct delivery_times times; /* Of `buffered` and `held`. */
+
+    struct list settlements;  /* Requests that are not committed yet, oldest first. */
+    uint64_t unsent_position; /* The `settle_position` of the last one with OUTCOME_UNSENT. */
+    size_t settle_count;
+    size_t foreign_acks; /* The calls of holder_acknowledge_any in them. */
+    bool is_awaited;     /* True if the leader knows that the last settlement is awaited. */
+};
+
+struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
+void holder_destroy(struct holder *h);
+/* Drops the settlements, and sends a last detach without waiting for its result. */
+void holder_end(struct holder *h);
+/* Attaches again, which withdraws the credit and applies the owner's current terms. */
+void holder_reattach(struct holder *h);
+
+/* Returns true if holder_add_credit and holder_poll are allowed: the holder is attached, and awaits the
+ * result of neither a poll nor an OUTCOME_UNSENT. */
+bool holder_may_ask(const struct holder *h);
+
+/* These three need an attachment. Only one poll may be pending. */
+void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
+void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause);
+void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
+/* Removes the standing credit with a poll, whose result follows the last message that the credit leased. */
+void holder_withdraw_credit(struct holder *h);
+void holder_begin_drain(struct holder *h);
+
+enum holder_selection { SELECT_FIRST_DELIVERIES, SELECT_ALL_BUT_LAST_ATTEMPTS, SELECT_ALL };
+
+/* Takes the next buffered message if `selection` includes it, or returns false. The delivery is valid until
+ * the next call of one of these three functions. */
+bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery);
+/* Frees the buffer if all of its messages have been taken. */
+void holder_release_taken(struct holder *h);
+/* Settles the buffered messages with OUTCOME_UNSENT. */
+void holder_return_buffered(struct holder *h);
+/* Takes up to `max` buffered messages, or returns false. The caller owns `out->bytes`. A holder serves either
+ * this function or holder_take. */
+bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out);
+/* Settles the held messages with OUTCOME_RELEASE. */
+void holder_release_held(struct holder *h);
+void holder_release_excusable(struct holder *h);
+/* Returns true if a last attempt is buffered. */
+bool holder_has_last_attempt(const struct holder *h);
+void holder_extend_buffered(struct holder *h);
+/* Returns the number of unsettled messages that are redeliveries and not overdue. */
+size_t holder_awaited_redeliveries(const struct holder *h);
+/* Adds all delivered and unsettled messages to `overdue`. */
+void holder_mark_overdue(struct holder *h);
+/* Works like receiver_settle. */
+int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
+                  const char *error);
+/* Works like holder_settle for a range that is completely in `held`, or completely in `lost`. */
+int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+                        int64_t delay_ms, const char *error);
+/* Works like receiver_acknowledge_any. */
+int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end);
+/* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
+bool holder_has_settled(const struct holder *h, uint64_t position);
+
+enum holder_goal { HOLDER_STAY, HOLDER_CANCEL, HOLDER_LEAVE };
+/* Sends the new settlements, and the next request towards the goal. A holder that has left has ended. */
+void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited);
+
+/* Returns the set's ranges, relative to `first_offset`, in a single allocation, or NULL if it is empty. */
+Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset);
+
+/* Passes a frame from an engine to its holder. */
+void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload);
+
+#endif

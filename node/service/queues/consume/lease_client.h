@@ -1,0 +1,73 @@
+/* A lease client is a node's connection to the partitions of one queue, which all requests of leases.h share.
+ * It holds only pending requests, and closes when it has had none for a while.
+ *
+ * Takes and settlements use the same log client, so a returned message is back before the node's next take.
+ */
+#ifndef SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
+#define SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
+
+#include "node/service/queues/consume/leases.h"
+#include "node/service/queues/consume/takers.h"
+#include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/queue_logs.h"
+
+enum { LEASE_LEADER_TIMEOUT_MS = 10000 };
+
+struct lease_partition {
+    struct lease_client *client;
+    uint32_t index; /* In the client's `partitions`. */
+    struct queue_log_ref ref;
+    struct log_client log;
+    struct log_request watch;
+    bool has_watched;        /* The leader may have a watch, even if the request has been dropped. */
+    bool watches_visibility; /* The flag of the latest watch. */
+    bool is_stalled;         /* The last take has failed with ERR_REMOTE_UNAVAILABLE. */
+    uint64_t ready, undelivered, delivered; /* According to the last response. */
+    struct list takers;                     /* The polls with a pending take. */
+    struct list batches;                    /* Of uncommitted settlements, oldest first. */
+};
+
+struct lease_client {
+    struct queue_router *router;
+    uint64_t queue_id;
+    UT_hash_handle hh;
+    struct queue_logs logs;
+    struct lease_partition **partitions; /* One for each log. */
+    uint32_t next_partition;             /* The partitions take turns in being polled first. */
+    struct list polls;
+    size_t visibility_polls; /* Those with lease_receive.is_visibility. */
+    struct list waiters;     /* The polls that wait for a message or a leader, oldest first. */
+    struct env_task flush;
+    struct env_timer idle_check;
+};
+
+/* Returns 0 if the session may read the queue now, or an error that leases.h lists. */
+int lease_check_access(const struct session *session, uint64_t queue_id);
+/* Finds or creates the client of a queue that has passed that check. */
+struct lease_client *lease_client_of(struct queue_router *r, uint64_t queue_id);
+/* Sends the settlements and the watches that are due, later in this loop iteration. */
+void lease_client_wake(struct lease_client *c);
+
+/* ---- polls.c ---- */
+
+void polls_connected(struct lease_partition *p);
+void polls_disconnected(struct lease_partition *p);
+/* Sends or withdraws a watch as needed. The partition must be connected. */
+void polls_watch(struct lease_partition *p);
+/* Ends the watch at the leader, where it keeps the queue from expiring. */
+void polls_withdraw_watch(struct lease_partition *p);
+void polls_check_access(struct lease_client *c);
+void polls_fail(struct lease_client *c, int status);
+/* Reports the client of each pending poll, with the take number 0. */
+void polls_each(struct queue_router *r, uint64_t queue_id,
+                void (*each)(void *data, const struct taker *taker), void *data);
+
+/* ---- settlements.c ---- */
+
+/* Returns a message of a take uncounted, or all of them if `message` is NULL. */
+void settlements_return(struct lease_partition *p, uint64_t take, const struct message_ref *message);
+/* Sends the batches that are not pending. The partition must be connected. */
+void settlements_send(struct lease_partition *p);
+void settlements_fail(struct lease_partition *p, int status);
+
+#endif

@@ -1,0 +1,597 @@
+/* A poll is a pending lease_receive. It sends a take to one partition at a time, so that no more messages are
+ * leased than the client has asked for. If it finds none, it becomes a waiter. All waiters of a queue share
+ * one watch of each partition, whose response wakes only as many of them as there are messages for.
+ *
+ * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
+#include "node/env/sabotage.h"
+#include "node/service/queues/consume/lease_client.h"
+#include "node/session/pools.h"
+#include "proto/queue/attempts.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    GATHER_MS = 250,      /* A poll whose first leases are running waits this long for further partitions. */
+    STALL_WAIT_MS = 5000, /* A poll without messages waits at least this long for a slow bucket. */
+    WAKES_MAX = 32,       /* Per watch, because keys or the rate may block most of the ready messages. */
+};
+
+struct taken_run {
+    struct list node;
+    struct lease_partition *partition;
+    uint64_t take;
+    struct record_run run;
+    uint32_t delivery, failures;
+    struct slice bytes;
+};
+
+struct lease_poll {
+    struct lease_client *client;
+    struct lease_receive *req;
+    struct session session;
+    struct list node;  /* In the client's polls. */
+    struct list place; /* In the client's waiters, in a partition's takers, or in no list. */
+    struct env_task advance;
+    struct env_timer timer;
+    struct fair_hold slot;
+    uint64_t start_ns;          /* The end of the quota's delay. */
+    uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
+    uint64_t wait_until_ns, gather_until_ns;
+    uint64_t lease_ms;
+    size_t max_bytes;
+    bool is_alone; /* The poll's message is at its last attempt. */
+    int status;    /* Not 0 once the poll must fail. */
+
+    struct lease_partition *taking_from; /* NULL unless a take is pending. */
+    struct log_request request;
+    uint64_t take;
+    bool lists_takes;
+
+    struct list runs;
+    uint32_t messages;
+    size_t bytes;
+
+    uint32_t first_partition, partition_count; /* Partitions that are added later are only watched. */
+    bool has_visited[];
+};
+
+static void on_advance(struct env_task *task);
+
+static struct env *env_of(const struct lease_poll *poll)
+{
+    return poll->client->router->env;
+}
+
+static struct lease_poll *first_poll(const struct list *places)
+{
+    return LIST_ITEM(list_first(places), struct lease_poll, place);
+}
+
+/* Ends the poll's wait, and lets it choose its next step later in this loop iteration. */
+static void wake(struct lease_poll *poll)
+{
+    list_remove(&poll->place);
+    env_timer_stop(env_of(poll), &poll->timer);
+    env_defer(env_of(poll), &poll->advance, on_advance);
+}
+
+/* ---- ending ---- */
+
+/* The leader may have executed a take whose result has not arrived. */
+static void withdraw_take(struct lease_poll *poll)
+{
+    if (poll->taking_from == NULL)
+        return;
+    log_client_cancel(&poll->taking_from->log, &poll->request);
+    settlements_return(poll->taking_from, poll->take, NULL);
+    poll->taking_from = NULL;
+}
+
+static void destroy_run(struct taken_run *run)
+{
+    run->partition->client->router->buffered_bytes -= run->bytes.size;
+    list_remove(&run->node);
+    slice_unref(&run->bytes);
+    free(run);
+}
+
+static void return_messages(struct lease_poll *poll)
+{
+    for (uint64_t returned = 0; !list_empty(&poll->runs);) {
+        struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
+        if (run->take != returned)
+            settlements_return(run->partition, run->take, NULL);
+        returned = run->take;
+        destroy_run(run);
+    }
+    poll->messages = 0;
+    poll->bytes = 0;
+    poll->is_alone = false;
+}
+
+static void destroy_poll(struct lease_poll *poll)
+{
+    withdraw_take(poll);
+    return_messages(poll);
+    fair_hold_close(&poll->slot);
+    env_task_cancel(env_of(poll), &poll->advance);
+    env_timer_stop(env_of(poll), &poll->timer);
+    list_remove(&poll->place);
+    list_remove(&poll->node);
+    poll->client->router->poll_count--;
+    poll->client->visibility_polls -= poll->req->is_visibility;
+    if (list_empty(&poll->client->polls))
+        lease_client_wake(poll->client);
+    poll->req->poll = NULL;
+    free(poll);
+}
+
+/* Offers the messages while `is_wanted`, and returns the size of the accepted ones. A message that cannot be
+ * decoded stays leased, so that it fails at its deadline and ends as a dead letter. */
+static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, bool *is_wanted)
+{
+    struct run_reader reader = {0};
+    struct delivery d = {.failures = run->failures, .is_alone = poll->is_alone, .owner = run->bytes.owner};
+    size_t bytes = 0;
+    run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
+    while (run_reader_next(&reader, &d.record) > 0) {
+        d.ref = (struct message_ref){run->partition->ref.partition, run->delivery, d.record.offset};
+        *is_wanted = *is_wanted && poll->req->deliver(poll->req->data, &d);
+        if (!*is_wanted) {
+            settlements_return(run->partition, run->take, &d.ref);
+            continue;
+        }
+        poll->client->router->counters.delivered++;
+        bytes += batch_record_size_bound(d.record.key_size, d.record.value_size, d.record.headers,
+                                         d.record.header_count);
+    }
+    run_reader_close(&reader);
+    return bytes;
+}
+
+static void deliver(struct lease_poll *poll)
+{
+    const struct lease_client *c = poll->client;
+    poll->req->count = poll->messages;
+    LIST_FOR_EACH (node, &poll->runs) {
+        const struct taken_run *run = LIST_ITEM(node, struct taken_run, node);
+        poll->req->undelivered += run->delivery == 1 ? run->run.count : 0;
+    }
+    size_t bytes = 0;
+    for (bool is_wanted = true; !list_empty(&poll->runs);) {
+        struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
+        bytes += deliver_run(poll, run, &is_wanted);
+        destroy_run(run);
+    }
+    c->router->counters.delivered_bytes += bytes;
+    session_charge(&poll->session, QUOTA_FETCH, bytes);
+}
+
+static void finish(struct lease_poll *poll, int status)
+{
+    struct lease_receive *req = poll->req;
+    if (status == 0 && !session_may_output(&poll->session, poll->bytes))
+        status = ERR_OVERLOADED;
+    if (status == 0)
+        deliver(poll);
+    destroy_poll(poll);
+    req->done(req->data, status);
+}
+
+static void fail_soon(struct lease_poll *poll, int status)
+{
+    poll->status = status;
+    withdraw_take(poll);
+    wake(poll);
+}
+
+/* ---- takes ---- */
+
+static bool is_alone(const struct lease_poll *poll, uint32_t failures)
+{
+    const struct queue_meta *q =
+        failures > 0 ? metadata_queue_by_id(router_metadata(poll->client->router), poll->client->queue_id)
+                     : NULL;
+    return q != NULL && attempt_is_alone(q->settings.max_attempts, failures) &&
+           !env_sabotaged(env_of(poll), SABOTAGE_LAST_ATTEMPT_SHARED);
+}
+
+/* Returns 0, or ERR_CORRUPT if the runs do not fit the payload or the request. */
+static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *result,
+                     const struct slice *payload)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < result->n_runs; i++) {
+        const Flotilla__RecordRun *wire = result->runs[i];
+        if (wire->size > payload->size - at || wire->count > poll->req->max_messages - poll->messages ||
+            wire->first < 0 || wire->first >= INBOX_FIRST_OFFSET)
+            return ERR_CORRUPT;
+        struct taken_run *run = memory_alloc(sizeof *run);
+        *run = (struct taken_run){.partition = poll->taking_from,
+                                  .take = poll->take,
+                                  .run = {poll->taking_from->ref.first_offset + wire->first, wire->count,
+                                          wire->base_timestamp_ms, wire->is_log_append_time},
+                                  .delivery = wire->deliveries,
+                                  .failures = wire->failures,
+                                  .bytes = slice_sub(*payload, at, wire->size)};
+        list_push(&poll->runs, &run->node);
+        at += wire->size;
+        poll->messages += wire->count;
+        poll->bytes += wire->size;
+        poll->is_alone = poll->messages == 1 && is_alone(poll, wire->failures);
+        poll->client->router->buffered_bytes += wire->size;
+    }
+    return 0;
+}
+
+static struct taker taker_of(const struct lease_poll *poll)
+{
+    const struct session *s = &poll->session;
+    return (struct taker){.session_id = s->id,
+                          .protocol = s->frontend,
+                          .user = s->user,
+                          .peer = s->peer,
+                          .client_id = poll->req->client_id != NULL ? poll->req->client_id : s->client_id};
+}
+
+static void remember_taker(const struct lease_poll *poll, const Flotilla__QueueResult *result)
+{
+    const struct queue_router *r = poll->client->router;
+    uint64_t queue_id = poll->client->queue_id, log_id = poll->taking_from->ref.id;
+    if (result->n_runs > 0) {
+        struct taker taker = taker_of(poll);
+        taker.boot = poll->req->attempt != 0 ? 0 : queue_link_self(r->link).boot;
+        taker.number = poll->req->attempt != 0 ? poll->req->attempt : poll->take;
+        taker.time_ms = env_now_ms(r->env);
+        takers_add(r->takers, queue_id, log_id, &taker);
+    }
+    if (poll->lists_takes)
+        takers_keep_listed(r->takers, queue_id, log_id, result);
+}
+
+static void end_take(struct lease_poll *poll)
+{
+    if (poll->taking_from->index < poll->partition_count)
+        poll->has_visited[poll->taking_from->index] = true;
+    poll->taking_from = NULL;
+    wake(poll);
+}
+
+static void on_taken(struct log_request *request, const Flotilla__QueueResult *result,
+                     const struct slice *payload)
+{
+    struct lease_poll *poll = container_of(request, struct lease_poll, request);
+    struct lease_partition *p = poll->taking_from;
+    p->is_stalled = result->error == ERR_REMOTE_UNAVAILABLE;
+    if (p->is_stalled) {
+        end_take(poll);
+        return;
+    }
+    if (result->error != 0 && log_error_is_temporary(result->error)) {
+        log_client_retry(&p->log);
+        return;
+    }
+    if (poll->messages == 0)
+        poll->gather_until_ns = env_now_ns(env_of(poll)) + GATHER_MS * NS_PER_MS;
+    int status = result->error != 0 ? result->error : keep_runs(poll, result, payload);
+    if (status != 0) {
+        fail_soon(poll, status);
+        return;
+    }
+    remember_taker(poll, result);
+    p->ready = result->count;
+    p->undelivered = result->undelivered;
+    if (result->delivered > p->delivered)
+        p->delivered = result->delivered;
+    poll->req->delivered = result->delivered;
+    /* The results of other polls can change these counts before this one delivers. */
+    poll->req->remaining = poll->req->undelivered = 0;
+    for (uint32_t i = 0; i < p->client->logs.count; i++) {
+        const struct lease_partition *other = p->client->partitions[i];
+        poll->req->remaining += other->ready;
+        poll->req->undelivered += other->undelivered;
+        poll->req->delivered += other != p || result->n_runs == 0 ? other->delivered : 0;
+    }
+    end_take(poll);
+}
+
+static void on_take_timeout(struct env_timer *timer)
+{
+    struct lease_poll *poll = container_of(timer, struct lease_poll, timer);
+    finish(poll, poll->messages > 0 ? 0 : ERR_LEADER_NOT_AVAILABLE);
+}
+
+static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64_t timeout_ns)
+{
+    Flotilla__QueueTake take = FLOTILLA__QUEUE_TAKE__INIT;
+    take.messages = poll->req->max_messages - poll->messages;
+    take.bytes = poll->max_bytes - poll->bytes;
+    take.lease_ms = poll->lease_ms;
+    take.takes_key_runs = poll->req->takes_key_runs;
+    take.is_visibility = poll->req->is_visibility;
+    take.attempt = poll->req->attempt;
+    take.has_others = poll->messages > 0;
+    poll->lists_takes = takers_claim_list(p->client->router->takers, p->client->queue_id, p->ref.id,
+                                          env_now_ms(env_of(poll)));
+    take.lists_takes = poll->lists_takes;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = p->client->queue_id;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_TAKE;
+    frame.take = &take;
+    settlements_send(p);
+    log_client_request(&p->log, &poll->request, &frame, NULL, on_taken);
+    poll->take = frame.request_id;
+    poll->taking_from = p;
+    list_remove(&poll->place);
+    list_push(&p->takers, &poll->place);
+    env_timer_start(env_of(poll), &poll->timer, timeout_ns, on_take_timeout);
+}
+
+/* ---- the next step ---- */
+
+/* Returns a connected partition that the poll has not visited, or NULL. */
+static struct lease_partition *next_partition(const struct lease_poll *poll)
+{
+    for (uint64_t i = 0; i < poll->partition_count; i++) {
+        struct lease_partition *p =
+            poll->client->partitions[(poll->first_partition + i) % poll->partition_count];
+        if (!poll->has_visited[p->index] && log_client_is_connected(&p->log))
+            return p;
+    }
+    return NULL;
+}
+
+static bool can_gather_more(const struct lease_poll *poll, uint64_t now_ns)
+{
+    const struct queue_router *r = poll->client->router;
+    return !poll->is_alone && poll->messages < poll->req->max_messages && poll->bytes < poll->max_bytes &&
+           now_ns < poll->gather_until_ns && r->buffered_bytes < r->service->config->queue_delivery_bytes;
+}
+
+static void on_wait_over(struct env_timer *timer)
+{
+    wake(container_of(timer, struct lease_poll, timer));
+}
+
+/* An empty result means that every partition was empty, so it waits for those without a leader, and for
+ * those whose records are delayed in the bucket. */
+static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
+{
+    bool has_visited_all = true, is_stalled = false;
+    for (uint32_t i = 0; i < poll->partition_count; i++) {
+        has_visited_all &= poll->has_visited[i];
+        is_stalled |= poll->client->partitions[i]->is_stalled;
+    }
+    uint64_t until_ns = poll->wait_until_ns;
+    if (!has_visited_all)
+        until_ns = max_u64(until_ns, poll->start_ns + LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
+    else if (is_stalled)
+        until_ns = max_u64(until_ns, poll->start_ns + STALL_WAIT_MS * NS_PER_MS);
+    if (now_ns >= until_ns) {
+        finish(poll, !has_visited_all ? ERR_LEADER_NOT_AVAILABLE : is_stalled ? ERR_REMOTE_UNAVAILABLE : 0);
+        return;
+    }
+    list_push(&poll->client->waiters, &poll->place);
+    env_timer_start(env_of(poll), &poll->timer, until_ns - now_ns, on_wait_over);
+    lease_client_wake(poll->client);
+}
+
+/* Makes the poll start again when the quota allows it. Returns false if that would be too late. */
+static bool await_quota(struct lease_poll *poll, uint64_t now_ns)
+{
+    uint64_t delay_ns = session_turn_ms(&poll->session, QUOTA_FETCH) * NS_PER_MS;
+    if (delay_ns == 0)
+        return true;
+    return_messages(poll);
+    memset(poll->has_visited, 0, poll->partition_count * sizeof poll->has_visited[0]);
+    poll->start_ns = min_u64(now_ns + delay_ns, poll->quota_deadline_ns);
+    return now_ns < poll->quota_deadline_ns;
+}
+
+static void on_advance(struct env_task *task)
+{
+    struct lease_poll *poll = container_of(task, struct lease_poll, advance);
+    uint64_t now_ns = env_now_ns(env_of(poll));
+    bool needs_turn = poll->messages > 0 ? session_is_overdrawn(&poll->session)
+                                         : now_ns >= poll->start_ns && next_partition(poll) != NULL;
+    if (poll->status == 0 && needs_turn && !await_quota(poll, now_ns))
+        poll->status = ERR_OVERLOADED;
+    struct lease_partition *p = next_partition(poll);
+    if (poll->status != 0 || (poll->messages > 0 && (p == NULL || !can_gather_more(poll, now_ns))))
+        finish(poll, poll->status);
+    else if (now_ns < poll->start_ns)
+        env_timer_start(env_of(poll), &poll->timer, poll->start_ns - now_ns, on_wait_over);
+    else if (p != NULL)
+        send_take(poll, p,
+                  poll->messages > 0 ? poll->gather_until_ns - now_ns : LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
+    else
+        wait_or_finish(poll, now_ns);
+}
+
+/* ---- watches ---- */
+
+/* The next watch follows the takes, so the leader responds to it only if they leave a message. */
+static void on_watched(struct log_request *request, const Flotilla__QueueResult *result,
+                       const struct slice *payload)
+{
+    (void)payload;
+    struct lease_partition *p = container_of(request, struct lease_partition, watch);
+    if (result->error != 0) {
+        log_client_retry(&p->log);
+        return;
+    }
+    uint64_t asked = 0;
+    for (unsigned i = 0;
+         i < WAKES_MAX && !list_empty(&p->client->waiters) && (i == 0 || asked < result->count); i++) {
+        struct lease_poll *poll = first_poll(&p->client->waiters);
+        asked += poll->req->max_messages;
+        send_take(poll, p, LEASE_LEADER_TIMEOUT_MS * NS_PER_MS);
+    }
+    polls_watch(p);
+}
+
+static Flotilla__QueueFrame watch_frame(const struct lease_partition *p, Flotilla__QueueWatch *watch)
+{
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = p->client->queue_id;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_WATCH;
+    frame.watch = watch;
+    return frame;
+}
+
+void polls_withdraw_watch(struct lease_partition *p)
+{
+    if (!p->has_watched || !log_client_is_connected(&p->log))
+        return;
+    Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
+    watch.withdraws = true;
+    Flotilla__QueueFrame frame = watch_frame(p, &watch);
+    log_client_cancel(&p->log, &p->watch);
+    log_client_send(&p->log, &frame, NULL);
+    p->has_watched = false;
+}
+
+static bool can_expire(const struct lease_client *c)
+{
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(c->router), c->queue_id);
+    return q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT;
+}
+
+void polls_watch(struct lease_partition *p)
+{
+    /* The watch of any other queue stays for the next poll. */
+    if (p->has_watched && list_empty(&p->client->polls) && !p->client->router->is_stopped &&
+        can_expire(p->client))
+        polls_withdraw_watch(p);
+    bool wants_visibility = p->client->visibility_polls > 0;
+    if (log_request_is_pending(&p->watch) && wants_visibility && !p->watches_visibility)
+        log_client_cancel(&p->log, &p->watch);
+    if (list_empty(&p->client->waiters) || log_request_is_pending(&p->watch))
+        return;
+    Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
+    watch.is_visibility = p->watches_visibility = wants_visibility;
+    Flotilla__QueueFrame frame = watch_frame(p, &watch);
+    p->has_watched = true;
+    log_client_request(&p->log, &p->watch, &frame, NULL, on_watched);
+}
+
+/* ---- events ---- */
+
+void polls_connected(struct lease_partition *p)
+{
+    struct list *waiters = &p->client->waiters;
+    for (struct list *node = list_first(waiters), *next; node != waiters; node = next) {
+        next = node->next;
+        struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, place);
+        if (p->index < poll->partition_count && !poll->has_visited[p->index])
+            wake(poll);
+    }
+}
+
+void polls_disconnected(struct lease_partition *p)
+{
+    while (!list_empty(&p->takers)) {
+        struct lease_poll *poll = first_poll(&p->takers);
+        withdraw_take(poll);
+        wake(poll);
+    }
+}
+
+void polls_check_access(struct lease_client *c)
+{
+    LIST_FOR_EACH (node, &c->polls) {
+        struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, node);
+        int status = lease_check_access(&poll->session, c->queue_id);
+        if (status != 0)
+            fail_soon(poll, status);
+    }
+}
+
+void polls_fail(struct lease_client *c, int status)
+{
+    while (!list_empty(&c->polls))
+        finish(LIST_ITEM(list_first(&c->polls), struct lease_poll, node), status);
+}
+
+void polls_each(struct queue_router *r, uint64_t queue_id,
+                void (*each)(void *data, const struct taker *taker), void *data)
+{
+    struct lease_client *c;
+    HASH_FIND(hh, r->lease_clients, &queue_id, sizeof queue_id, c);
+    if (c == NULL)
+        return;
+    LIST_FOR_EACH (node, &c->polls) {
+        const struct taker taker = taker_of(LIST_ITEM(node, struct lease_poll, node));
+        each(data, &taker);
+    }
+}
+
+/* ---- the interface ---- */
+
+/* Only its deadline ends a lease whose client has disappeared, so every lease has one. */
+static uint64_t lease_ms_of(const struct queue_router *r, const struct lease_receive *req)
+{
+    if (req->lease_ms != LEASE_FROM_SETTINGS)
+        return (uint64_t)req->lease_ms;
+    const struct queue_settings *s = &metadata_queue_by_id(router_metadata(r), req->queue_id)->settings;
+    return s->lease_ms > 0 && (s->lease_ms < LEASE_MAX_MS || s->is_jetstream) ? (uint64_t)s->lease_ms
+                                                                              : LEASE_MAX_MS;
+}
+
+static size_t max_bytes_of(const struct session *session, const struct lease_receive *req)
+{
+    size_t quota = session_fetch_limit(session);
+    if (quota == 0)
+        return 1;
+    return quota < req->max_bytes ? quota : req->max_bytes;
+}
+
+int lease_receive(const struct session *session, struct lease_receive *req)
+{
+    struct queue_router *r = session->service->queue_router;
+    if (req->max_messages == 0 || req->max_messages > LEASE_BATCH_MAX || req->max_bytes == 0 ||
+        req->lease_ms < LEASE_FROM_SETTINGS || req->lease_ms > LEASE_MAX_MS)
+        return ERR_INVALID_ARGUMENT;
+    int status = lease_check_access(session, req->queue_id);
+    if (status != 0)
+        return status;
+    /* The leader rejects a take too, but a poll of an empty queue may send none. */
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), req->queue_id);
+    if (q != NULL && q->settings.key_affinity != KEY_AFFINITY_NONE)
+        return ERR_UNSUPPORTED;
+    struct fair_hold slot = {0};
+    if (!session_take(session, POOL_RECEIVES, 1, &slot))
+        return ERR_OVERLOADED;
+
+    struct lease_client *c = lease_client_of(r, req->queue_id);
+    struct lease_poll *poll = memory_zalloc(sizeof *poll + c->logs.count * sizeof poll->has_visited[0]);
+    uint64_t now_ns = env_now_ns(r->env);
+    poll->client = c;
+    poll->req = req;
+    poll->session = *session;
+    poll->slot = slot;
+    poll->start_ns = now_ns + session_charge(session, QUOTA_FETCH, 0) * NS_PER_MS;
+    poll->wait_until_ns = now_ns + (req->wait_ms < UINT32_MAX ? req->wait_ms : UINT32_MAX) * NS_PER_MS;
+    poll->quota_deadline_ns = max_u64(poll->wait_until_ns, now_ns + QUOTA_WAIT_MAX_MS * NS_PER_MS);
+    poll->lease_ms = lease_ms_of(r, req);
+    poll->max_bytes = max_bytes_of(session, req);
+    poll->first_partition = c->next_partition++;
+    poll->partition_count = c->logs.count;
+    list_init(&poll->place);
+    list_init(&poll->runs);
+    list_push(&c->polls, &poll->node);
+    r->poll_count++;
+    c->visibility_polls += req->is_visibility;
+    req->poll = poll;
+    req->count = 0;
+    req->remaining = req->undelivered = 0;
+    wake(poll);
+    return 0;
+}
+
+void lease_abandon(struct lease_receive *req)
+{
+    destroy_poll(req->poll);
+}

@@ -1,0 +1,780 @@
+/* The calls of receiver.h only record what the client wants. A task then does the work once per loop
+ * iteration, so the settlements of an iteration and the credit that they free reach the leader together. Only
+ * that task frees a receiver, so a callback can close it at any time. */
+#include "node/base/assert.h"
+#include "node/cluster/role.h"
+#include "node/env/sabotage.h"
+#include "node/selector/selector.h"
+#include "node/service/queues/consume/receiver_internal.h"
+#include "node/service/queues/queue_access.h"
+#include "proto/util/memory.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    /* A closing receiver waits this long for its leaders. A leader that it does not reach returns its
+     * messages after HOLDER_GRACE_MS. */
+    LEAVE_TIMEOUT_MS = 30000,
+    OUTPUT_RETRY_MS = 20,
+    HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
+    SELECTOR_BYTES_PER_BYTE = 32, /* An estimate of a leader's memory for each byte of a selector. */
+};
+#define NS_PER_MS UINT64_C(1000000)
+
+enum request_kind { REQUEST_FLUSH, REQUEST_CANCEL, REQUEST_CLOSE };
+
+static void on_run(struct env_task *task);
+
+void receiver_wake(struct receiver *r)
+{
+    env_defer(r->owner.router->env, &r->run, on_run);
+}
+
+/* Returns NULL if the receiver does not read the message's log, or is leaving. */
+static struct holder *holder_of(const struct receiver *r, uint32_t partition, int64_t offset)
+{
+    uint32_t index;
+    return r->goal != HOLDER_LEAVE && queue_logs_find(&r->logs, partition, offset, &index) ? r->holders[index]
+                                                                                           : NULL;
+}
+
+/* ---- ending ---- */
+
+static void end_holders(struct receiver *r, int leave_status)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        if (!r->holders[i]->has_ended)
+            r->leave_status = leave_status;
+        holder_end(r->holders[i]);
+    }
+    receiver_wake(r);
+}
+
+static void on_leave_timeout(struct env_timer *timer)
+{
+    end_holders(container_of(timer, struct receiver, leave_timeout), ERR_TIMED_OUT);
+}
+
+static void leave(struct receiver *r)
+{
+    if (r->goal != HOLDER_LEAVE)
+        env_timer_start(r->owner.router->env, &r->leave_timeout, LEAVE_TIMEOUT_MS * NS_PER_MS,
+                        on_leave_timeout);
+    r->goal = HOLDER_LEAVE;
+    r->owner.is_consumer = false;
+    credit_close(r);
+    receiver_wake(r);
+}
+
+__attribute__((format(printf, 3, 4))) static void end(struct receiver *r, int status, const char *format, ...)
+{
+    if (r->end_status == 0) {
+        char text[1024];
+        va_list arguments;
+        va_start(arguments, format);
+        vsnprintf(text, sizeof text, format, arguments);
+        va_end(arguments);
+        r->end_status = status;
+        r->end_text = memory_strdup(text);
+    }
+    leave(r);
+}
+
+static void free_receiver(struct receiver *r)
+{
+    struct queue_router *router = r->owner.router;
+    env_task_cancel(router->env, &r->run);
+    env_timer_stop(router->env, &r->quota_delay);
+    env_timer_stop(router->env, &r->leave_timeout);
+    env_timer_stop(router->env, &r->last_attempt.check);
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        holder_destroy(r->holders[i]);
+    list_remove(&r->node);
+    router->receiver_count--;
+    fair_hold_close(&r->slot);
+    fair_hold_close(&r->memory);
+    free(r->holders);
+    free(r->owner.selector);
+    free(r->end_text);
+    free(r->name);
+    free(r);
+}
+
+/* ---- the holders' events ---- */
+
+static void on_holder_changed(struct holder_owner *owner)
+{
+    receiver_wake(container_of(owner, struct receiver, owner));
+}
+
+static void on_lease_lost(struct holder_owner *owner, struct message_ref ref, int cause)
+{
+    struct receiver *r = container_of(owner, struct receiver, owner);
+    if (!r->is_closed && !r->options.settles_on_delivery && r->options.lease_lost != NULL)
+        r->options.lease_lost(r->options.data, ref, cause);
+}
+
+static void on_holder_failed(struct holder_owner *owner, int status, const char *text)
+{
+    end(container_of(owner, struct receiver, owner), status, "%s", text);
+}
+
+/* ---- deliveries ---- */
+
+static bool wants_delivery(const struct receiver *r)
+{
+    if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
+        !credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
+        return false;
+    return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
+}
+
+/* Returns the number of messages that the pending poll may still deliver. */
+static uint32_t poll_wanted(const struct receiver *r)
+{
+    uint32_t wanted = (uint32_t)r->poll->position - r->poll->delivered;
+    return wanted < PREFETCH_MAX - r->unsettled ? wanted : PREFETCH_MAX - r->unsettled;
+}
+
+/* A client that polls decides itself how many messages it holds. */
+static bool isolates(const struct receiver *r)
+{
+    return r->options.is_consumer && !r->options.settles_on_delivery;
+}
+
+/* This function and the next two return the number of bytes that they delivered. */
+static size_t deliver_runs(struct receiver *r, struct holder *h)
+{
+    size_t bytes = 0;
+    struct delivered_run run;
+    while (wants_delivery(r) && holder_take_run(h, poll_wanted(r), &run)) {
+        bytes += run.bytes.size;
+        r->owner.router->counters.delivered += run.run.count;
+        r->poll->delivered += run.run.count;
+        credit_delivered(r, run.run.count);
+        r->options.deliver_run(r->options.data, &run);
+    }
+    return bytes;
+}
+
+static size_t deliver_messages(struct receiver *r, struct holder *h, enum holder_selection selection)
+{
+    size_t bytes = 0;
+    struct delivery delivery;
+    while (wants_delivery(r) && holder_take(h, selection, &delivery)) {
+        const struct record *record = &delivery.record;
+        bytes += batch_record_size_bound(record->key_size, record->value_size, record->headers,
+                                         record->header_count);
+        r->owner.router->counters.delivered++;
+        if (r->poll != NULL)
+            r->poll->delivered++;
+        credit_delivered(r, 1);
+        if (delivery.is_alone && isolates(r))
+            last_attempt_begin(r, h, delivery.ref);
+        r->options.deliver(r->options.data, &delivery);
+        if (r->options.settles_on_delivery)
+            holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
+    }
+    return bytes;
+}
+
+static size_t deliver_from(struct receiver *r, struct holder *h, enum holder_selection selection)
+{
+    size_t bytes = r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h, selection);
+    r->owner.router->counters.delivered_bytes += bytes;
+    holder_release_taken(h);
+    return bytes;
+}
+
+static void on_quota_delay(struct env_timer *timer)
+{
+    receiver_wake(container_of(timer, struct receiver, quota_delay));
+}
+
+/* Delays buffered messages while the budget is in debt, which other receivers may have caused. */
+static void await_quota(struct receiver *r)
+{
+    bool has_messages = false;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        has_messages |= r->holders[i]->buffered.size > 0;
+    bool is_due = has_messages && !r->is_closed && wants_delivery(r);
+    uint32_t delay_ms = is_due ? session_turn_ms(r->session, QUOTA_FETCH) : 0;
+    if (delay_ms > 0)
+        env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+}
+
+/* Delays large messages while too much output is unsent. They may be returned to their queue meanwhile. */
+static void await_output(struct receiver *r)
+{
+    if (env_timer_running(&r->quota_delay))
+        return;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        bytes += r->holders[i]->buffered_bytes;
+    r->awaits_output = !r->is_closed && wants_delivery(r) &&
+                       !session_may_output(r->session, r->awaits_output ? SIZE_MAX : bytes);
+    if (r->awaits_output)
+        env_timer_start(r->owner.router->env, &r->quota_delay, OUTPUT_RETRY_MS * NS_PER_MS, on_quota_delay);
+}
+
+static void deliver(struct receiver *r)
+{
+    await_output(r);
+    await_quota(r);
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count],
+                              isolates(r) ? last_attempt_allows(r) : SELECT_ALL);
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct holder *h = r->holders[(r->next_delivery + i) % r->logs.count];
+        if (holder_has_last_attempt(h) && last_attempt_may_begin(r))
+            bytes += deliver_from(r, h, SELECT_ALL);
+    }
+    if (bytes == 0 || r->is_closed)
+        return;
+    r->next_delivery++;
+    uint32_t delay_ms = session_charge(r->session, QUOTA_FETCH, bytes);
+    if (delay_ms > 0)
+        env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+}
+
+/* ---- polls ---- */
+
+static void complete_poll(struct receiver *r, int status)
+{
+    struct receiver_req *req = r->poll;
+    r->poll = NULL;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        req->remaining += r->holders[i]->remaining;
+    receiver_wake(r); /* Returns messages that are left in the buffers. */
+    req->cb(req, status);
+}
+
+/* Polls one partition at a time, so that no more messages are leased than the client has asked for. */
+static void advance_poll(struct receiver *r)
+{
+    if (r->goal != HOLDER_STAY) {
+        complete_poll(r, r->end_status != 0 ? r->end_status : ERR_CANCELED);
+        return;
+    }
+    bool is_complete = true;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        if (log_request_is_pending(&r->holders[i]->poll))
+            return;
+        is_complete &= r->holders[i]->was_polled && r->holders[i]->buffered.size == 0;
+    }
+    uint32_t delivered = r->poll->delivered;
+    uint32_t wanted = poll_wanted(r);
+    if (is_complete || wanted == 0) {
+        complete_poll(r, is_complete || delivered > 0 || r->poll->position == 0 ? 0 : ERR_OVERLOADED);
+        return;
+    }
+    for (uint32_t i = 0; i < r->logs.count && wants_delivery(r); i++) {
+        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
+        if (holder_may_ask(h) && !h->was_polled) {
+            size_t bytes = credit_window_bytes(r);
+            holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
+                        r->options.available != NULL);
+            return;
+        }
+    }
+    /* Only an empty result has to wait for the quota, or for partitions that cannot be polled yet. */
+    if (delivered > 0)
+        complete_poll(r, 0);
+}
+
+static void advance_drain(struct receiver *r)
+{
+    if (r->goal == HOLDER_STAY && !(r->is_opened && credit_is_drained(r)))
+        return;
+    struct receiver_req *req = r->drain;
+    r->drain = NULL;
+    receiver_set_credit(r, 0);
+    req->cb(req, r->goal == HOLDER_STAY ? 0 : r->end_status != 0 ? r->end_status : ERR_CANCELED);
+}
+
+static void report_available(struct receiver *r)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        if (r->holders[i]->is_attached && r->holders[i]->has_work) {
+            r->options.available(r->options.data);
+            return;
+        }
+    }
+}
+
+/* ---- other requests ---- */
+
+static bool holder_has_done(const struct holder *h, const struct receiver_req *req)
+{
+    switch ((enum request_kind)req->kind) {
+    case REQUEST_FLUSH:
+        return holder_has_settled(h, req->position);
+    case REQUEST_CANCEL:
+        return h->is_canceled || h->has_ended;
+    case REQUEST_CLOSE:
+        break;
+    }
+    return h->has_ended;
+}
+
+static bool is_done(const struct receiver *r, const struct receiver_req *req)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        if (!holder_has_done(r->holders[i], req))
+            return false;
+    return true;
+}
+
+/* The settlements for a deleted queue count as committed. */
+static int status_of(const struct receiver *r, const struct receiver_req *req)
+{
+    if (req->kind == REQUEST_FLUSH && r->end_status != 0 && r->end_status != ERR_UNKNOWN_QUEUE)
+        return r->end_status;
+    return r->owner.has_dropped_settlements ? ERR_LEASE_LOST : r->leave_status;
+}
+
+/* Requests complete in the order of their calls. */
+static void complete_requests(struct receiver *r)
+{
+    struct list *last = list_last(&r->requests);
+    for (bool was_last = list_empty(&r->requests); !was_last;) {
+        struct receiver_req *req = LIST_ITEM(list_first(&r->requests), struct receiver_req, node);
+        if (!is_done(r, req))
+            return;
+        was_last = &req->node == last;
+        list_remove(&req->node);
+        req->cb(req, status_of(r, req));
+    }
+}
+
+static void add_request(struct receiver *r, struct receiver_req *req, enum request_kind kind, receiver_cb cb)
+{
+    req->kind = (int)kind;
+    req->cb = cb;
+    req->position = r->owner.settle_position;
+    list_push(&r->requests, &req->node);
+    receiver_wake(r);
+}
+
+/* ---- the task ---- */
+
+static void report_state(struct receiver *r)
+{
+    if (r->end_text != NULL && !r->is_closed) {
+        char *text = r->end_text;
+        r->end_text = NULL;
+        r->options.ended(r->options.data, r->end_status, text);
+        free(text);
+    }
+    if (r->is_opened || r->goal != HOLDER_STAY)
+        return;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        if (!r->holders[i]->was_attached)
+            return;
+    r->is_opened = true;
+    if (r->options.opened != NULL)
+        r->options.opened(r->options.data);
+}
+
+static void report_roles(struct receiver *r)
+{
+    for (uint32_t i = 0; r->options.active_changed != NULL && i < r->logs.count; i++) {
+        struct holder *h = r->holders[i];
+        bool is_inbox = h->first_offset != 0; /* It shares the number of partition 0. */
+        if (!r->is_opened || r->goal != HOLDER_STAY || is_inbox || h->role == h->reported_role)
+            continue;
+        h->reported_role = h->role;
+        r->options.active_changed(r->options.data, h->partition, h->role == HOLDER_ACTIVE);
+    }
+}
+
+/* Returns true if all holders have ended. */
+static bool advance_holders(struct receiver *r)
+{
+    bool keeps_messages = r->goal == HOLDER_STAY && (r->options.is_consumer || r->poll != NULL);
+    bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
+    bool have_ended = true;
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        bool evicts = credit_evicts_buffered(r, r->holders[i]);
+        if (evicts && r->awaits_output && r->holders[i]->buffered.size > 0)
+            r->holders[i]->was_polled = false; /* A pending poll must not take the partition for empty. */
+        if (!keeps_messages || evicts)
+            holder_return_buffered(r->holders[i]);
+        holder_advance(r->holders[i], r->goal, is_awaited);
+        have_ended &= r->holders[i]->has_ended;
+    }
+    return have_ended;
+}
+
+static void on_run(struct env_task *task)
+{
+    struct receiver *r = container_of(task, struct receiver, run);
+    report_state(r);
+    report_roles(r);
+    last_attempt_advance(r);
+    deliver(r);
+    last_attempt_advance(r);
+    bool have_ended = advance_holders(r);
+    if (r->drain != NULL)
+        advance_drain(r);
+    credit_replenish(r);
+    if (r->poll != NULL)
+        advance_poll(r);
+    else if (r->options.available != NULL && r->goal == HOLDER_STAY)
+        report_available(r);
+    complete_requests(r);
+    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL && r->drain == NULL)
+        free_receiver(r);
+}
+
+/* ---- the queue's definition ---- */
+
+static uint64_t lease_of(const struct receiver_options *options, const struct queue_settings *settings)
+{
+    int64_t lease_ms = options->lease == LEASE_FIXED ? settings->consumer_timeout_ms : settings->lease_ms;
+    if (options->lease_ms > 0)
+        lease_ms = options->lease_ms;
+    return lease_ms > 0 ? (uint64_t)lease_ms : 0;
+}
+
+/* Applies the lease setting, and adds a holder for each new log. */
+static size_t memory_for(uint32_t logs)
+{
+    return sizeof(struct receiver) + (size_t)logs * HOLDER_BYTES;
+}
+
+static void follow_queue(struct receiver *r, const struct queue_meta *q)
+{
+    uint64_t lease_ms = lease_of(&r->options, &q->settings);
+    for (uint32_t i = 0; i < r->logs.count && lease_ms != r->owner.lease_ms; i++)
+        holder_reattach(r->holders[i]);
+    r->owner.lease_ms = lease_ms;
+    r->owner.max_attempts = q->settings.max_attempts;
+
+    for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
+        r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);
+        r->holders[r->logs.count - 1] = holder_create(&r->owner, log);
+        receiver_wake(r);
+    }
+    size_t selector_bytes =
+        r->owner.selector != NULL ? strlen(r->owner.selector) * SELECTOR_BYTES_PER_BYTE : 0;
+    fair_hold_set(&r->memory, memory_for(r->logs.count) + r->logs.count * selector_bytes);
+}
+
+/* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
+static const struct queue_meta *find_queue(struct receiver *r)
+{
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r->owner.router), r->options.queue_id);
+    if (q == NULL) {
+        end(r, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+        end_holders(r, 0);
+    }
+    return q;
+}
+
+static void check_access(struct receiver *r, const struct queue_meta *q)
+{
+    int status =
+        r->options.is_authorized ? 0 : authorize_queue(r->session, &r->access, ACL_READ, q->vhost, q->name);
+    if (status != 0)
+        end(r, status, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, q->name,
+            q->vhost);
+    else if (q->storage == QUEUE_STREAM)
+        end(r, ERR_UNSUPPORTED, "queue '%s' in vhost '%s' is a stream; " STREAM_ADVICE, q->name, q->vhost);
+    else if (queue_check_owner(r->session, q) != 0)
+        end(r, ERR_QUEUE_LOCKED, "queue '%s' in vhost '%s' is exclusive to another connection", q->name,
+            q->vhost);
+}
+
+/* The leaders commit nothing now, so the receiver does not wait for their results. They apply the settlements
+ * if the cluster becomes the primary again, and the role must not count against the messages' attempts. */
+static void check_role(struct receiver *r)
+{
+    const char *rejection = cluster_write_rejection(r->owner.router->service->cluster);
+    if (rejection == NULL)
+        return;
+    end(r, ERR_NOT_PRIMARY, "%s", rejection);
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        holder_return_buffered(r->holders[i]);
+        holder_release_held(r->holders[i]);
+        holder_advance(r->holders[i], HOLDER_LEAVE, false);
+    }
+    end_holders(r, ERR_NOT_PRIMARY);
+}
+
+void receivers_check_queues(struct queue_router *router)
+{
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        const struct queue_meta *q = find_queue(r);
+        check_role(r);
+        if (q != NULL && r->goal != HOLDER_LEAVE && !queue_policy_permits(r->session, q, ACL_READ))
+            check_access(r, q);
+        if (q != NULL && r->goal == HOLDER_STAY)
+            follow_queue(r, q);
+    }
+}
+
+void receivers_check_access(struct queue_router *router)
+{
+    if (env_sabotaged(router->env, SABOTAGE_REVOCATION_IGNORED))
+        return;
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        const struct queue_meta *q = r->goal != HOLDER_LEAVE ? find_queue(r) : NULL;
+        if (q != NULL)
+            check_access(r, q);
+    }
+}
+
+void receivers_stop(struct queue_router *router)
+{
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        end_holders(r, ERR_SHUTTING_DOWN);
+    }
+}
+
+void receivers_destroy(struct queue_router *router)
+{
+    while (!list_empty(&router->receivers)) {
+        struct receiver *r = LIST_ITEM(list_first(&router->receivers), struct receiver, node);
+        ASSERT(r->is_closed);
+        on_run(&r->run);
+    }
+}
+
+/* ---- the interface ---- */
+
+/* The leaders compile the selector too, but one may be unreachable. */
+static void set_selector(struct receiver *r, const char *text)
+{
+    struct selector *selector = NULL;
+    char message[300];
+    if (text == NULL || *text == '\0')
+        return;
+    int status = r->options.selector_is_jms ? selector_compile_jms(text, &selector, message, sizeof message)
+                                            : selector_check(text, "", message, sizeof message);
+    selector_destroy(selector);
+    if (status == 0)
+        r->owner.selector = memory_strdup(text);
+    else
+        end(r, status, "the selector is invalid: %s", message);
+}
+
+static void start(struct receiver *r)
+{
+    const struct queue_router *router = r->owner.router;
+    if (router->is_stopped) {
+        end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        return;
+    }
+    if (!session_take(r->session, POOL_CONSUMERS, 1, &r->slot)) {
+        end(r, ERR_OVERLOADED, "the user has its share of this node's consumers" POOL_ADVICE);
+        return;
+    }
+    const struct queue_meta *q = find_queue(r);
+    if (q != NULL)
+        check_access(r, q);
+    check_role(r);
+    if (r->goal == HOLDER_STAY &&
+        !session_take(r->session, POOL_CLIENT_STATE_BYTES,
+                      memory_for(queue_partition_count(router_metadata(router), q)), &r->memory))
+        end(r, ERR_OVERLOADED,
+            "the memory for consumers is used up; each needs some for every partition" POOL_ADVICE);
+    if (r->goal == HOLDER_STAY)
+        follow_queue(r, q);
+}
+
+struct receiver *receiver_open(const struct session *session, const struct receiver_options *options)
+{
+    struct queue_router *router = session->service->queue_router;
+    struct receiver *r = memory_zalloc(sizeof *r);
+    r->owner = (struct holder_owner){.router = router,
+                                     .queue_id = options->queue_id,
+                                     .is_consumer = options->is_consumer || options->polls_as_consumer,
+                                     .prefetches = options->is_consumer,
+                                     .is_exclusive = options->is_exclusive,
+                                     .hands_over_on_cancel = options->hands_over_on_cancel,
+                                     .is_failover = options->is_failover,
+                                     .selector_is_jms = options->selector_is_jms,
+                                     .affinity = options->affinity,
+                                     .priority = options->priority,
+                                     .is_topic_consumer = options->is_topic_consumer,
+                                     .changed = on_holder_changed,
+                                     .lease_lost = on_lease_lost,
+                                     .failed = on_holder_failed};
+    r->session = session;
+    r->options = *options;
+    if (options->has_partition)
+        r->logs = (struct queue_logs){.has_partition = true, .partition = options->partition};
+    r->poll_max_bytes = SIZE_MAX;
+    list_init(&r->requests);
+    list_push(&router->receivers, &r->node);
+    router->receiver_count++;
+    credit_open(r);
+    set_selector(r, options->selector);
+    r->options.selector = r->owner.selector;
+    start(r);
+    return r;
+}
+
+void receiver_set_name(struct receiver *r, const char *name, size_t size)
+{
+    r->name = memory_realloc(r->name, size + 1);
+    memcpy(r->name, name, size);
+    r->name[size] = '\0';
+}
+
+void receiver_pause(struct receiver *r, bool paused)
+{
+    if (r->is_paused && !paused)
+        receiver_wake(r);
+    r->is_paused = paused;
+}
+
+void receiver_set_credit(struct receiver *r, uint32_t messages)
+{
+    ASSERT(r->options.has_credit && r->options.is_consumer);
+    r->credit = messages;
+    receiver_wake(r);
+}
+
+uint32_t receiver_credit(const struct receiver *r)
+{
+    return r->credit;
+}
+
+int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
+                    int64_t delay_ms, const char *error)
+{
+    if (r->goal == HOLDER_LEAVE)
+        return 0;
+    struct holder *h = holder_of(r, ref.partition, ref.offset);
+    if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || delay_ms < -1 ||
+        r->options.settles_on_delivery)
+        return ERR_INVALID_ARGUMENT;
+    int status = holder_settle(h, ref, outcome, delay_ms, error);
+    if (status == 0 && outcome != OUTCOME_EXTEND)
+        credit_settled(r, 1);
+    receiver_wake(r);
+    return status;
+}
+
+bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first, int64_t end)
+{
+    const struct holder *h = holder_of(r, partition, first);
+    struct lease_range range;
+    while (h != NULL && lease_set_find(&h->held, first, end, &range) && range.first == first)
+        first += range.count;
+    return first >= end;
+}
+
+static int settle_held(struct receiver *r, struct holder *h, int64_t first, int64_t end,
+                       enum message_outcome outcome, const char *error)
+{
+    struct lease_range range;
+    for (; h != NULL && lease_set_find(&h->held, first, end, &range); first = range.first + range.count) {
+        int status = holder_settle_range(h, range, outcome, -1, error);
+        if (status != 0)
+            return status;
+        if (outcome != OUTCOME_EXTEND)
+            credit_settled(r, range.count);
+    }
+    return 0;
+}
+
+int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
+                          enum message_outcome outcome, const char *error)
+{
+    struct holder *h = holder_of(r, partition, first), *last = holder_of(r, partition, end - 1);
+    receiver_wake(r);
+    int status = settle_held(r, h, first, end, outcome, error);
+    return status == 0 && last != h ? settle_held(r, last, first, end, outcome, error) : status;
+}
+
+int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t first, int64_t end)
+{
+    if (r->goal == HOLDER_LEAVE)
+        return 0;
+    struct holder *h = first >= 0 && first < end ? holder_of(r, partition, end - 1) : NULL;
+    if (h == NULL || end - h->first_offset > INBOX_FIRST_OFFSET)
+        return ERR_INVALID_ARGUMENT;
+    receiver_wake(r);
+    return holder_acknowledge_any(h, first, end);
+}
+
+void receiver_rewind(struct receiver *r)
+{
+    ASSERT(r->options.has_credit);
+    for (uint32_t i = 0; i < r->logs.count && r->goal != HOLDER_LEAVE; i++) {
+        credit_settled(r, (uint32_t)r->holders[i]->held.size);
+        holder_release_held(r->holders[i]);
+    }
+    r->is_rewinding = true;
+    receiver_wake(r);
+}
+
+uint32_t receiver_unsettled(const struct receiver *r)
+{
+    return r->unsettled;
+}
+
+void receiver_limit_polls(struct receiver *r, size_t max_bytes)
+{
+    r->poll_max_bytes = max_bytes;
+}
+
+void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb)
+{
+    ASSERT(r->poll == NULL && !r->options.is_consumer);
+    req->cb = cb;
+    req->position = max;
+    req->delivered = 0;
+    req->remaining = 0;
+    r->poll = req;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        r->holders[i]->was_polled = false;
+    receiver_wake(r);
+}
+
+void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    ASSERT(r->drain == NULL && r->options.has_credit);
+    req->cb = cb;
+    r->drain = req;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        holder_begin_drain(r->holders[i]);
+    receiver_wake(r);
+}
+
+void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    add_request(r, req, REQUEST_FLUSH, cb);
+}
+
+void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    if (r->goal == HOLDER_STAY)
+        r->goal = HOLDER_CANCEL;
+    r->owner.is_consumer = false;
+    add_request(r, req, REQUEST_CANCEL, cb);
+}
+
+void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    /* The messages did not cause the node's stop, so it must not count against their attempts. */
+    if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)
+        for (uint32_t i = 0; i < r->logs.count; i++)
+            holder_release_held(r->holders[i]);
+    for (uint32_t i = 0; r->is_excused && r->goal != HOLDER_LEAVE && i < r->logs.count; i++)
+        holder_release_excusable(r->holders[i]);
+    r->owner.is_lost = r->session->is_lost;
+    r->is_closed = true;
+    leave(r);
+    if (cb != NULL)
+        add_request(r, req, REQUEST_CLOSE, cb);
+}

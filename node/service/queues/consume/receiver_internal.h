@@ -1,0 +1,114 @@
+/* The state of a receiver, which receiver.c, credit.c and last_attempt.c share. */
+#ifndef SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
+#define SERVICE_QUEUES_CONSUME_RECEIVER_INTERNAL_H
+
+#include "node/service/queues/consume/holder.h"
+#include "node/session/authorize.h"
+#include "node/session/pools.h"
+
+struct prefetch_pool {
+    struct env *env;
+    struct list members; /* The member that has waited longest is first. */
+    struct env_task task;
+    bool has_more_room; /* A member may be able to deliver a message that it has held back. */
+    uint32_t limit, spare;
+    size_t unsettled;
+    size_t reserved;                /* Messages that the members have buffered or polled for. */
+    struct last_attempt_turn *turn; /* May be NULL. */
+    unsigned last_attempts;         /* With `turn`: the members for which last_attempt_is_pending. */
+};
+
+struct receiver {
+    struct holder_owner owner;
+    struct list node;
+    const struct session *session; /* Invalid once the receiver is closed. */
+    struct receiver_options options;
+    char *name; /* May be NULL. */
+    struct access_decision access;
+    struct fair_hold slot, memory;
+    struct env_task run;
+    struct env_timer quota_delay, leave_timeout;
+
+    struct queue_logs logs;
+    struct holder **holders;           /* One for each log. */
+    uint32_t next_delivery, next_poll; /* The partitions take turns. */
+
+    struct list requests;      /* The receiver_reqs other than the poll and the drain. */
+    struct receiver_req *poll; /* Its `position` is the number of messages that it asks for. */
+    size_t poll_max_bytes;
+    struct receiver_req *drain;
+
+    enum holder_goal goal;
+    bool is_opened, is_paused, is_closed;
+    bool is_excused;    /* See queue_transaction_excuse. */
+    bool awaits_output; /* See session_may_output. `quota_delay` times the next attempt. */
+    int end_status;     /* Not 0 once no more messages will come because of an error. */
+    char *end_text;     /* NULL once `ended` has been called. */
+    int leave_status;   /* Not 0 if settlements may have been dropped. */
+
+    size_t planned; /* The deliveries that open transactions settle. */
+    struct {
+        uint64_t checks, last_checks; /* The lengths of the current pause, and of the latest one. */
+        uint64_t patience_checks;
+        bool has_committed, is_reported;
+    } pause; /* Belongs to transactions/pauses.c. */
+
+    /* These fields belong to credit.c. */
+    uint32_t unsettled;
+    uint32_t credit;   /* With options.has_credit. */
+    bool is_rewinding; /* The credit does not count until all leased messages have returned. */
+    struct prefetch_pool *pool;
+    struct list pool_node;
+    size_t pool_reserved;        /* This receiver's part of the pool's `reserved`. */
+    struct fair_hold pool_share; /* Counts that and `unsettled` for options.webhook_user. */
+    bool has_standing_credit;
+
+    struct {
+        struct holder *holder; /* Of the one that is running, or NULL. */
+        struct env_timer check;
+        uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
+        size_t awaited;       /* The messages that it waited for at the last check. */
+        struct list member_node;
+        struct list turn_node; /* In the turn's `pending`, if `is_listed`. */
+        bool is_listed, was_idle, had_redelivery;
+    } last_attempt; /* Belongs to last_attempt.c. */
+};
+
+/* Makes the receiver deliver, send and complete whatever is due, later in this loop iteration. */
+void receiver_wake(struct receiver *r);
+
+/* ---- credit.c ---- */
+
+void credit_open(struct receiver *r);
+void credit_close(struct receiver *r); /* Leaves the pool. May be called more than once. */
+/* Returns true if the credit and the prefetch limits allow another delivery. */
+bool credit_allows_delivery(const struct receiver *r);
+/* Returns true if the holder's buffered messages must return: they exceed the client's credit, or the
+ * consumer is paused and the node needs the memory. */
+bool credit_evicts_buffered(const struct receiver *r, const struct holder *h);
+void credit_delivered(struct receiver *r, uint32_t count);
+/* Returns true once the pending drain can deliver nothing more. */
+bool credit_is_drained(const struct receiver *r);
+void credit_settled(struct receiver *r, uint32_t count);
+/* Asks the leaders for as many messages as a consumer has room for. */
+void credit_replenish(struct receiver *r);
+/* Returns the number of bytes that the receiver may have in its buffers and in flight. */
+size_t credit_window_bytes(const struct receiver *r);
+
+/* ---- last_attempt.c, for consumers ---- */
+
+/* Returns true while the client must get no message from this receiver. */
+bool last_attempt_stops_deliveries(const struct receiver *r);
+/* Returns the messages that may be delivered without beginning a last attempt. */
+enum holder_selection last_attempt_allows(const struct receiver *r);
+/* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
+bool last_attempt_is_pending(const struct receiver *r);
+bool last_attempt_may_begin(const struct receiver *r);
+void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref);
+/* Starts or stops the timer. Call it after each change. */
+void last_attempt_advance(struct receiver *r);
+/* Call these two after the receiver has joined its pool, and before it leaves. */
+void last_attempt_join(struct receiver *r);
+void last_attempt_leave(struct receiver *r);
+
+#endif

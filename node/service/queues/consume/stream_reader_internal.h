@@ -1,0 +1,45 @@
+/* The state of a stream reader. Private to the router. */
+#ifndef SERVICE_QUEUES_CONSUME_STREAM_READER_INTERNAL_H
+#define SERVICE_QUEUES_CONSUME_STREAM_READER_INTERNAL_H
+
+#include "node/env/work/pace.h"
+#include "node/security/fair_pool.h"
+#include "node/service/data/partition_query.h"
+#include "node/service/queues/consume/stream_pages.h"
+#include "node/service/queues/consume/stream_reader.h"
+#include "node/session/authorize.h"
+
+struct stream_reader {
+    struct queue_router *router;
+    struct list node;
+    uint64_t id; /* From the same sequence as those of holders. */
+    const struct session *session;
+    struct session topic_session;         /* Reads the topic, on which the client needs no right. */
+    struct stream_reader_options options; /* It owns `name` and `topic`. */
+    uint8_t topic_id[TOPIC_ID_SIZE];
+    struct access_decision access;
+    struct fair_hold slot, memory;
+
+    enum { READER_LOCATING, READER_LOCATED, READER_OPEN, READER_ENDED } state;
+    int status; /* If not 0, the next run ends the reader. */
+    bool is_paused, is_running, is_closed;
+    uint32_t credit;
+    int64_t offset; /* The first one that it has not passed. */
+    bool is_at_end;
+    void (*drained)(void *data); /* NULL without a drain. */
+    int64_t drain_end;           /* -1 until it is located. */
+
+    struct partition_query location;
+    struct page_wait wait;
+    uint64_t asked_ms;
+    struct page *page; /* May be NULL. */
+    size_t page_index;
+    struct fair_hold page_memory; /* Open while it keeps the page between runs. */
+    bool keeps_page;
+
+    struct env_task run;
+    struct env_timer delay;
+    struct pace pace;
+};
+
+#endif

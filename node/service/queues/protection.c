@@ -1,0 +1,89 @@
+/* Checks the labels of protection.h when they are set. */
+#include "node/service/metadata_view.h"
+#include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/protection.h"
+#include "node/session/policy_access.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct access_policy queue_access_policy(const struct queue_meta *q)
+{
+    return (struct access_policy){ACCESS_POLICY_QUEUE, q->name,
+                                  queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
+}
+
+/* Returns a node that does not declare its disks encrypted, or 0. */
+static uint32_t unencrypted_node(const struct service *s)
+{
+    struct node_view *nodes = memory_alloc(view_max_nodes(s) * sizeof(*nodes));
+    uint32_t id = 0;
+    for (size_t i = view_nodes(s, nodes); i-- > 0;)
+        if (nodes[i].meta == NULL || !nodes[i].meta->disks_encrypted)
+            id = nodes[i].id;
+    free(nodes);
+    return id;
+}
+
+bool queue_is_encrypted(const struct service *s, const struct queue_meta *q)
+{
+    return queue_setting_value(q->set, q->set_count, LABEL_ENCRYPTED) != NULL && unencrypted_node(s) == 0;
+}
+
+static int check_encryption(struct definition_op *op, const char *value)
+{
+    if (strcmp(value, "true") != 0)
+        return op_fail(op, ERR_INVALID_CONFIG, LABEL_ENCRYPTED " must be true, or not set");
+    uint32_t node = unencrypted_node(op->service);
+    if (node == 0)
+        return 0;
+    return op_confirm(
+        op, op_fail(op, ERR_UNSUPPORTED,
+                    "SqsManagedSseEnabled needs the setting disks-encrypted on every node, and node "
+                    "%" PRIu32 " lacks it; set it once the node's disks are encrypted",
+                    node));
+}
+
+static bool restricts_clients(const struct access_policy *policy)
+{
+    return access_policy_denied(policy, &(struct access_policy_caller){.is_encrypted = true}) != 0 ||
+           access_policy_denied(policy, &(struct access_policy_caller){.is_encrypted = false}) != 0;
+}
+
+static int check_policy(struct definition_op *op, const char *text, const struct queue_settings *settings)
+{
+    const struct access_policy policy = {ACCESS_POLICY_QUEUE, op->name, text};
+    char reason[256];
+    if (!policy_check_change(op->session, &policy, reason, sizeof(reason)))
+        return op_fail(op, ERR_INVALID_CONFIG, "the Policy of queue '%s' is rejected: %s", op->name, reason);
+    if ((settings->topic != NULL || settings->is_stream) && restricts_clients(&policy))
+        return op_fail(op, ERR_INVALID_CONFIG,
+                       "a Deny cannot protect queue '%s', whose messages are in a topic; use `flotilla acl`",
+                       op->name);
+    return 0;
+}
+
+int op_check_protection(struct definition_op *op, const struct queue_setting *changes, size_t count,
+                        const struct queue_settings *settings)
+{
+    char reason[128];
+    const char *policy = queue_setting_value(changes, count, LABEL_POLICY);
+    const char *sources = queue_setting_value(changes, count, LABEL_REDRIVE_ALLOW);
+    const char *encrypted = queue_setting_value(changes, count, LABEL_ENCRYPTED);
+    const char *target_name = queue_setting_value(changes, count, "dead-letter-queue");
+    const struct queue_meta *target = target_name != NULL ? op_queue(op, target_name) : NULL;
+    if (sources != NULL && !redrive_policy_check(sources, reason, sizeof(reason)))
+        return op_fail(op, ERR_INVALID_CONFIG, "the RedriveAllowPolicy of queue '%s' is invalid: %s",
+                       op->name, reason);
+    if (target != NULL &&
+        !redrive_policy_allows(queue_setting_value(target->set, target->set_count, LABEL_REDRIVE_ALLOW),
+                               op->name))
+        return op_confirm(
+            op, op_fail(op, ERR_INVALID_ARGUMENT,
+                        "the RedriveAllowPolicy of queue '%s' does not allow queue '%s' as a source",
+                        target_name, op->name));
+    int rc = policy != NULL ? check_policy(op, policy, settings) : 0;
+    return rc == 0 && encrypted != NULL ? check_encryption(op, encrypted) : rc;
+}

@@ -1,0 +1,466 @@
+#include "node/service/queues/publish/placement_internal.h"
+
+#include "node/cluster/metadata/topic_subjects.h"
+#include "node/config/config.h"
+#include "node/service/queues/publish/callback_queues.h"
+#include "node/service/queues/queue_access.h"
+#include "node/service/requests/requests.h"
+#include "node/service/sns/documents.h"
+#include "node/service/sns/fan_out.h"
+#include "node/service/sns/topics.h"
+#include "proto/queue/binding_filter.h"
+#include "proto/queue/death.h"
+#include "proto/queue/expiry.h"
+#include "proto/queue/import.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
+
+int attempt_reject(struct attempt *a, int status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(a->placer->error, sizeof a->placer->error, format, arguments);
+    va_end(arguments);
+    return status;
+}
+
+/* ---- the message ---- */
+
+static void add_header(struct placer *p, const char *name, const char *value)
+{
+    struct record_header header = {name, strlen(name), (const unsigned char *)value, strlen(value)};
+    bytes_append(&p->headers, &header, sizeof header);
+}
+
+static bool is_replaced(const struct record_header *h, const struct attempt *a)
+{
+    if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
+        return !a->is_imported;
+    if (is_named(h, HEADER_SNS_TYPE)) /* A raw subscription would pass the body on as a document of SNS. */
+        return a->publication->exchange[0] != '\0' && a->placer->routing.subscription_count > 0;
+    return is_named(h, HEADER_IMPORT) || is_named(h, HEADER_CARRIED) || is_named(h, HEADER_DEAD_CHAIN) ||
+           is_named(h, HEADER_SNS_PROTOCOL) || is_named(h, HEADER_ORIGIN) ||
+           (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
+}
+
+/* Returns true if the only reader of the message is the queue that its routing key names, or if a message
+ * for a topic has no routing key. */
+static bool routing_key_is_implied(const struct attempt *a)
+{
+    if (a->publication->topic.name != NULL)
+        return a->publication->routing_key[0] == '\0';
+    return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1;
+}
+
+/* Stores the record in the placement, with the placer's headers. */
+static void set_record(struct attempt *a, struct record record)
+{
+    const struct placer *p = a->placer;
+    record.headers = (const struct record_header *)p->headers.data;
+    record.header_count = p->headers.size / sizeof *record.headers;
+
+    a->placement->record = record;
+    a->placement->size =
+        batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
+}
+
+/* Converts the first header of this name from the client's time to the cluster time. `text` holds the value.
+ */
+static void convert_time(struct placer *p, const char *name, int64_t lead_ms, char *text, size_t text_size)
+{
+    struct record_header *headers = (struct record_header *)p->headers.data;
+    size_t count = p->headers.size / sizeof *headers, i = 0;
+    int64_t time_ms;
+    while (i < count && !is_named(&headers[i], name))
+        i++;
+    if (i == count || !message_header_number(&headers[i], &time_ms) || time_ms == 0 ||
+        __builtin_add_overflow(time_ms, lead_ms, &time_ms))
+        return;
+    headers[i].value = (const unsigned char *)text;
+    headers[i].value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
+}
+
+static void build_record(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct publication *pub = a->publication;
+    struct record record = pub->record;
+    if (a->claimed == NULL)
+        record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    const struct record_header *key = record.key == NULL ? message_header(&record, HEADER_KEY) : NULL;
+    if (key != NULL) {
+        record.key = key->value;
+        record.key_size = key->value_size;
+    }
+
+    bytes_clear(&p->headers);
+    for (size_t i = 0; i < record.header_count; i++)
+        if (&record.headers[i] != key && !is_replaced(&record.headers[i], a))
+            bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
+    int64_t lead_ms = cluster_time_lead_ms(p->router->service->cluster);
+    if (lead_ms != 0 && a->claimed == NULL) {
+        convert_time(p, HEADER_DUE, lead_ms, p->due, sizeof p->due);
+        convert_time(p, HEADER_EXPIRES, lead_ms, p->expires, sizeof p->expires);
+    }
+    if (pub->exchange[0] != '\0')
+        add_header(p, HEADER_EXCHANGE, pub->exchange);
+    if (!a->is_imported && !routing_key_is_implied(a))
+        add_header(p, HEADER_ROUTING_KEY, pub->routing_key);
+    if (pub->delay_ms > 0) {
+        int64_t due_ms;
+        if (__builtin_add_overflow(record.timestamp_ms, pub->delay_ms, &due_ms))
+            due_ms = INT64_MAX;
+        snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
+        add_header(p, HEADER_DUE, p->due);
+    }
+    /* A topic's records age like those that producers stamp (partition_age_margin_ms). */
+    if (lead_ms > 0 && a->claimed == NULL && pub->topic.name != NULL)
+        record.timestamp_ms -= lead_ms;
+    set_record(a, record);
+}
+
+/* ---- routing ---- */
+
+static void collect_routing_keys(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct publication *pub = a->publication;
+    bytes_clear(&p->cc_text);
+    for (size_t i = 0; i < pub->record.header_count && !a->is_imported; i++) {
+        const struct record_header *h = &pub->record.headers[i];
+        if (is_named(h, HEADER_CC)) {
+            bytes_append(&p->cc_text, h->value, h->value_size);
+            bytes_put_u8(&p->cc_text, 0);
+        }
+    }
+    bytes_clear(&p->keys);
+    bytes_append(&p->keys, &pub->routing_key, sizeof pub->routing_key);
+    for (size_t at = 0; at < p->cc_text.size;) {
+        const char *key = (const char *)p->cc_text.data + at;
+        bytes_append(&p->keys, &key, sizeof key);
+        at += strlen(key) + 1;
+    }
+    bytes_append(&p->keys, pub->hidden_keys, pub->hidden_key_count * sizeof *pub->hidden_keys);
+    a->input.routing_keys = (const char *const *)p->keys.data;
+    a->input.routing_key_count = p->keys.size / sizeof *a->input.routing_keys;
+}
+
+static int route(struct attempt *a)
+{
+    const struct routing_input *in = &a->input;
+    const struct exchange_meta *exchange =
+        in->exchange[0] != '\0' ? metadata_exchange(a->metadata, in->vhost, in->exchange) : NULL;
+    if (exchange != NULL && exchange->is_internal)
+        return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
+                              in->exchange, in->vhost);
+    int status = metadata_route(a->metadata, in, &a->placer->routing);
+    a->placement->routing_cost = a->placer->routing.cost;
+    /* It is no mistake if the filters of an SNS topic reject a message. */
+    bool may_vanish = exchange != NULL && exchange->type == EXCHANGE_SNS && !a->publication->is_mandatory;
+    if (status == 0 && (a->placer->routing.count + a->placer->routing.subscription_count > 0 || may_vanish))
+        return 0;
+    if (status == ERR_TOO_LARGE)
+        return attempt_reject(
+            a, status,
+            "routing the message through exchange '%s' in vhost '%s' takes too long; send fewer headers "
+            "and CC keys, or remove bindings",
+            in->exchange, in->vhost);
+    if (!metadata_has_vhost(a->metadata, in->vhost))
+        return attempt_reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
+    if (status != 0)
+        return attempt_reject(a, status, "no exchange '%s' in vhost '%s'", in->exchange, in->vhost);
+    if (in->exchange[0] == '\0')
+        return attempt_reject(a, ERR_NO_ROUTE, "no queue '%s' in vhost '%s'", in->routing_keys[0], in->vhost);
+    return attempt_reject(a, ERR_NO_ROUTE,
+                          "no binding of exchange '%s' in vhost '%s' matches routing key '%s'", in->exchange,
+                          in->vhost, in->routing_keys[0]);
+}
+
+/* ---- queues ---- */
+
+/* The right to write to an exchange covers its queues, but does not override their policies. */
+static int add_routed_target(struct attempt *a, const struct queue_meta *q)
+{
+    if (a->input.exchange[0] != '\0' && !queue_policy_permits(a->session, q, ACL_WRITE))
+        return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
+                              q->name);
+    return attempt_add_target(a, q);
+}
+
+static int add_subscriber(void *data, const struct queue_meta *q, struct append_target **target)
+{
+    struct attempt *a = data;
+    struct bytes *targets = &a->placer->targets;
+    int status = attempt_add_target(a, q);
+    if (status == 0)
+        *target = (struct append_target *)(targets->data + targets->size) - 1;
+    return status;
+}
+
+/* Returns true if the message has a deduplication id, and is published directly to a FIFO topic. */
+static bool is_for_fifo_topic(const struct attempt *a)
+{
+    const char *name = a->input.exchange;
+    const struct exchange_meta *e =
+        name[0] != '\0' ? metadata_exchange(a->metadata, a->input.vhost, name) : NULL;
+    return e != NULL && e->type == EXCHANGE_SNS && fan_out_has_fifo_id(name, &a->placement->record);
+}
+
+static int place_in_queues(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    collect_routing_keys(a);
+    int status = attempt_authorize_source(a);
+    if (status == 0)
+        status = route(a);
+    if (status != 0)
+        return status;
+    build_record(a);
+    bytes_clear(&p->targets);
+    a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
+    for (size_t i = 0; i < p->routing.count && status == 0; i++)
+        status = add_routed_target(a, p->routing.queues[i]);
+    a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;
+    if (status == 0 && a->placement->is_fanned_out)
+        status = fan_out_place(p->fan_out, a->session, &p->routing, a->claimed, a->placement, add_subscriber,
+                               a, p->error, sizeof p->error);
+    if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
+        status =
+            attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
+                           a->input.exchange);
+    p->sticky_bytes += a->placement->size;
+    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->target_count = p->targets.size / sizeof(struct append_target);
+    /* Each queue log gets its own copy of a message, and the node holds all of them until they commit. */
+    size_t limit_bytes = min_size(p->router->service->config->produce_bytes, COPIES_BYTES_MAX);
+    if (status == 0 && a->placement->target_count > 1 &&
+        a->placement->size * a->placement->target_count + a->placement->envelope_bytes > limit_bytes)
+        return attempt_reject(
+            a, ERR_TOO_LARGE,
+            "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
+            "to a topic, whose attached queues share a copy, or raise memory-bytes",
+            a->placement->target_count, a->placement->size, limit_bytes);
+    return status;
+}
+
+/* ---- topics ---- */
+
+static bool captures_subject(const struct topic_meta *topic, const char *subject)
+{
+    struct subject_list list;
+    return topic_captures(topic) && subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS)) &&
+           subject_list_overlaps(&list, subject);
+}
+
+static int find_topic(struct attempt *a, const struct topic_meta **topic)
+{
+    const struct topic_destination *to = &a->publication->topic;
+    int status = attempt_authorize_topic(a, to->name);
+    if (status != 0)
+        return status;
+    *topic = metadata_topic(a->metadata, to->name);
+    if (*topic == NULL)
+        return attempt_reject(a, ERR_UNKNOWN_TOPIC, "no topic '%s'", to->name);
+    if (to->may_be_stale && !captures_subject(*topic, a->publication->routing_key))
+        return attempt_reject(a, ERR_UNKNOWN_TOPIC,
+                              "stream '%s' no longer has this subject; send the message again", to->name);
+    if (to->partition != PUBLISH_ANY_PARTITION && (uint32_t)to->partition >= (*topic)->partition_count)
+        return attempt_reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
+                              to->partition);
+    return 0;
+}
+
+static int place_in_topic(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct topic_destination *to = &a->publication->topic;
+    const struct topic_meta *topic = NULL;
+    int status = find_topic(a, &topic);
+    if (status != 0)
+        return status;
+    if ((to->has_expected_subject_end || to->expected_last_id != NULL) &&
+        !topic_config_is_indexed(&topic->config))
+        return attempt_reject(a, ERR_INVALID_ARGUMENT,
+                              "topic '%s' has no index by subject, which the condition needs", to->name);
+    build_record(a);
+    uint32_t partition =
+        to->partition != PUBLISH_ANY_PARTITION
+            ? (uint32_t)to->partition
+            : attempt_choose_partition(a, topic->partition_count, topic->config.dedup_window_ms > 0);
+    p->sticky_bytes += a->placement->size;
+    bytes_clear(&p->targets);
+    struct append_target *target = (struct append_target *)bytes_extend(&p->targets, sizeof *target);
+    *target = (struct append_target){.log_id = topic->partitions[partition].raft_group_id,
+                                     .partition = partition,
+                                     .is_for_all_queues = true};
+    target->conditions = (struct stream_conditions){
+        .has_end = to->has_expected_offset,
+        .has_subject_end = to->has_expected_subject_end,
+        .end = to->expected_offset,
+        .subject_end = to->expected_subject_end,
+        .last_id = to->expected_last_id,
+        .last_id_size = to->expected_last_id != NULL ? strlen(to->expected_last_id) : 0};
+    a->placement->targets = target;
+    a->placement->target_count = 1;
+    struct contract_owner owner;
+    if (contract_of_topic(topic, &owner))
+        attempt_add_contract(a, &owner);
+    return attempt_fit_to_topic(a, topic, target);
+}
+
+/* ---- the replies to stored requests ---- */
+
+static void build_result(struct attempt *a, const struct result_address *address)
+{
+    struct placer *p = a->placer;
+    struct record record = a->publication->record;
+    bytes_clear(&p->headers);
+    result_strip_reply(&record, &p->headers);
+    record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    record.key = (const unsigned char *)a->publication->routing_key;
+    record.key_size = strlen(a->publication->routing_key);
+    int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
+    snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
+    add_header(p, HEADER_TTL, p->ttl);
+    set_record(a, record);
+}
+
+static int add_internal_target(struct attempt *a, const struct queue_meta *q, const char *contents)
+{
+    return q != NULL
+               ? attempt_add_target(a, q)
+               : attempt_reject(a, ERR_NO_ROUTE,
+                                "the reply's address is invalid, or the queue for its %s has been deleted",
+                                contents);
+}
+
+static int place_result(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const char *key = a->publication->routing_key;
+    struct result_address address;
+    const struct queue_meta *q = result_address_parse(key, strlen(key), &address)
+                                     ? metadata_queue_by_id(a->metadata, address.queue_id)
+                                     : NULL;
+    if (q == NULL)
+        return attempt_reject(a, ERR_NO_ROUTE,
+                              "the reply's address is invalid, or its queue has been deleted");
+    int status = authorize_queue(a->session, NULL, ACL_READ, q->vhost, q->name);
+    if (status != 0)
+        return attempt_reject(a, status,
+                              "user '%s' may not reply, which needs the right to read the request's queue",
+                              a->session->user);
+    build_result(a, &address);
+    bytes_clear(&p->targets);
+    status = add_internal_target(a, metadata_queue(a->metadata, VHOST_DEFAULT, RESULTS_QUEUE), "result");
+    if (status == 0 && address.callback_url[0] != '\0')
+        status = add_internal_target(a, callback_queue_of(a->metadata, &address), "callback");
+    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->target_count = p->targets.size / sizeof(struct append_target);
+    return status;
+}
+
+/* ---- the interface ---- */
+
+static bool is_addressed_to(const struct publication *pub, const char *prefix)
+{
+    return pub->topic.name == NULL && pub->exchange[0] == '\0' &&
+           strncmp(pub->routing_key, prefix, strlen(prefix)) == 0;
+}
+
+int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
+                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
+                 struct placement *placement)
+{
+    *placement =
+        (struct placement){.error = p->error, .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
+    struct attempt a = {
+        .placer = p,
+        .metadata = router_metadata(p->router),
+        .session = session,
+        .rights = rights,
+        .publication = publication,
+        .claimed = claimed,
+        .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
+        .placement = placement};
+    bytes_clear(&p->contracts);
+    int status = attempt_check_message(&a);
+    if (status != 0)
+        return status;
+    if (publication->topic.name != NULL)
+        return place_in_topic(&a);
+    if (is_addressed_to(publication, RESULT_ADDRESS_PREFIX))
+        return place_result(&a);
+    if (!placement->is_reply)
+        return place_in_queues(&a);
+    build_record(&a);
+    return 0;
+}
+
+const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
+                                     const struct append_target *target, size_t *size)
+{
+    const struct record *record = &placement->record;
+    *size = placement->size;
+    if (target->wrapped_for != NULL)
+        record = fan_out_wrap(p->fan_out, record, target->wrapped_for);
+    if (target->scopes_id)
+        record = fan_out_scope_id(p->fan_out, record);
+    if (target->redriven_for != NULL)
+        record = fan_out_redriven_id(p->fan_out, record, target->redriven_for);
+    if (record != &placement->record) {
+        *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
+                                        record->header_count);
+    }
+    if (target->delay_ms == 0)
+        return record;
+    struct record *copy = &p->delayed;
+    *copy = *record;
+    snprintf(p->due, sizeof p->due, "%" PRId64, copy->timestamp_ms + target->delay_ms);
+    struct record_header due = {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)p->due,
+                                strlen(p->due)};
+    bytes_clear(&p->delayed_headers);
+    bytes_append(&p->delayed_headers, copy->headers, copy->header_count++ * sizeof due);
+    bytes_append(&p->delayed_headers, &due, sizeof due);
+    copy->headers = (const struct record_header *)p->delayed_headers.data;
+    *size = batch_record_size_bound(copy->key_size, copy->value_size, copy->headers, copy->header_count);
+    return copy;
+}
+
+void placer_count(struct placer *p, const struct placement *placement)
+{
+    if (placement->is_fanned_out)
+        fan_out_count(p->fan_out);
+}
+
+uint64_t sns_next_sequence(const struct service *s)
+{
+    return fan_out_next_sequence(s->queue_router->placer->fan_out);
+}
+
+struct placer *placer_create(struct queue_router *r)
+{
+    struct placer *p = memory_zalloc(sizeof *p);
+    p->router = r;
+    p->fan_out = fan_out_create(r->service);
+    return p;
+}
+
+void placer_destroy(struct placer *p)
+{
+    routing_close(&p->routing);
+    fan_out_destroy(p->fan_out);
+    bytes_close(&p->headers);
+    bytes_close(&p->delayed_headers);
+    bytes_close(&p->keys);
+    bytes_close(&p->cc_text);
+    bytes_close(&p->targets);
+    bytes_close(&p->contracts);
+    free(p);
+}

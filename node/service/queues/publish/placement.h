@@ -1,0 +1,64 @@
+/* Placement decides what becomes of one published message: it checks the message and the publisher's rights,
+ * builds the record to store, and selects the queue logs. It changes nothing, so a message that fails a check
+ * reaches none of its queues. */
+#ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_H
+#define SERVICE_QUEUES_PUBLISH_PLACEMENT_H
+
+#include "node/service/queues/publish/publisher.h"
+#include "node/service/queues/queue_contract.h"
+#include "node/service/queues/router/appender.h"
+#include "node/session/authorize.h"
+
+enum { WRITE_RIGHTS_CACHED = 8 };
+
+/* The last decisions about one session's right to write. It starts out zeroed. */
+struct write_rights {
+    struct cached_right {
+        enum acl_resource resource;
+        char *name;
+        struct access_decision decision;
+    } entries[WRITE_RIGHTS_CACHED];
+    unsigned next;
+};
+void write_rights_close(struct write_rights *rights);
+
+/* The pointers are valid until the placer's next use. The record's key and value point into the publication.
+ */
+struct placement {
+    struct record record;
+    size_t size;           /* The record's batch_record_size_bound. */
+    size_t envelope_bytes; /* What the envelopes of SNS add to all copies together. */
+    uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
+    bool is_reply, is_fanned_out;
+    bool is_mandatory;                   /* The publisher copies it from the publication. */
+    const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
+    size_t target_count;
+    const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */
+    size_t contract_count;
+    const struct queue_meta
+        *lacks_inbox; /* If not NULL, that queue must get one before the message is stored. */
+    /* If true, the message has a deduplication id for a FIFO topic, which must claim it first (fifo_claim.h).
+     */
+    bool needs_claim;
+    struct bytes recipients; /* The subscriptions and their queues, in a format of fan_out.c. Not owned. */
+    const char *error;
+};
+
+/* A placer holds the memory that placement reuses. */
+struct placer *placer_create(struct queue_router *r);
+void placer_destroy(struct placer *p);
+
+/* Returns 0, or an error of publish_result with an explanation in `placement->error`. A message that matches
+ * no queue returns ERR_NO_ROUTE. `claimed` is NULL, unless the record is the original of a claim. It is then
+ * the original's `recipients`, and no other subscription gets a copy. */
+int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
+                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
+                 struct placement *placement);
+/* Reports that the message of the last placement is being stored. */
+void placer_count(struct placer *p, const struct placement *placement);
+/* Returns the record to store in one of the placement's targets, and sets `size` to its
+ * batch_record_size_bound. The record is valid until the next call. */
+const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
+                                     const struct append_target *target, size_t *size);
+
+#endif

@@ -1,0 +1,68 @@
+/* What the files of placement (placement.h) share. A function that returns an int returns 0, or an error
+ * whose text it has written to the placer. */
+#ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
+#define SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
+
+#include "node/service/queues/publish/placement.h"
+#include <string.h>
+
+struct placer {
+    struct queue_router *router;
+    struct routing routing;
+    struct fan_out *fan_out;
+    struct bytes headers;   /* An array of struct record_header. */
+    struct bytes keys;      /* An array of pointers to the routing keys. */
+    struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
+    struct bytes targets;   /* An array of struct append_target. */
+    struct bytes contracts; /* An array of struct contract_owner. */
+    char due[24], expires[24], ttl[24];
+    struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
+    struct bytes delayed_headers;
+    char error[1024];
+
+    uint32_t sticky;
+    size_t sticky_bytes;
+    uint64_t sticky_ns;
+};
+
+/* The arguments and the progress of one placer_place. */
+struct attempt {
+    struct placer *placer;
+    const struct metadata *metadata;
+    const struct session *session;
+    struct write_rights *rights;
+    const struct publication *publication;
+    const struct bytes *claimed;
+    struct routing_input input;
+    struct placement *placement;
+    bool is_imported; /* See HEADER_IMPORT. */
+};
+
+static inline bool is_named(const struct record_header *header, const char *name)
+{
+    return header->key_size == strlen(name) && memcmp(header->key, name, header->key_size) == 0;
+}
+
+/* Writes the placer's error, and returns `status`. */
+__attribute__((format(printf, 3, 4))) int attempt_reject(struct attempt *a, int status, const char *format,
+                                                         ...);
+
+/* ---- placement_checks.c ---- */
+
+/* Checks the sizes and the headers, and sets `is_imported`. */
+int attempt_check_message(struct attempt *a);
+/* Requires the right to write to the exchange or, for the default one, to the queues. */
+int attempt_authorize_source(struct attempt *a);
+int attempt_authorize_topic(struct attempt *a, const char *name);
+
+/* ---- placement_targets.c, which needs the placement's record ---- */
+
+uint32_t attempt_choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates);
+/* Checks the message against the topic's settings, and completes the target. The partition would reject the
+ * entire batch, which also has other publishers' messages. */
+int attempt_fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target);
+void attempt_add_contract(struct attempt *a, const struct contract_owner *owner);
+/* Checks the message against the queue's settings, and adds the queue's target and contract. */
+int attempt_add_target(struct attempt *a, const struct queue_meta *q);
+
+#endif

@@ -1,0 +1,455 @@
+#include "node/base/hash.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/env/sabotage.h"
+#include "node/partition/partition.h"
+#include "node/queue/host.h"
+#include "node/service/storage_quota.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    TICK_MS = 250,
+    /* A node reports this soon after it has admitted 1/HURRY_SHARE of a user's free space. */
+    HURRY_MS = 10,
+    HURRY_SHARE = 16,
+    US_PER_LOG = 10, /* Lengthens both intervals, so that measuring takes a small share of the loop. */
+    REPORT_TIMEOUT_MS = 2000,
+    REPORT_ROW_SIZE =
+        16, /* A report's payload has the id and the bytes of each log, as two big-endian numbers. */
+};
+
+/* Marks the bytes of a row whose sender does not lead the log. */
+#define SIZE_IS_RELAYED (UINT64_C(1) << 63)
+
+struct account {
+    char *user;
+    uint64_t used_bytes;
+    uint64_t admitted_bytes; /* By this node since its last report. */
+    size_t logs, unknown_logs;
+    UT_hash_handle hh;
+};
+
+struct sized_log {
+    uint64_t id; /* A queue log's id, which for a partition is that of its Raft group. */
+    struct account *account;
+    uint64_t bytes;
+    bool is_known;
+    uint64_t changed; /* The tick in which this node measured a new size, or 0 if it does not lead the log. */
+    uint64_t listed;  /* The last listing that found the log. */
+    UT_hash_handle hh;
+};
+
+struct recipient {
+    uint32_t node_id;
+    uint64_t session; /* The process that has every change up to the tick `sent`. */
+    uint64_t sent;
+    bool is_sending, is_abandoned;
+    struct rpc_request request;
+    UT_hash_handle hh;
+};
+
+struct storage_quotas {
+    struct service *service;
+    struct account *accounts;
+    struct sized_log *logs;
+    struct recipient *recipients;
+    uint64_t listed_version, listings, ticks;
+    struct env_timer timer;
+    bool is_hurried;
+
+    uint64_t rejections, rejected_ms;
+    char rejection[192];
+    struct log_limit rejection_log;
+    struct metric rejections_metric, fullest_metric;
+};
+
+static const struct metadata *metadata_of(const struct storage_quotas *q)
+{
+    return cluster_metadata(q->service->cluster);
+}
+
+/* ---- the table ---- */
+
+static void set_bytes(struct sized_log *log, uint64_t bytes)
+{
+    log->account->used_bytes += bytes - log->bytes;
+    log->account->unknown_logs -= !log->is_known;
+    log->bytes = bytes;
+    log->is_known = true;
+}
+
+static void remove_log(struct storage_quotas *q, struct sized_log *log)
+{
+    struct account *a = log->account;
+    set_bytes(log, 0);
+    HASH_DEL(q->logs, log);
+    free(log);
+    if (--a->logs > 0)
+        return;
+    HASH_DEL(q->accounts, a);
+    free(a->user);
+    free(a);
+}
+
+/* Returns the log's row, which it adds or moves to the owner's account if necessary. */
+static struct sized_log *log_of(struct storage_quotas *q, uint64_t id, const char *owner)
+{
+    struct sized_log *log, former = {0};
+    struct account *a;
+    HASH_FIND(hh, q->logs, &id, sizeof id, log);
+    if (log != NULL && strcmp(log->account->user, owner) == 0)
+        return log;
+    if (log != NULL) {
+        former = *log;
+        remove_log(q, log);
+    }
+    HASH_FIND_STR(q->accounts, owner, a);
+    if (a == NULL) {
+        a = memory_zalloc(sizeof *a);
+        a->user = memory_strdup(owner);
+        HASH_ADD_KEYPTR(hh, q->accounts, a->user, strlen(a->user), a);
+    }
+    log = memory_alloc(sizeof *log);
+    *log = (struct sized_log){.id = id, .account = a};
+    HASH_ADD(hh, q->logs, id, sizeof id, log);
+    a->logs++;
+    a->unknown_logs++;
+    if (former.is_known)
+        set_bytes(log, former.bytes);
+    return log;
+}
+
+/* What the metadata has about a log. */
+struct log_facts {
+    const char *owner;
+    uint64_t limit_bytes; /* 0 if the log does not exist, or no quota applies. */
+    unsigned replicas;
+};
+
+static struct log_facts facts_of(const struct metadata *m, uint64_t id)
+{
+    struct log_facts facts = {.replicas = 1};
+    const struct partition_meta *partition;
+    if ((id & QUEUE_LOG_TRANSIENT) != 0) {
+        const struct queue_meta *queue = metadata_queue_by_id(m, id & ~QUEUE_LOG_TRANSIENT);
+        facts.owner = queue != NULL ? queue->user : NULL;
+    } else {
+        const struct topic_meta *topic = metadata_topic_by_group(m, id, &partition);
+        if (topic == NULL)
+            return facts;
+        facts.owner = metadata_topic_owner(m, topic);
+        facts.replicas = partition_target(partition).count;
+    }
+    facts.limit_bytes = metadata_storage_quota(m, facts.owner);
+    return facts;
+}
+
+static void list_topic(void *data, const struct topic_meta *topic)
+{
+    struct storage_quotas *q = data;
+    const char *owner = metadata_topic_owner(metadata_of(q), topic);
+    if (metadata_storage_quota(metadata_of(q), owner) == 0)
+        return;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        log_of(q, topic->partitions[i].raft_group_id, owner)->listed = q->listings;
+}
+
+static void list_queue(void *data, const struct queue_meta *queue)
+{
+    struct storage_quotas *q = data;
+    if (queue->storage == QUEUE_TRANSIENT && metadata_storage_quota(metadata_of(q), queue->user) != 0)
+        log_of(q, queue_log_id(metadata_of(q), queue, 0), queue->user)->listed = q->listings;
+}
+
+/* Makes the table have exactly the logs whose owners have a quota. */
+static void follow_metadata(struct storage_quotas *q)
+{
+    const struct metadata *m = metadata_of(q);
+    struct sized_log *log, *next;
+    if (q->listed_version == metadata_version(m))
+        return;
+    q->listed_version = metadata_version(m);
+    q->listings++;
+    if (metadata_has_storage_quotas(m)) {
+        metadata_each_stored_topic(m, list_topic, q);
+        metadata_each_queue(m, list_queue, q);
+    }
+    HASH_ITER (hh, q->logs, log, next)
+        if (log->listed != q->listings)
+            remove_log(q, log);
+}
+
+/* ---- measuring and reporting ---- */
+
+/* Returns the size of one replica, or -1 if this node does not lead the log. */
+static int64_t measure(const struct service *s, uint64_t id)
+{
+    if ((id & QUEUE_LOG_TRANSIENT) != 0)
+        return queue_host_spilled_bytes(s->queue_host, id);
+    const struct partition *p = broker_partition(s->broker, id);
+    return p != NULL && raft_group_is_ready_leader(partition_group(p)) ? (int64_t)partition_retained_bytes(p)
+                                                                       : -1;
+}
+
+static void update(struct storage_quotas *q, struct sized_log *log)
+{
+    int64_t size = measure(q->service, log->id);
+    uint64_t bytes = size > 0 ? (uint64_t)size * facts_of(metadata_of(q), log->id).replicas : 0;
+    if (size < 0) {
+        log->changed = 0;
+    } else if (log->changed == 0 || bytes != log->bytes) {
+        log->changed = q->ticks + 1;
+        set_bytes(log, bytes);
+    }
+}
+
+static void on_reported(struct rpc_request *req, int status, const struct rpc_received *response)
+{
+    struct recipient *r = container_of(req, struct recipient, request);
+    (void)response;
+    r->is_sending = false;
+    if (r->is_abandoned)
+        free(r);
+    else if (status != 0)
+        r->sent = 0;
+}
+
+static void report_to(struct storage_quotas *q, uint32_t node_id)
+{
+    struct rpc *rpc = q->service->rpc;
+    struct recipient *r;
+    struct bytes rows = {0};
+    HASH_FIND(hh, q->recipients, &node_id, sizeof node_id, r);
+    if (r == NULL) {
+        r = memory_zalloc(sizeof *r);
+        r->node_id = node_id;
+        HASH_ADD(hh, q->recipients, node_id, sizeof node_id, r);
+    }
+    if (r->is_sending)
+        return;
+    if (r->session != rpc_peer_session(rpc, node_id))
+        r->sent = 0;
+    r->session = rpc_peer_session(rpc, node_id);
+    for (const struct sized_log *log = q->logs; log != NULL; log = log->hh.next) {
+        /* A node that has restarted would otherwise not count a log whose leader is down. */
+        bool is_relayed = r->sent == 0 && log->changed == 0 && log->is_known;
+        if (log->changed > r->sent || is_relayed) {
+            bytes_put_u64(&rows, log->id);
+            bytes_put_u64(&rows, log->bytes | (is_relayed ? SIZE_IS_RELAYED : 0));
+        }
+    }
+    if (rows.size == 0)
+        return;
+    struct slice payload = slice_copy(rows.data, rows.size);
+    r->is_sending = rpc_request_send(rpc, &r->request, node_id, RPC_REQUEST_LOG_SIZES,
+                                     &(struct rpc_body){.payload = &payload, .payload_count = 1},
+                                     REPORT_TIMEOUT_MS, on_reported) == 0;
+    if (r->is_sending)
+        r->sent = q->ticks;
+    bytes_close(&rows);
+}
+
+/* After an error, the sender repeats all of its sizes. This node's metadata may have caught up by then. */
+static void on_report(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    struct storage_quotas *q = data;
+    const struct slice *rows = &request->payload;
+    int status = rows->size % REPORT_ROW_SIZE == 0 ? 0 : ERR_PROTOCOL;
+    for (size_t at = 0; status != ERR_PROTOCOL && at < rows->size; at += REPORT_ROW_SIZE) {
+        uint64_t id = load_be64(rows->data + at), bytes = load_be64(rows->data + at + 8);
+        struct log_facts facts = facts_of(metadata_of(q), id);
+        if (facts.limit_bytes == 0) {
+            status = ERR_NOT_FOUND;
+        } else if (measure(q->service, id) < 0) { /* A former leader's report may arrive late. */
+            struct sized_log *log = log_of(q, id, facts.owner);
+            if ((bytes & SIZE_IS_RELAYED) == 0 || !log->is_known)
+                set_bytes(log, bytes & ~SIZE_IS_RELAYED);
+        }
+    }
+    rpc_respond(call, status, NULL);
+}
+
+static void on_tick(struct env_timer *timer);
+
+static void start_timer(struct storage_quotas *q, uint64_t delay_ms)
+{
+    env_timer_start(q->service->env, &q->timer,
+                    delay_ms * NS_PER_MS + HASH_COUNT(q->logs) * US_PER_LOG * UINT64_C(1000), on_tick);
+}
+
+static void on_tick(struct env_timer *timer)
+{
+    struct storage_quotas *q = container_of(timer, struct storage_quotas, timer);
+    struct cluster *cluster = q->service->cluster;
+    follow_metadata(q);
+    for (struct sized_log *log = q->logs; log != NULL; log = log->hh.next) {
+        update(q, log);
+        log->account->admitted_bytes = 0;
+    }
+    q->ticks++;
+    for (unsigned i = 0; q->logs != NULL && i < cluster_peer_count(cluster); i++) {
+        uint32_t node_id = cluster_peer_at(cluster, i).id;
+        if (node_id != cluster_self(cluster) && cluster_node_alive(cluster, node_id))
+            report_to(q, node_id);
+    }
+    q->is_hurried = false;
+    if (metadata_has_storage_quotas(metadata_of(q)))
+        start_timer(q, TICK_MS);
+}
+
+void storage_quotas_review(struct service *s)
+{
+    struct storage_quotas *q = s->storage_quotas;
+    if (q == NULL)
+        return;
+    /* Another node may have dropped its sizes while a quota was briefly absent. */
+    for (struct recipient *r = q->recipients; r != NULL; r = r->hh.next)
+        r->sent = 0;
+    if (!env_timer_running(&q->timer))
+        start_timer(q, 0);
+}
+
+/* ---- admission ---- */
+
+static int reject(struct storage_quotas *q, const struct account *a, uint64_t limit_bytes, char *message,
+                  size_t message_size)
+{
+    const struct service *s = q->service;
+    char user[2 * USER_NAME_MAX];
+    snprintf(q->rejection, sizeof q->rejection,
+             "the storage quota of user '%.32s' is reached: %" PRIu64 " of %" PRIu64
+             " bytes in all replicas; trim its topics or consume its queues",
+             a->user, a->used_bytes, limit_bytes);
+    snprintf(message, message_size, "%s", q->rejection);
+    q->rejections++;
+    q->rejected_ms = env_now_ms(s->env);
+    LOG_LIMITED(&q->rejection_log, q->rejected_ms, a->user, s->logger, LOG_WARN,
+                "a storage quota rejects messages", "user=%s used_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
+                logger_quote(user, sizeof user, a->user), a->used_bytes, limit_bytes);
+    return ERR_STORAGE_QUOTA_EXCEEDED;
+}
+
+/* Tombstones and moves free space later, so they may exceed the limit. They have ceilings too, because a key
+ * can hold data, and an exchange or an attached queue makes dead letters without freeing as much. */
+static uint64_t ceiling_of(uint64_t limit_bytes, enum batch_purpose purpose)
+{
+    if (purpose == BATCH_ADDS || limit_bytes > UINT64_MAX / 3)
+        return limit_bytes;
+    /* A full queue keeps its segment until its last message has moved, and each letter gets headers. */
+    return purpose == BATCH_MOVES ? 3 * limit_bytes : limit_bytes + limit_bytes / 4;
+}
+
+int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        char *message, size_t message_size)
+{
+    const struct service *s = service;
+    struct storage_quotas *q = s->storage_quotas;
+    if (q == NULL || !metadata_has_storage_quotas(metadata_of(q)) ||
+        env_sabotaged(s->env, SABOTAGE_STORAGE_QUOTA_IGNORED))
+        return 0;
+    struct log_facts facts = facts_of(metadata_of(q), log_id);
+    /* A transient queue needs no disk space while it fits into memory. */
+    bool is_transient = (log_id & QUEUE_LOG_TRANSIENT) != 0;
+    if (facts.limit_bytes == 0 || (is_transient && measure(s, log_id) <= 0))
+        return 0;
+    uint64_t bytes = (uint64_t)size * facts.replicas, ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
+    struct sized_log *log = log_of(q, log_id, facts.owner);
+    if (log->changed == 0 || log->account->used_bytes + bytes > facts.limit_bytes) {
+        follow_metadata(q); /* The user may just have deleted something. */
+        update(q, log = log_of(q, log_id, facts.owner));
+    }
+    struct account *a = log->account;
+    /* An empty log takes any move. Waiting letters could otherwise hold the very space that they wait for. */
+    bool is_exempt = purpose == BATCH_MOVES && log->bytes == 0;
+    if (!is_exempt && a->used_bytes + bytes > ceiling_bytes)
+        return reject(q, a, facts.limit_bytes, message, message_size);
+    set_bytes(log, log->bytes + bytes);
+    log->changed = q->ticks + 1;
+    a->admitted_bytes += bytes;
+    if (!q->is_hurried && a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes) {
+        q->is_hurried = true;
+        start_timer(q, HURRY_MS);
+    }
+    return 0;
+}
+
+/* ---- queries ---- */
+
+int64_t storage_quota_used_bytes(const struct service *s, const char *user)
+{
+    struct storage_quotas *q = s->storage_quotas;
+    const struct account *a;
+    if (q == NULL)
+        return -1;
+    follow_metadata(q);
+    if (user != NULL) {
+        HASH_FIND_STR(q->accounts, user, a);
+        return a == NULL ? 0 : a->unknown_logs > 0 ? -1 : (int64_t)a->used_bytes;
+    }
+    uint64_t most = 0;
+    for (a = q->accounts; a != NULL; a = a->hh.next) {
+        if (metadata_quota_for(metadata_of(q), QUOTA_STORAGE, a->user, "")->entity.user_scope !=
+            QUOTA_DEFAULT)
+            continue;
+        if (a->unknown_logs > 0)
+            return -1;
+        most = a->used_bytes > most ? a->used_bytes : most;
+    }
+    return (int64_t)most;
+}
+
+const char *storage_quota_last_rejection(const struct service *s, uint64_t window_ms)
+{
+    const struct storage_quotas *q = s->storage_quotas;
+    return q != NULL && q->rejections > 0 && env_now_ms(s->env) - q->rejected_ms < window_ms ? q->rejection
+                                                                                             : NULL;
+}
+
+static double read_fullest(void *data)
+{
+    const struct storage_quotas *q = data;
+    double fullest = 0;
+    for (const struct account *a = q->accounts; a != NULL; a = a->hh.next) {
+        uint64_t limit_bytes = metadata_storage_quota(metadata_of(q), a->user);
+        if (limit_bytes != 0 && (double)a->used_bytes / (double)limit_bytes > fullest)
+            fullest = (double)a->used_bytes / (double)limit_bytes;
+    }
+    return fullest;
+}
+
+/* ---- life cycle ---- */
+
+void storage_quotas_start(struct service *s)
+{
+    struct storage_quotas *q = s->storage_quotas = memory_zalloc(sizeof *q);
+    q->service = s;
+    rpc_set_request_handler(s->rpc, RPC_REQUEST_LOG_SIZES, on_report, q);
+    metrics_add_counter(s->metrics, &q->rejections_metric, "flotilla_storage_quota_rejections_total",
+                        "Batches that a storage quota has rejected.", "", &q->rejections);
+    metrics_add_gauge(s->metrics, &q->fullest_metric, "flotilla_storage_quota_fullest_ratio",
+                      "The highest share of its storage quota that any user has used.", "", read_fullest, q);
+}
+
+void storage_quotas_stop(struct service *s)
+{
+    struct storage_quotas *q = s->storage_quotas;
+    struct recipient *r, *next;
+    s->storage_quotas = NULL;
+    rpc_set_request_handler(s->rpc, RPC_REQUEST_LOG_SIZES, NULL, NULL);
+    env_timer_stop(s->env, &q->timer);
+    metrics_remove(&q->rejections_metric);
+    metrics_remove(&q->fullest_metric);
+    while (q->logs != NULL)
+        remove_log(q, q->logs);
+    HASH_ITER (hh, q->recipients, r, next) {
+        HASH_DEL(q->recipients, r);
+        r->is_abandoned = true;
+        if (!r->is_sending)
+            free(r);
+    }
+    free(q);
+}

@@ -1,0 +1,80 @@
+/* The authorizer: the only place that decides whether a session may perform an operation. The service calls
+ * invoke it before they look up a resource, so a denial does not reveal whether the resource exists.
+ * docs/reference/permissions.md lists the right that each request needs.
+ *
+ * The first of these steps that applies decides:
+ *
+ *   1. A client that has not logged in is denied.
+ *   2. A super user is allowed.
+ *   3. Everything is denied until access_is_ready.
+ *   4. An internal topic or queue may only be described.
+ *   5. The ACLs decide (security/acl_table.h). As in Kafka, the right to create on the cluster covers every
+ *      topic, and the right to write to any topic includes idempotent-write on the cluster.
+ *   6. If no rule matches, an inbox may be read and written; subjects/subject_access.c keeps it private.
+ *      A user with RabbitMQ's tag monitoring may then describe the virtual hosts in which it has a
+ * permission.
+ *
+ * With access-control off, nothing is evaluated. With permissive, a denial is recorded but not applied. */
+#ifndef SESSION_AUTHORIZE_H
+#define SESSION_AUTHORIZE_H
+
+#include "node/security/acl_table.h"
+#include "node/session/session.h"
+
+/* Holds the metrics, and remembers which allowed requests are in the audit log. The service owns it. */
+struct authorizer *authorizer_create(struct service *s);
+void authorizer_destroy(struct authorizer *a);
+
+/* Returns 0, or the denial for the resource type, such as ERR_TOPIC_DENIED. For ACL_CLUSTER, `name` is
+ * ACL_CLUSTER_NAME. Records the decision in the metrics and the audit log. */
+int authorize(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+              const char *name);
+
+/* The last decision for one call or stream. It starts out zeroed. */
+struct access_decision {
+    uint64_t version; /* One more than the metadata_access_version of the decision. */
+    int status;
+};
+/* Works like authorize, but returns the result in `last` while the ACLs have not changed. The other arguments
+ * must be the same in every call. */
+int authorize_again(const struct session *session, struct access_decision *last, enum acl_operation operation,
+                    enum acl_resource resource, const char *name);
+/* Returns true if authorize_again would return `last->status` without looking at its other arguments. */
+bool authorize_is_current(const struct session *session, const struct access_decision *last);
+
+/* Returns true if authorize would return 0, and records nothing. It is meant for filtering lists. */
+bool authorize_permits(const struct session *session, enum acl_operation operation,
+                       enum acl_resource resource, const char *name);
+/* Returns true if authorize_permits would for some subject that begins with `prefix`. */
+bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
+                                    const char *prefix);
+/* Works like authorize_permits for a client that has no session on this node. `user` is empty if the client
+ * has not logged in, and `host` has the form of session_peer_host. */
+bool authorize_permits_user(const struct service *s, const char *user, const char *host,
+                            enum acl_operation operation, enum acl_resource resource, const char *name);
+/* Returns the operations that the session may perform on the resource, as the bits `1 << operation`. */
+uint32_t authorize_operations(const struct session *session, enum acl_resource resource, const char *name);
+
+/* Writes the session's IP address in the form that the host of a rule is compared with. */
+void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE]);
+/* Returns true if denials are applied. */
+bool authorize_is_enforced(const struct service *s);
+/* Returns true if the super-users setting contains the user. */
+bool authorize_is_super_user(const struct service *s, const char *user);
+
+#define INBOX_PREFIX "_INBOX."
+/* Returns true if the subject or pattern begins with INBOX_PREFIX and a token that is not a wildcard. */
+bool authorize_is_inbox(const char *name);
+
+struct access_explanation {
+    bool allowed;
+    bool denied_by_rule; /* True if a deny rule rejects the request, so that no allow rule can help. */
+    char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
+};
+/* Explains the decision for `request` without performing it. A session may ask about its own user; any other
+ * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own.
+ * Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
+int authorize_explain(const struct session *session, const struct access_request *request,
+                      struct access_explanation *explanation);
+
+#endif

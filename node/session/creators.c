@@ -1,0 +1,181 @@
+/* Remembers which user has created which entries; see creators.h. */
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/schemas/schemas.h"
+#include "node/config/config.h"
+#include "node/env/sabotage.h"
+#include "node/service/service.h"
+#include "node/session/creators.h"
+#include "node/session/pools.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    PENDING_MS = 5000, /* An entry that is not in its table counts this long, while it may be committed. */
+    SWEEP_INTERVAL_MS = 1000, /* Limits the work that rejected requests cause. */
+    SWEEP_MIN_ENTRIES = 64,
+    SCALE = 1 << 30, /* The capacity of every table, in the unit of `cost`. */
+};
+
+struct created {
+    UT_hash_handle hh;
+    uint64_t cost, admitted_ms;
+    char key[];
+};
+
+/* One user's entries in one table. Deletions are not reported, so a sweep finds them. */
+struct creator {
+    UT_hash_handle hh;
+    enum creation_kind kind;
+    struct created *entries;
+    uint64_t held, swept_ms;
+    uint64_t inherited; /* What the user owned beyond `entries` at the last sweep. */
+    size_t swept_count;
+    char id[];
+};
+
+static void remove_entry(struct creator *c, struct created *e)
+{
+    c->held -= e->cost;
+    HASH_DEL(c->entries, e);
+    free(e);
+}
+
+static void sweep(struct creator *c, const char *user, const struct creation *creation, uint64_t now_ms)
+{
+    uint64_t stored = 0;
+    for (struct created *e = c->entries, *next; e != NULL; e = next) {
+        next = e->hh.next;
+        if (creation->exists(creation->context, e->key, e->hh.keylen))
+            stored += e->cost;
+        else if (now_ms - e->admitted_ms > PENDING_MS)
+            remove_entry(c, e);
+    }
+    uint64_t owned =
+        creation->owned != NULL ? (uint64_t)(creation->owned(creation->context, user) * SCALE) : 0;
+    c->inherited = owned > stored ? owned - stored : 0;
+    c->swept_ms = now_ms;
+    c->swept_count = HASH_COUNT(c->entries);
+}
+
+/* Virtual hosts come and go, and no further creation sweeps the entries of one that is gone. */
+static void evict_unused(struct service *s, const struct creation *creation)
+{
+    struct creator *c, *next;
+    HASH_ITER (hh, s->creators, c, next) {
+        if (c->kind != creation->kind)
+            continue;
+        while (c->entries != NULL && env_now_ms(s->env) - c->entries->admitted_ms > PENDING_MS &&
+               !creation->exists(creation->context, c->entries->key, c->entries->hh.keylen))
+            remove_entry(c, c->entries);
+        if (c->entries == NULL) {
+            HASH_DEL(s->creators, c);
+            free(c);
+        }
+    }
+}
+
+static struct creator *creator_of(const struct session *session, const struct creation *creation)
+{
+    char id[sizeof(session->user) + 40];
+    size_t size = (size_t)snprintf(id, sizeof(id), "%d %" PRIu64 " %s", (int)creation->kind, creation->table,
+                                   session->user);
+    struct creator *c;
+    HASH_FIND(hh, session->service->creators, id, size, c);
+    if (c == NULL) {
+        if (creation->kind == CREATES_ROUTING_COST)
+            evict_unused(session->service, creation);
+        c = memory_zalloc(sizeof(*c) + size);
+        c->kind = creation->kind;
+        memcpy(c->id, id, size);
+        HASH_ADD_KEYPTR(hh, session->service->creators, c->id, size, c);
+    }
+    return c;
+}
+
+/* A user who holds three quarters of the free space leaves a third of its holdings. */
+static bool leaves_metadata_space(const struct service *s, const struct creator *c,
+                                  const struct creation *creation)
+{
+    if (creation->kind != CREATES_DEFINITION && creation->kind != CREATES_SCHEMA)
+        return true;
+    double table_bytes =
+        creation->kind == CREATES_SCHEMA ? (double)SCHEMA_REGISTRY_MAX_BYTES : (double)DEFINITIONS_BYTES_MAX;
+    double needed = creation->cost + ((double)(c->held + c->inherited) / SCALE + creation->cost) / 3;
+    return cluster_metadata_has_room(s->cluster, (size_t)(needed * table_bytes));
+}
+
+static bool is_within_share(const struct service *s, const struct creator *c, const struct creation *creation)
+{
+    uint64_t used = (uint64_t)(creation->used * SCALE), own = c->held + c->inherited;
+    /* These entries can be of any size, and are mostly part of `used` already. */
+    if (creation->kind >= CREATES_ROUTING_COST)
+        own += (uint64_t)(creation->cost * SCALE);
+    return own < fair_share(SCALE, used > own ? used - own : 0, false) &&
+           leaves_metadata_space(s, c, creation);
+}
+
+bool creators_apply(const struct session *session)
+{
+    return strcmp(session_pool_user(session), FAIR_EVERYONE) != 0 &&
+           !env_sabotaged(session->service->env, SABOTAGE_SHARE_IGNORED);
+}
+
+uint64_t creators_tag(const struct session *session)
+{
+    return creators_apply(session) ? user_tag(session->user) : 0;
+}
+
+const char *creators_requester(const struct session *session)
+{
+    return creators_apply(session) && !session_is_admin(session) ? session->user : NULL;
+}
+
+bool creators_admit(const struct session *session, const struct creation *creation)
+{
+    if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
+        return true;
+    struct creator *c = creator_of(session, creation);
+    uint64_t now_ms = env_now_ms(session->service->env);
+    struct created *e;
+    HASH_FIND(hh, c->entries, creation->key, creation->key_size, e);
+    uint64_t previous_cost = e != NULL ? e->cost : 0;
+    if (e != NULL)
+        remove_entry(c, e);
+    bool is_doubtful =
+        !is_within_share(session->service, c, creation) || (creation->owned != NULL && creation->used > 0.5);
+    bool sweeps = c->swept_ms == 0 || HASH_COUNT(c->entries) > 2 * c->swept_count + SWEEP_MIN_ENTRIES ||
+                  (is_doubtful && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS);
+    if (sweeps)
+        sweep(c, session->user, creation, now_ms);
+    /* An inherited entry that grows moves to `entries`, or it would count twice. */
+    uint64_t adopted =
+        sweeps || previous_cost == 0 ? min_u64(c->inherited, (uint64_t)(creation->owned_cost * SCALE)) : 0;
+    c->inherited -= adopted;
+    previous_cost = max_u64(previous_cost, adopted);
+    bool is_admitted = is_within_share(session->service, c, creation);
+    if (!is_admitted && previous_cost == 0)
+        return false;
+    e = memory_zalloc(sizeof(*e) + creation->key_size);
+    e->cost = is_admitted ? (uint64_t)(creation->cost * SCALE) : previous_cost;
+    e->admitted_ms = now_ms;
+    memcpy(e->key, creation->key, creation->key_size);
+    HASH_ADD_KEYPTR(hh, c->entries, e->key, creation->key_size, e);
+    c->held += e->cost;
+    return is_admitted;
+}
+
+void creators_close(struct service *s)
+{
+    while (s->creators != NULL) {
+        struct creator *c = s->creators;
+        while (c->entries != NULL)
+            remove_entry(c, c->entries);
+        HASH_DEL(s->creators, c);
+        free(c);
+    }
+}

@@ -1,0 +1,177 @@
+/* Starts, checks and ends browser sessions; see browser_session.h. */
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access/browser_sessions.h"
+#include "node/cluster/session_key.h"
+#include "node/env/sabotage.h"
+#include "node/security/user_tag.h"
+#include "node/session/host_limits.h"
+#include "node/session/login/login_internal.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { LOGOUT_TIMEOUT_MS = 5000 };
+
+uint64_t browser_session_realm(const struct service *s)
+{
+    return access_is_ready(s) ? metadata_browser_sessions(cluster_metadata(s->cluster))->realm : 0;
+}
+
+bool browser_session_is_used(const struct login *l)
+{
+    return l->method == LOGIN_SESSION;
+}
+
+static void audit_session(const struct login *l, const char *operation, uint64_t id, int status)
+{
+    char name[17];
+    snprintf(name, sizeof(name), "%016" PRIx64, id);
+    access_audit(l->session, (struct audit_event){.kind = AUDIT_LOGIN,
+                                                  .operation = operation,
+                                                  .resource = "session",
+                                                  .name = name,
+                                                  .allowed = status == 0,
+                                                  .detail = status != 0 ? error_text(status) : NULL});
+}
+
+int browser_session_start(const struct login *l, char token[SESSION_TOKEN_SIZE], uint64_t *lifetime_ms)
+{
+    const struct service *s = l->session->service;
+    uint64_t now_ms = env_now_ms(s->env);
+    if (s->config->security.access_control == ACCESS_OFF)
+        return ERR_SECURITY_DISABLED;
+    if (!l->session->is_authenticated || (l->deadline_ms != 0 && l->deadline_ms <= now_ms) ||
+        (l->method != SASL_PLAIN && l->method != SASL_OAUTHBEARER && l->method != LOGIN_OIDC))
+        return ERR_LOGIN_REQUIRED;
+    *lifetime_ms =
+        min_u64(BROWSER_SESSION_MAX_MS, l->deadline_ms != 0 ? l->deadline_ms - now_ms : UINT64_MAX);
+    struct session_claims claims = {.version = metadata_version(cluster_metadata(s->cluster)),
+                                    .password_changed = l->claims.password_changed,
+                                    .started_ms = cluster_time_ms(s->cluster)};
+    claims.expires_ms = claims.started_ms + (int64_t)*lifetime_ms;
+    env_random_bytes(s->env, &claims.id, sizeof(claims.id));
+    cluster_sign_session(s->cluster, &claims, l->session->user, token);
+    audit_session(l, "start-session", claims.id, 0);
+    return 0;
+}
+
+/* ---- checking a token ---- */
+
+const char *browser_session_revocation(const struct service *s, const char *name,
+                                       const struct session_claims *claims)
+{
+    const struct metadata *m = cluster_metadata(s->cluster);
+    const struct user_meta *user = metadata_user(m, name);
+    if (claims->password_changed == 0 && s->oauth == NULL)
+        return "the session was started with a token, and oauth-issuer is no longer set";
+    if (claims->password_changed != 0 && user == NULL)
+        return "the user was deleted";
+    if (claims->password_changed != 0 && user->password_changed != claims->password_changed)
+        return "the password has changed";
+    if (browser_session_is_logged_out(metadata_browser_sessions(m), user_tag(name), claims->id,
+                                      claims->version) &&
+        !env_sabotaged(s->env, SABOTAGE_LOGOUT_IGNORED))
+        return "the session was logged out";
+    return NULL;
+}
+
+/* Returns the time that is left of a session, also under a session-lifetime that was lowered meanwhile. */
+static int64_t remaining_ms(const struct service *s, const struct session_claims *claims, int64_t now_ms)
+{
+    uint64_t configured_ms = s->config->security.session_lifetime_ms;
+    int64_t limit_ms =
+        (int64_t)min_u64(BROWSER_SESSION_MAX_MS, configured_ms != 0 ? configured_ms : UINT64_MAX);
+    if (claims->expires_ms <= now_ms || claims->started_ms <= now_ms - limit_ms)
+        return 0;
+    return min_i64(claims->expires_ms, min_i64(claims->started_ms, now_ms) + limit_ms) - now_ms;
+}
+
+static struct session_verdict reject(const char *reason, bool is_signed)
+{
+    return (struct session_verdict){ERR_AUTHENTICATION_FAILED, reason, is_signed, 0};
+}
+
+struct session_verdict browser_session_check(const struct login *l, struct sasl_text text,
+                                             struct session_token *token)
+{
+    static const struct session_verdict behind = {ERR_NOT_READY,
+                                                  "the node's metadata is older than the session", false, 0};
+    const struct service *s = l->session->service;
+    const struct metadata *m = cluster_metadata(s->cluster);
+    const struct session_claims *claims = &token->claims;
+    if (!session_token_parse(token, text.data, text.size))
+        return reject("the session cookie is malformed", false);
+    int64_t now_ms = cluster_time_ms(s->cluster), left_ms = remaining_ms(s, claims, now_ms);
+    /* The key or the password may be in a change that this node has not applied yet. */
+    bool is_behind = left_ms > 0 && claims->version > metadata_version(m);
+    const struct session_key *key = metadata_session_key(m, claims->key_id, now_ms - BROWSER_SESSION_MAX_MS);
+    if (key == NULL)
+        return is_behind ? behind
+                         : reject("the key of the session cookie is unknown or no longer valid", false);
+    if (!session_token_verify(token, key->public_key) || !user_name_is_valid(token->user))
+        return reject("the signature of the session cookie is not valid", false);
+    if (left_ms == 0)
+        return reject("the session has expired", true);
+    if (!l->is_encrypted && !(l->is_loopback && claims->password_changed == 0))
+        return reject("the session's credential would require TLS", true);
+    if (claims->password_changed > metadata_version(m))
+        return behind;
+    const char *reason = browser_session_revocation(s, token->user, claims);
+    return reason != NULL ? reject(reason, true) : (struct session_verdict){0, NULL, true, (uint64_t)left_ms};
+}
+
+/* ---- logouts ---- */
+
+static bool add_logout(struct recent_logout *recent, uint64_t now_ms, uint64_t tag)
+{
+    struct recent_logout *unused = NULL;
+    unsigned own = 0;
+    for (size_t i = 0; i < LOGOUTS_PER_WINDOW; i++) {
+        if (recent[i].expiry_ms <= now_ms)
+            unused = &recent[i];
+        else
+            own += recent[i].user_tag == tag;
+    }
+    if (unused == NULL || own == USER_LOGOUTS_PER_WINDOW)
+        return false;
+    *unused = (struct recent_logout){tag, now_ms + LOGOUT_WINDOW_MS};
+    return true;
+}
+
+static bool admit_logout(const struct service *s, uint64_t tag)
+{
+    struct host_limits *host = host_limits_of(s->config);
+    if (host == NULL)
+        return add_logout(s->logins->recent_logouts, env_now_ms(s->env), tag);
+    bool is_added = add_logout(host_limits_lock_logouts(host), env_now_ms(s->env), tag);
+    host_limits_unlock_logouts(host);
+    return is_added;
+}
+
+static void on_logged_out(struct cluster_op *op)
+{
+    struct browser_logout *logout = container_of(op, struct browser_logout, op);
+    audit_session(logout->login, "log-out", logout->login->claims.id, op->status);
+    logout->cb(logout, op->status);
+}
+
+int browser_session_end(const struct login *l, struct browser_logout *logout)
+{
+    const struct service *s = l->session->service;
+    Flotilla__LogoutRecord record = FLOTILLA__LOGOUT_RECORD__INIT;
+    record.user_tag = user_tag(l->session->user);
+    record.id = l->claims.id;
+    record.version = l->claims.version;
+    if (!admit_logout(s, record.user_tag)) {
+        audit_session(l, "log-out", record.id, ERR_OVERLOADED);
+        return ERR_OVERLOADED;
+    }
+    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
+    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_LOG_OUT;
+    change.log_out = &record;
+    logout->op = (struct cluster_op){0};
+    logout->login = l;
+    cluster_change_access(s->cluster, &logout->op, &change, LOGOUT_TIMEOUT_MS, on_logged_out);
+    return 0;
+}

@@ -1,0 +1,210 @@
+/* The table of a node's shared pools; see pools.h. */
+#include "node/config/core_budget.h"
+#include "node/config/memory_budget.h"
+#include "node/service/service.h"
+#include "node/session/authorize.h"
+#include "node/session/charged_session.h"
+#include "node/session/host_limits.h"
+#include "node/session/pools.h"
+#include "proto/batch.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "schema/json_text.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    MIB = 1024 * 1024,
+    LARGE_OUTPUT_BYTES = 128 * 1024,
+    SMALL_PARSED_BYTES = 16 * 1024,
+    OUTPUT_AWAITED_MS = 1000,
+    /* The capacity of a pool of HTTP or SQS requests, until a listener derives it from its connections. */
+    UNLISTED_REQUESTS = 4096,
+};
+
+struct pools {
+    struct fair_pool items[POOL_KINDS];
+    struct log_limit log;
+    struct fair_pool *output;
+    uint64_t output_awaited_until_ms;
+};
+
+void pools_open(struct service *s)
+{
+    const struct node_config *c = s->config;
+    const struct {
+        const char *name;
+        uint64_t capacity;
+    } table[POOL_KINDS] = {
+        [POOL_CONNECTIONS] = {"connections", core_budget_part(c, c->max_connections, 1)},
+        [POOL_HTTP_REQUESTS] = {"http_requests", UNLISTED_REQUESTS},
+        [POOL_HTTP_WAITS] = {"http_waits", UNLISTED_REQUESTS},
+        [POOL_SQS_REQUESTS] = {"sqs_requests", UNLISTED_REQUESTS},
+        [POOL_SQS_RECEIVES] = {"sqs_receives", UNLISTED_REQUESTS},
+        /* The reserve holds the largest body of the HTTP API. */
+        [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", max_u64(c->requests_bytes / 2, 32 * MIB)},
+        [POOL_SQS_UNVERIFIED_BYTES] = {"sqs_unverified_bytes", max_u64(c->requests_bytes / 4, 16 * MIB)},
+        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", core_budget_part(c, 64 * MIB, 32 * MIB)},
+        [POOL_PUBLISH_BYTES] = {"publish_bytes", c->queue_publish_bytes},
+        [POOL_CONSUMERS] = {"consumers", 65536},
+        [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", c->subscriptions_bytes},
+        [POOL_RECEIVES] = {"receives", 16384},
+        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", memory_budget_table_bytes(c)},
+        [POOL_JETSTREAM_REQUESTS] = {"jetstream_requests", 1024},
+        [POOL_JETSTREAM_PULLS] = {"jetstream_pulls", 16384},
+        [POOL_SHARE_SESSIONS] = {"share_sessions", 16384},
+        [POOL_SHARE_PARTITIONS] = {"share_partitions", 131072},
+        /* This is below the limit of rpc/rpc.h for one peer, which the node's own requests need too. */
+        [POOL_RELAYED_BYTES] = {"relayed_bytes", 28 * MIB},
+        [POOL_PARTITION_QUERIES] = {"partition_queries", 4096},
+        [POOL_SCHEMA_BYTES] = {"schema_bytes", 32 * MIB},
+        [POOL_TRACES] = {"traces", 4},
+        [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", memory_budget_table_bytes(c)},
+        [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", 16 * MIB},
+        [POOL_JETSTREAM_ACKS] = {"jetstream_acks", 32768},
+        [POOL_DECODER_BYTES] = {"decoder_bytes", core_budget_part(c, 64 * MIB, 16 * MIB)},
+        [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", 128}, /* Until webhooks_create sets it. */
+        [POOL_DEFINITION_JOBS] = {"definition_jobs", 4},
+        [POOL_STREAM_BYTES] = {"stream_bytes", memory_budget_table_bytes(c)},
+    };
+    s->pools = memory_zalloc(sizeof(*s->pools));
+    for (unsigned kind = 0; kind < POOL_KINDS; kind++)
+        fair_pool_init(&s->pools->items[kind], s->env, s->metrics, table[kind].name, table[kind].capacity);
+}
+
+void pools_close(struct service *s)
+{
+    /* A listener waits for its requests, but the simulator calls the handlers itself and abandons them. */
+    for (unsigned kind = POOL_HTTP_REQUESTS; kind <= POOL_SQS_RECEIVES; kind++)
+        fair_pool_abandon_holds(&s->pools->items[kind]);
+    fair_pool_abandon_holds(&s->pools->items[POOL_HTTP_BODY_BYTES]);
+    for (unsigned kind = 0; kind < POOL_KINDS; kind++)
+        fair_pool_close(&s->pools->items[kind]);
+    free(s->pools);
+    s->pools = NULL;
+}
+
+struct fair_pool *service_pool(const struct service *s, enum pool_kind kind)
+{
+    return &s->pools->items[kind];
+}
+
+void session_init_charged(struct session *session, const struct session *client)
+{
+    session_init_internal(session, client->service);
+    if (!client->is_internal)
+        session_set_user(session, client->user);
+}
+
+static bool is_charged(const struct session *session)
+{
+    return session->is_internal && session->is_authenticated;
+}
+
+const char *session_pool_user(const struct session *session)
+{
+    bool has_users = session->service->config->security.access_control != ACCESS_OFF;
+    return has_users && (!session->is_internal || is_charged(session)) ? session->user : FAIR_EVERYONE;
+}
+
+bool session_is_admin(const struct session *session)
+{
+    return !is_charged(session) && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
+static void log_denial(const struct session *session, const char *user, const struct fair_pool *pool)
+{
+    struct service *s = session->service;
+    char quoted[USER_NAME_MAX + 3];
+    LOG_LIMITED(&s->pools->log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
+                "a user has reached its share of a pool",
+                "pool=%s user=%s peer=%s used=%" PRIu64 " capacity=%" PRIu64, pool->name,
+                logger_quote(quoted, sizeof(quoted), user), session->peer, pool->used, pool->capacity);
+}
+
+bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
+                     uint64_t amount, struct fair_hold *hold)
+{
+    struct fair_pool *pool = service_pool(session->service, kind);
+    if (fair_pool_take(pool, user, is_admin, amount, hold))
+        return true;
+    log_denial(session, user, pool);
+    return false;
+}
+
+bool session_take(const struct session *session, enum pool_kind kind, uint64_t amount, struct fair_hold *hold)
+{
+    const char *user = session_pool_user(session);
+    /* The ACLs are consulted only if they make a difference. */
+    bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
+    return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}
+
+bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)
+{
+    const struct node_config *c = session->service->config;
+    struct host_limits *host = host_limits_of(c);
+    if (host == NULL)
+        return session_take(session, POOL_CONNECTIONS, 1, hold);
+    /* The core's own pool only counts, for the metrics. */
+    struct fair_pool *pool = service_pool(session->service, POOL_CONNECTIONS);
+    const char *user = session_pool_user(session);
+    if (!host_limits_take_share(host, c->max_connections, user, session_is_admin(session), slot)) {
+        pool->denials++;
+        log_denial(session, user,
+                   &(struct fair_pool){.name = pool->name,
+                                       .used = host_limits_connections(host),
+                                       .capacity = c->max_connections});
+        return false;
+    }
+    fair_hold_open(hold, pool, user);
+    fair_hold_set(hold, 1);
+    return true;
+}
+
+bool session_take_parsed(const struct session *session, const void *text, size_t size, struct fair_hold *hold)
+{
+    size_t bytes = json_text_memory(text, size) - size;
+    return bytes <= SMALL_PARSED_BYTES || session_take(session, POOL_HTTP_BODY_BYTES, bytes, hold);
+}
+
+/* ---- large output ---- */
+
+void pools_set_output(struct service *s, struct fair_pool *output)
+{
+    s->pools->output = output;
+}
+
+/* Fetches wait at clients_bytes, and the largest one adds a batch. They alone thus stay below the ceiling. */
+bool pools_output_is_excessive(const struct service *s)
+{
+    const struct pools *p = s->pools;
+    return p->output != NULL && p->output->used + p->items[POOL_HTTP_RESPONSE_BYTES].used >
+                                    2 * s->config->clients_bytes + BATCH_MAX_SIZE;
+}
+
+bool pools_output_is_awaited(const struct service *s)
+{
+    return env_now_ms(s->env) < s->pools->output_awaited_until_ms;
+}
+
+static bool holds_much(struct fair_pool *pool, const struct session *session)
+{
+    struct fair_hold probe = {0};
+    fair_hold_open(&probe, pool, session_pool_user(session));
+    bool must_wait = fair_hold_must_wait(&probe, 0, true);
+    fair_hold_close(&probe);
+    return must_wait;
+}
+
+bool session_may_output(const struct session *session, size_t bytes)
+{
+    struct service *s = session->service;
+    if (bytes <= LARGE_OUTPUT_BYTES || !pools_output_is_excessive(s) ||
+        (!holds_much(s->pools->output, session) &&
+         !holds_much(service_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
+        return true;
+    s->pools->output->denials++;
+    s->pools->output_awaited_until_ms = env_now_ms(s->env) + OUTPUT_AWAITED_MS;
+    return false;
+}

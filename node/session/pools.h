@@ -1,0 +1,87 @@
+/* The limited resources of a node that clients share, and the user for whom a session takes from them
+ * (security/fair_pool.h, docs/reference/shares.md). */
+#ifndef SESSION_POOLS_H
+#define SESSION_POOLS_H
+
+#include "node/security/fair_pool.h"
+#include "node/session/session.h"
+
+/* Ends the message of an ERR_OVERLOADED that a pool has caused. */
+#define POOL_ADVICE "; retry later, or use another node"
+
+/* pools.c has the capacities. */
+enum pool_kind {
+    POOL_CONNECTIONS,
+    POOL_HTTP_REQUESTS,
+    POOL_HTTP_WAITS,
+    POOL_SQS_REQUESTS,
+    POOL_SQS_RECEIVES,
+    POOL_HTTP_BODY_BYTES,
+    POOL_SQS_UNVERIFIED_BYTES,
+    POOL_HTTP_RESPONSE_BYTES,
+    POOL_PUBLISH_BYTES,
+    POOL_CONSUMERS,
+    POOL_CLIENT_STATE_BYTES,
+    POOL_RECEIVES,
+    POOL_SUBSCRIPTION_BYTES,
+    POOL_JETSTREAM_REQUESTS,
+    POOL_JETSTREAM_PULLS,
+    POOL_SHARE_SESSIONS,
+    POOL_SHARE_PARTITIONS,
+    POOL_RELAYED_BYTES,
+    POOL_PARTITION_QUERIES,
+    POOL_SCHEMA_BYTES,
+    POOL_TRACES,
+    POOL_SHARE_MEMBER_BYTES,
+    POOL_SETTLEMENT_BYTES,
+    POOL_JETSTREAM_ACKS,
+    POOL_DECODER_BYTES,
+    POOL_WEBHOOK_REQUESTS,
+    POOL_DEFINITION_JOBS,
+    POOL_STREAM_BYTES,
+    POOL_KINDS
+};
+
+/* service_init and service_close call these. */
+void pools_open(struct service *s);
+void pools_close(struct service *s);
+struct fair_pool *service_pool(const struct service *s, enum pool_kind kind);
+
+/* Returns the name under which the session's holdings count. */
+const char *session_pool_user(const struct session *session);
+/* Returns true if the session may use the reserves, which takes the right to alter the cluster. */
+bool session_is_admin(const struct session *session);
+/* Works like fair_pool_take for the session's user, and logs a denial. */
+bool session_take(const struct session *session, enum pool_kind kind, uint64_t amount,
+                  struct fair_hold *hold);
+/* Works like session_take, but for the given name and rank. */
+bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
+                     uint64_t amount, struct fair_hold *hold);
+
+struct host_slot;
+/* Works like session_take for one connection. With several cores, the host's table decides, and also fills
+ * `slot`. */
+bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot);
+
+/* Works like session_take, for the memory that a pending request's JSON body takes in parsed form beyond its
+ * text. The hold stays closed if that is little. */
+bool session_take_parsed(const struct session *session, const void *text, size_t size,
+                         struct fair_hold *hold);
+
+/* ---- large output ----
+ *
+ * Each connection may get one message or response of any size, so many connections that do not read can
+ * exceed every share. Beyond a ceiling, such output is therefore held back until stalled connections are
+ * closed. */
+
+/* Sets the pool of the connections' unsent output, or NULL. */
+void pools_set_output(struct service *s, struct fair_pool *output);
+/* Returns true if the unsent output of connections and HTTP clients exceeds the ceiling. */
+bool pools_output_is_excessive(const struct service *s);
+/* Returns true if a large output was held back in the last second. */
+bool pools_output_is_awaited(const struct service *s);
+/* Returns false if an output of `bytes` must wait or be rejected. Small ones never are, nor those of a user
+ * who has little unsent output. */
+bool session_may_output(const struct session *session, size_t bytes);
+
+#endif

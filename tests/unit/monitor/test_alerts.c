@@ -1,0 +1,165 @@
+/* Tests the rules, the damping and the trends behind the alerts, and the ring of samples. */
+#include "node/cluster/health.h"
+#include "node/monitor/alert_table.h"
+#include "node/monitor/history.h"
+#include "node/monitor/trend.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static unsigned fired, resolved;
+static uint64_t now_ms;
+
+static void count_change(void *data, const struct alert *alert, bool fires)
+{
+    (void)data, (void)alert;
+    ++*(fires ? &fired : &resolved);
+}
+
+static struct alert_table table = {.changed = count_change};
+
+static int reset(void **state)
+{
+    (void)state;
+    alert_table_close(&table);
+    fired = resolved = 0;
+    return 0;
+}
+
+/* Evaluates the table twice per second, while the condition `code` holds unless it is NULL. */
+static void run(const char *code, unsigned seconds)
+{
+    for (unsigned i = 0; i < 2 * seconds; i++, now_ms += 500) {
+        if (code != NULL)
+            alert_table_observe(&table, &(struct alert_condition){code, "", .node_id = 2});
+        alert_table_evaluate(&table, now_ms, (int64_t)now_ms);
+    }
+}
+
+static void test_every_problem_has_a_rule(void **state)
+{
+    (void)state;
+#define X(name, code, severity, advice) assert_non_null(alert_rule_find(code));
+    PROBLEM_TABLE(X)
+#undef X
+}
+
+static void test_alert_does_not_fire_for_short_or_unknown_conditions(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 10; i++) {
+        run("leaderless", 2);
+        run("from_a_newer_node", 1);
+    }
+    assert_int_equal(fired, 0);
+    run("leaderless", 4);
+    assert_int_equal(fired, 1);
+}
+
+static void test_alert_keeps_firing_during_a_crash_loop(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 50; i++) {
+        run("node_down", 1);
+        run(NULL, 5);
+    }
+    assert_int_equal(fired, ALERT_FLAP_FIRINGS);
+    assert_int_equal(resolved, fired - 1);
+    run(NULL, 60);
+    run("node_down", 1);
+    run(NULL, 1);
+    assert_int_equal(resolved, ALERT_FLAP_FIRINGS + 1);
+}
+
+static void test_node_alert_fires_although_queues_exceed_the_limit(void **state)
+{
+    char name[32];
+    (void)state;
+    for (int i = 0; i < 2 * ALERTS_MAX; i++) {
+        snprintf(name, sizeof(name), "\xff%d", i);
+        alert_table_observe(&table, &(struct alert_condition){"dead_letters", "", 1, "/", name});
+    }
+    run("node_down", 1);
+    assert_int_equal(fired, ALERTS_MAX / 2 + 1);
+    assert_string_equal(table.entries->key, "node_down/node 2");
+    json_t *alert = alert_to_json(&alert_table_find(&table, "dead_letters/queue \3777")->alert);
+    assert_string_equal(json_string_value(json_object_get(alert, "queue")), "%FF7");
+    json_decref(alert);
+}
+
+static void test_backlog_grows_only_if_its_minimum_keeps_rising(void **state)
+{
+    struct backlog_trend constant = {0}, sawtooth = {0}, small = {0}, growing = {0};
+    (void)state;
+    for (uint64_t i = 1; i <= 100; i++) {
+        backlog_trend_add(&constant, 1000000);
+        backlog_trend_add(&sawtooth, 5000 + i % 6 * 10000);
+        backlog_trend_add(&small, i);
+        backlog_trend_add(&growing, i * 200 + i % 2 * 5000);
+        assert_false(constant.has_grown || sawtooth.has_grown || small.has_grown);
+        assert_int_equal(growing.has_grown, i >= 16);
+    }
+    backlog_trend_add(&growing, 15000);
+    assert_true(growing.has_grown);
+    backlog_trend_add(&growing, 9000);
+    assert_false(growing.has_grown);
+}
+
+static void test_disk_fills_only_if_it_is_low_and_shrinks_quickly(void **state)
+{
+    struct disk_trend slow = {0}, spacious = {0}, filling = {0};
+    (void)state;
+    for (uint64_t i = 0; i <= 60; i++) {
+        disk_trend_add(&slow, 20000 - i, 100000);
+        disk_trend_add(&spacious, 90000 - 100 * i, 100000);
+        disk_trend_add(&filling, 18000 - 100 * i, 100000);
+    }
+    assert_true(filling.is_filling && !slow.is_filling && !spacious.is_filling);
+    assert_int_equal(filling.minutes_left, 10);
+}
+
+static void check_sample(void *count, const struct sample *sample)
+{
+    ++*(unsigned *)count;
+    assert_int_equal(sample->values[SAMPLE_RECORDS_IN], 14);
+    assert_in_range(sample->values[SAMPLE_PRODUCE_P50_US], 100, 113);
+    assert_in_range(sample->values[SAMPLE_PRODUCE_P99_US], 9000, 10200);
+}
+
+static void test_history_merges_shares_and_keeps_an_hour(void **state)
+{
+    static struct history_ring ring;
+    struct histogram fast = {0}, slow = {0};
+    struct sample share = {1800000000000, {7}};
+    unsigned count = 0;
+    (void)state;
+    fast.counts[histogram_bucket_of(100000)] = 90;
+    slow.counts[histogram_bucket_of(9000000)] = 10;
+    for (int i = 0; i < 2 * HISTORY_SAMPLES; i++) {
+        share.time_ms += HISTORY_INTERVAL_MS;
+        history_ring_add(&ring, share.time_ms - 1, &share, fast.counts, HISTOGRAM_BUCKETS);
+        history_ring_add(&ring, share.time_ms + 1, &share, slow.counts, HISTOGRAM_BUCKETS);
+        history_ring_add(&ring, share.time_ms + 60000, &share, slow.counts, HISTOGRAM_BUCKETS);
+    }
+    history_ring_each(&ring, share.time_ms, share.time_ms - 1, check_sample, &count);
+    assert_int_equal(count, 0);
+    history_ring_each(&ring, share.time_ms + HISTORY_SETTLE_MS, 0, check_sample, &count);
+    assert_int_equal(count, HISTORY_SAMPLES);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_teardown(name, reset)
+    const struct CMUnitTest tests[] = {
+        TEST(test_every_problem_has_a_rule),
+        TEST(test_alert_does_not_fire_for_short_or_unknown_conditions),
+        TEST(test_alert_keeps_firing_during_a_crash_loop),
+        TEST(test_node_alert_fires_although_queues_exceed_the_limit),
+        TEST(test_backlog_grows_only_if_its_minimum_keeps_rising),
+        TEST(test_disk_fills_only_if_it_is_low_and_shrinks_quickly),
+        TEST(test_history_merges_shares_and_keeps_an_hour),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
