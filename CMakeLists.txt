@@ -163,7 +163,9 @@ layer(monitor node/monitor service)
 target_link_libraries(session PUBLIC monitor) # Until the calls to higher layers are inverted.
 layer(api node/api monitor PkgConfig::JANSSON)
 layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS ${PROTON_LIBRARY})
+include(node/frontend/protocols.cmake)
 layer(app node/app frontend)
+target_sources(app PRIVATE ${GENERATED}/frontends.c)
 
 include(client/console/embed.cmake)
 add_executable(flotillad node/app/main.c)

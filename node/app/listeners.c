@@ -141,7 +141,7 @@ static bool is_any_path(const char *path)
 static struct http_options sqs_options(struct node *n)
 {
     return (struct http_options){.handler = sqs_server_handle,
-                                 .data = &n->sqs,
+                                 .data = server_state(&n->server, &sqs_descriptor),
                                  .metrics = &n->metrics,
                                  .is_writable = is_any_path,
                                  .body_max_bytes = SQS_REQUEST_MAX_BYTES,
@@ -253,7 +253,8 @@ int listeners_open(struct node *n, char *message, size_t message_size)
     n->endpoints.api.logins = &n->endpoints.logins;
     size_request_pools(n, http_connections_max(n), POOL_HTTP_REQUESTS, POOL_HTTP_WAITS);
     size_request_pools(n, sqs_connections_max(n), POOL_SQS_REQUESTS, POOL_SQS_RECEIVES);
-    n->sqs.has_listener = sqs_connections_max(n) > 0;
+    struct sqs_server *sqs = server_state(&n->server, &sqs_descriptor);
+    sqs->has_listener = sqs_connections_max(n) > 0;
     keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];

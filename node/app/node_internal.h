@@ -77,7 +77,6 @@ struct node {
     struct http *http[LISTENERS_MAX];
     unsigned http_count;
     struct endpoints endpoints;
-    struct sqs_server sqs;
     struct node_meta self;
     char peer_address[ADDRESS_TEXT_SIZE];
 

@@ -1,5 +1,6 @@
 /* The modules that need no other node: keys, the data directory, the listeners, the journal and the WAL. */
 #include "node/app/definitions_file.h"
+#include "node/app/frontends.h"
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
@@ -189,6 +190,7 @@ static int listen_clients(struct module_start *s)
                                 .config = &n->config,
                                 .service = &n->service,
                                 .keyring = n->keyring,
+                                .descriptors = built_frontends,
                                 .overflow_max = n->files.overflow_connections,
                                 .admin_max = n->files.admin_connections};
     server_init(&n->server);

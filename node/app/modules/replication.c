@@ -7,7 +7,6 @@
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
 #include "node/env/limits.h"
-#include "node/frontend/nats/jetstream/republish.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"
@@ -205,8 +204,8 @@ static int create_queue_host(struct module_start *s)
                                                    n->config.transaction_max_timeout_ms,
                                                .admit = storage_quota_admit,
                                                .admit_data = &n->service,
-                                               .republish = js_republish,
-                                               .republish_data = &n->service,
+                                               .republish = server_republish,
+                                               .republish_data = &n->server,
                                                .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                .queue_unused = node_on_queue_unused,
                                                .data = n};

@@ -191,7 +191,7 @@ static int start_endpoints(struct module_start *s)
     struct node *n = s->node;
     n->endpoints.service = &n->service;
     api_start(&n->endpoints.api, &n->service);
-    sqs_server_start(&n->sqs, &n->service);
+    server_start_frontends(&n->server);
     return 0;
 }
 
@@ -199,7 +199,7 @@ static void stop_endpoints(struct node *n)
 {
     n->endpoints.service = NULL;
     api_stop(&n->endpoints.api);
-    sqs_server_stop(&n->sqs);
+    server_stop_frontends(&n->server);
 }
 
 static void stop_scrapes(struct node *n)

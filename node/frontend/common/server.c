@@ -1,10 +1,11 @@
 /* Opens listeners, computes each connection's share of memory, and drains connections when the node stops. */
-#include "node/frontend/common/server.h"
 #include "node/base/assert.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
+#include "node/frontend/common/server.h"
 #include "node/frontend/common/spread.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,6 +25,42 @@ void server_init(struct server *s)
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
+    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
+        if (s->descriptors[i]->state_size > 0)
+            s->states[i] = memory_zalloc(s->descriptors[i]->state_size);
+}
+
+void server_start_frontends(struct server *s)
+{
+    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
+        if (s->descriptors[i]->start != NULL)
+            s->descriptors[i]->start(s, s->states[i]);
+    s->are_frontends_started = true;
+}
+
+void server_stop_frontends(struct server *s)
+{
+    s->are_frontends_started = false;
+    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
+        if (s->descriptors[i]->stop != NULL)
+            s->descriptors[i]->stop(s, s->states[i]);
+}
+
+void *server_state(const struct server *s, const struct frontend *frontend)
+{
+    unsigned i = 0;
+    for (; s->descriptors[i] != frontend; i++)
+        ASSERT(s->descriptors[i] != NULL);
+    return s->states[i];
+}
+
+bool server_republish(void *data, const struct stored_message *stored)
+{
+    struct server *s = data;
+    for (unsigned i = 0; s->are_frontends_started && s->descriptors[i] != NULL; i++)
+        if (s->descriptors[i]->republish != NULL)
+            return s->descriptors[i]->republish(s, stored);
+    return false;
 }
 
 static void on_accept(void *data, struct env_stream *stream)
@@ -71,9 +108,9 @@ int server_listen(struct server *s, const struct connection_protocol *protocol,
         return rv;
     s->listener_count++;
     server_metrics_add_listener(l);
-    struct frontend *frontend = &s->frontends[config->advertised.protocol];
+    struct frontend_slot *frontend = &s->frontends[config->advertised.protocol];
     if (frontend->protocol == NULL)
-        *frontend = (struct frontend){protocol, protocol->start(s)};
+        *frontend = (struct frontend_slot){protocol, protocol->start(s)};
     return 0;
 }
 
@@ -221,6 +258,8 @@ void server_close(struct server *s)
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)
             s->frontends[i].protocol->stop(s, s->frontends[i].state);
+    for (unsigned i = 0; i < PROTOCOLS_MAX; i++)
+        free(s->states[i]);
     request_pool_close(s);
     read_pool_close(&s->pool);
     server_close_pools(s);

@@ -10,6 +10,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
 #include "node/config/config.h"
+#include "node/frontend/common/frontend.h"
 #include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/prelogin.h"
 #include "node/frontend/common/read_queue.h"
@@ -43,7 +44,7 @@ struct spread_port;
 struct connection_protocol;
 
 /* A protocol and the state that its connections share. Both are NULL while the protocol has no listener. */
-struct frontend {
+struct frontend_slot {
     const struct connection_protocol *protocol;
     void *state;
 };
@@ -67,11 +68,14 @@ struct server {
     const struct node_config *config;
     struct service *service;
     struct keyring *keyring;
-    unsigned overflow_max; /* Limits from struct file_budget. */
+    const struct frontend *const *descriptors; /* Ends with NULL. */
+    unsigned overflow_max;                     /* Limits from struct file_budget. */
     unsigned admin_max;
     struct spread_member *spread; /* NULL if the host has one core. */
 
-    struct frontend frontends[LISTENER_PROTOCOLS]; /* The fields below are private. */
+    struct frontend_slot frontends[LISTENER_PROTOCOLS]; /* The fields below are private. */
+    void *states[PROTOCOLS_MAX];
+    bool are_frontends_started;
     struct listener listeners[LISTENERS_MAX];
     unsigned listener_count;
     struct read_pool pool;
@@ -109,6 +113,13 @@ struct server {
 
 /* Initializes the server. The caller must have zeroed the struct and set its public fields. */
 void server_init(struct server *s);
+/* These two call the `start` and `stop` of every frontend. */
+void server_start_frontends(struct server *s);
+void server_stop_frontends(struct server *s);
+/* Returns the frontend's own state; see frontend.state_size. */
+void *server_state(const struct server *s, const struct frontend *frontend);
+/* A republish_fn that offers the message to the frontends of the server in `data`. */
+bool server_republish(void *data, const struct stored_message *stored);
 /* server_init and server_close call these. */
 void server_open_pools(struct server *s);
 void server_close_pools(struct server *s);

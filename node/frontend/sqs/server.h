@@ -22,6 +22,8 @@ struct sqs_server {
     struct sqs_counter *counters; /* A hash table, by action and result. */
 };
 
+extern const struct frontend sqs_descriptor; /* Its state is the struct sqs_server. */
+
 void sqs_server_start(struct sqs_server *server, struct service *service);
 /* No request may be in progress. Has no effect on a stopped server. */
 void sqs_server_stop(struct sqs_server *server);

@@ -150,8 +150,9 @@ static void advance_call(struct http_client *c)
     else if (k->node->frozen)
         return;
     else if (!k->response.waits &&
-             (k->target.name != NULL ? sqs_server_handle(&n->sqs, &k->request, &k->response)
-                                     : endpoints_handle(&n->endpoints, &k->request, &k->response)))
+             (k->target.name != NULL
+                  ? sqs_server_handle(server_state(&n->server, &sqs_descriptor), &k->request, &k->response)
+                  : endpoints_handle(&n->endpoints, &k->request, &k->response)))
         end_call(c, k->response.status);
     else if (message_history_now_ms(c->all->history) >= c->due_ms)
         cancel(k);

@@ -1,9 +1,9 @@
 /* Plays the part of the HTTP server for the SQS frontend; see sqs_client.h. */
-#include "tests/unit/support/protocols/sqs_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -12,7 +12,8 @@ enum { TIMEOUT_S = 120 };
 static void run_handler(struct env_task *task)
 {
     struct sqs_client *c = container_of(task, struct sqs_client, task);
-    c->is_done = sqs_server_handle(&c->cluster->nodes[c->index]->sqs, &c->request, &c->response);
+    c->is_done = sqs_server_handle(server_state(&c->cluster->nodes[c->index]->server, &sqs_descriptor),
+                                   &c->request, &c->response);
     if (c->is_done)
         c->output = json_loadb((const char *)c->response.body.data, c->response.body.size, 0, NULL);
 }

@@ -1,0 +1,5 @@
+#include "node/frontend/common/frontend.h"
+
+const struct frontend kafka_descriptor = {
+    .protocol = {.name = "kafka"},
+};

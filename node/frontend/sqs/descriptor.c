@@ -1,0 +1,21 @@
+#include "node/frontend/common/server.h"
+#include "node/frontend/sqs/server.h"
+
+static void start(struct server *s, void *state)
+{
+    sqs_server_start(state, s->service);
+}
+
+static void stop(struct server *s, void *state)
+{
+    (void)s;
+    sqs_server_stop(state);
+}
+
+const struct frontend sqs_descriptor = {
+    .protocol = {.name = "sqs"},
+
+    .state_size = sizeof(struct sqs_server),
+    .start = start,
+    .stop = stop,
+};
