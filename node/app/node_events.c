@@ -1,6 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
+#include "node/frontend/nats/subjects/audiences.h"
 #include "node/queue/host.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -8,7 +9,6 @@
 #include "node/service/queues/router/queue_router.h"
 #include "node/service/removal/removal.h"
 #include "node/service/storage_quota.h"
-#include "node/service/subjects/audiences.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/session/access.h"
 #include "node/session/session.h"

@@ -1,4 +1,4 @@
-/* The label of a queue that a topic consumer has created (node/service/queues/topic_consumer.h). It selects
+/* The label of a queue that a topic consumer has created (node/frontend/pulsar/subscriptions/topic_consumer.h). It selects
  * three rules of the engine, and cannot be changed (decision 160):
  *
  * - The loss of a consumer counts as no failure, because its client has only prefetched most of its messages.

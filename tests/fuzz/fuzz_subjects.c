@@ -2,8 +2,8 @@
  * a second trie, which must agree with subject_matches and be empty in the end. */
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
+#include "node/frontend/nats/subjects/subject_item.h"
 #include "node/rpc/channel.h"
-#include "node/service/subjects/subject_item.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"

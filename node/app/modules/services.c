@@ -5,6 +5,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/copy/runner.h"
 #include "node/archive/restore/restore.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "node/monitor/clients.h"
 #include "node/monitor/metrics/scrape.h"
 #include "node/monitor/monitor.h"
@@ -18,7 +19,6 @@
 #include "node/service/schemas/registry.h"
 #include "node/service/siblings.h"
 #include "node/service/storage_quota.h"
-#include "node/service/subjects/subjects.h"
 #include "node/service/webhooks/webhooks.h"
 #include <inttypes.h>
 

@@ -5,7 +5,7 @@
 #ifndef FRONTEND_AMQP1_MESSAGE_H
 #define FRONTEND_AMQP1_MESSAGE_H
 
-#include "node/service/destinations/destination.h"
+#include "node/frontend/common/destinations/destination.h"
 #include "proto/amqp/frame.h"
 #include "proto/arena.h"
 

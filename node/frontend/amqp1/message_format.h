@@ -4,7 +4,7 @@
 #ifndef FRONTEND_AMQP1_MESSAGE_FORMAT_H
 #define FRONTEND_AMQP1_MESSAGE_FORMAT_H
 
-#include "node/service/destinations/destination.h"
+#include "node/frontend/common/destinations/destination.h"
 #include "proto/amqp/table.h"
 
 /* Marks a record that came from AMQP 1.0. The value is an enum body_form, followed by sections that hold what

@@ -1,7 +1,7 @@
 /* Framing, request ordering and muting of a Kafka connection. */
-#include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/service/share/share_fetch.h"
+#include "node/frontend/kafka/kafka_connection.h"
+#include "node/frontend/kafka/share/share_call.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"

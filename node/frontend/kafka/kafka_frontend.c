@@ -1,7 +1,7 @@
 /* Creates and frees the shared state of the Kafka frontend, and registers its metrics. */
-#include "node/frontend/kafka/kafka_frontend.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/service/share/share_fetch.h"
+#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/frontend/kafka/share/share_call.h"
 #include "proto/kafka/apis.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

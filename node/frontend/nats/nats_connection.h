@@ -8,10 +8,10 @@
 #ifndef FRONTEND_NATS_NATS_CONNECTION_H
 #define FRONTEND_NATS_NATS_CONNECTION_H
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/service/discovery.h"
-#include "node/service/subjects/captures.h"
 
 /* These are the defaults of the NATS server. */
 enum {

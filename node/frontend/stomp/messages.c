@@ -1,6 +1,6 @@
 /* Handles SEND, and converts between frames and records (docs/reference/stomp.md). */
+#include "node/frontend/common/destinations/address.h"
 #include "node/frontend/stomp/stomp_connection.h"
-#include "node/service/destinations/address.h"
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/table.h"
 #include "proto/queue/expiry.h"

@@ -8,8 +8,8 @@
 #ifndef FRONTEND_STOMP_STOMP_CONNECTION_H
 #define FRONTEND_STOMP_STOMP_CONNECTION_H
 
+#include "node/frontend/common/destinations/destination.h"
 #include "node/frontend/common/request.h"
-#include "node/service/destinations/destination.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/stomp/frame.h"
 

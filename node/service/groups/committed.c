@@ -1,12 +1,12 @@
 /* Commits, fetches and deletes the offsets of consumer groups. The requests to lower layers are allocated
  * here, so that committed.h does not expose those layers to the frontends. */
-#include "node/service/groups/committed.h"
 #include "node/partition/transactions/transactions.h"
+#include "node/service/groups/committed.h"
 #include "node/service/groups/group_share.h"
+#include "node/service/groups/share/share_groups.h"
+#include "node/service/groups/share/share_offsets.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
-#include "node/service/share/share_groups.h"
-#include "node/service/share/share_offsets.h"
 #include "node/transaction/transaction_view.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"

@@ -1,8 +1,8 @@
 /* Finds the partitions that a group reads; see positions.h. */
-#include "node/service/groups/positions.h"
 #include "node/coordinator/coordinator.h"
+#include "node/service/groups/positions.h"
+#include "node/service/groups/share/share_queues.h"
 #include "node/service/metadata_view.h"
-#include "node/service/share/share_queues.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

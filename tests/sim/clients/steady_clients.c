@@ -1,16 +1,16 @@
 /* There are as many queues and partitions as nodes, so that every node leads some. Each writer uses them in
  * turn, and continues only after a success. A pause of any of them is therefore a pause of the writer. */
-#include "tests/sim/clients/steady_clients.h"
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/api/call.h"
 #include "node/api/operations.h"
 #include "node/base/assert.h"
-#include "node/service/subjects/subjects.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
+#include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/queues/sessions.h"
 
 #define NAME "steady" /* Of the topic and the subject, and the prefix of the queues. */

@@ -1,10 +1,10 @@
 /* A message begins with its index in the workload's table, so the indexes of one publisher ascend. */
-#include "tests/sim/subjects/subject_workload.h"
 #include "node/base/assert.h"
-#include "node/service/subjects/subjects.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/subjects/subject_workload.h"
 #include <stdio.h>
 
 enum { SUBJECTS = 4, GROUPS = 2, SUBSCRIBERS = 4, ROUND_MS = 1000, LARGE_BYTES = 100000 };

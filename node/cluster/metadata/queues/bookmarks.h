@@ -1,5 +1,5 @@
 /* A bookmark carries a consumer's seek to its next connections, on any node (decision 160). The table limits
- * their number, and node/service/queues/router/topics/bookmark.c interprets them. A bookmark stays until it
+ * their number, and node/frontend/pulsar/subscriptions/bookmark.c interprets them. A bookmark stays until it
  * is deleted, or until it has expired and a new one needs its space. */
 #ifndef CLUSTER_METADATA_QUEUES_BOOKMARKS_H
 #define CLUSTER_METADATA_QUEUES_BOOKMARKS_H

@@ -3,7 +3,7 @@
 #define FRONTEND_KAFKA_SHARE_SHARE_REQUEST_H
 
 #include "node/frontend/kafka/data/leader_hints.h"
-#include "node/service/share/share_fetch.h"
+#include "node/frontend/kafka/share/share_call.h"
 
 /* Returns a call, in the request's state, for the fields that both requests have. Returns NULL if the arena
  * is full. */

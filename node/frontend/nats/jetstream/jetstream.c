@@ -1,10 +1,10 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/publish.h"
 #include "node/frontend/nats/jetstream/request.h"
-#include "node/service/subjects/captures.h"
 #include "proto/util/memory.h"
 
 #define PUBLISHES "flotilla_jetstream_publishes_total", "Messages that streams have captured, by outcome."

@@ -3,7 +3,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_JETSTREAM_H
 #define FRONTEND_NATS_JETSTREAM_JETSTREAM_H
 
-#include "node/service/subjects/subjects.h"
+#include "node/frontend/nats/subjects/subjects.h"
 
 /* The state that a node's connections share. Destroy it after all of its clients. */
 struct jetstream *jetstream_create(struct service *s);

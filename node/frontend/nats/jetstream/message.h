@@ -3,7 +3,7 @@
 #define FRONTEND_NATS_JETSTREAM_MESSAGE_H
 
 #include "node/frontend/nats/jetstream/errors.h"
-#include "node/service/subjects/subjects.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "proto/queue/message.h"
 
 #define JS_VERSION_LINE "NATS/1.0\r\n" /* Begins well-formed headers. A stream stores others too. */

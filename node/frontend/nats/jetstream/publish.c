@@ -1,12 +1,12 @@
 #include "node/frontend/nats/jetstream/publish.h"
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/frontend/nats/jetstream/transform.h"
 #include "node/service/name_gate.h"
 #include "node/service/queues/publish/publisher.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"

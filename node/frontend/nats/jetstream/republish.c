@@ -1,10 +1,10 @@
 #include "node/frontend/nats/jetstream/republish.h"
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/fields.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/transform.h"
 #include "node/service/metadata_view.h"
-#include "node/service/subjects/captures.h"
 #include <inttypes.h>
 #include <stdio.h>
 

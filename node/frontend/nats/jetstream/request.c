@@ -1,9 +1,9 @@
 #include "node/frontend/nats/jetstream/request.h"
 
 #include "node/frontend/common/json_count.h"
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 

@@ -1,9 +1,9 @@
 #include "node/frontend/nats/jetstream/stream.h"
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
 #include "node/service/queues/definitions/definitions.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include <inttypes.h>
 

@@ -1,9 +1,9 @@
 /* Creates, updates, deletes and purges streams, and deletes messages. */
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
 #include "node/service/admin/admin.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include <inttypes.h>
 

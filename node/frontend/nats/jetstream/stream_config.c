@@ -2,10 +2,10 @@
 
 #include "node/api/values.h"
 #include "node/base/assert.h"
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/stream_subjects.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "node/service/queues/definitions/definitions.h"
-#include "node/service/subjects/captures.h"
-#include "node/service/subjects/subjects.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 

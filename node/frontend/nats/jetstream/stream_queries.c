@@ -1,10 +1,10 @@
 /* Describes and lists streams, and reads single messages. */
 #include "node/api/values.h"
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"

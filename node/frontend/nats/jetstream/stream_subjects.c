@@ -1,7 +1,7 @@
 #include "node/frontend/nats/jetstream/stream_subjects.h"
 
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/transform.h"
-#include "node/service/subjects/captures.h"
 #include "proto/nats/advisory.h"
 #include "proto/util/memory.h"
 

@@ -4,7 +4,7 @@
 
 #include "node/base/hash.h"
 #include "node/frontend/pulsar/consumers/go_client.h"
-#include "node/service/queues/topic_consumer.h"
+#include "node/frontend/pulsar/subscriptions/topic_consumer.h"
 #include "node/session/pools.h"
 #include "proto/queue/message.h"
 

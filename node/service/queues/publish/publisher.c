@@ -13,7 +13,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
 #include "node/service/queues/publish/publish_check.h"
-#include "node/service/queues/router/topics/diversion.h"
+#include "node/service/queues/router/diversion.h"
 #include "node/service/sns/fifo_claim.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"

@@ -1,11 +1,11 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/base/assert.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "node/queue/host.h"
 #include "node/service/queues/consume/holder.h"
 #include "node/service/queues/consume/takers.h"
 #include "node/service/queues/publish/placement.h"
 #include "node/service/queues/router/appender.h"
-#include "node/service/subjects/subjects.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

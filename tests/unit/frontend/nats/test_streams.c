@@ -1,10 +1,10 @@
 /* Tests JetStream's streams on simulated nodes. JSON is written with single quotes. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/client.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
-#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"

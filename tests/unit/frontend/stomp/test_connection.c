@@ -1,7 +1,7 @@
 /* The STOMP frontend and the destinations behind it, on three simulated nodes. tests/compat/stomp has the
  * scenarios that ActiveMQ passes too. */
 #include "node/app/node_internal.h"
-#include "node/service/destinations/address.h"
+#include "node/frontend/common/destinations/address.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "tests/unit/support/protocols/stomp_client.h"

@@ -1,6 +1,6 @@
 /* Tests receivers and the calls of inspect.h on three simulated nodes. */
 #include "node/app/node_internal.h"
-#include "node/service/destinations/browser.h"
+#include "node/frontend/common/destinations/browser.h"
 #include "node/service/queues/router/queue_router.h"
 #include "node/session/pools.h"
 #include "tests/unit/support/router_fixture.h"

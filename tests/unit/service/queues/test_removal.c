@@ -2,11 +2,11 @@
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 
+#include "node/frontend/common/destinations/destination.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
-#include "node/service/destinations/destination.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/definitions/policies.h"
 #include "node/service/queues/router/router.h"

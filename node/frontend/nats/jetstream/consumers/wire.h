@@ -3,8 +3,8 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_WIRE_H
 
 #include "node/frontend/nats/jetstream/errors.h"
+#include "node/frontend/nats/subjects/subjects.h"
 #include "node/service/queues/consume/leases.h"
-#include "node/service/subjects/subjects.h"
 
 /* No number is negative. `batch` is positive, and the others are 0 if they are not set. */
 struct js_pull_request {

@@ -1,9 +1,9 @@
 /* The rules for a deliver subject that depend on more than the consumer's configuration. */
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
+#include "node/frontend/nats/subjects/audiences.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/subjects/audiences.h"
-#include "node/service/subjects/captures.h"
 #include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

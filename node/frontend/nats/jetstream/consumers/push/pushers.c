@@ -4,14 +4,14 @@
  * The consumer sequence is the queue's total of deliveries. A pusher has one receive at a time, and the
  * messages that it returns are back before its next one, so its sequences have no gaps. */
 #include "node/env/sabotage.h"
+#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/consumers/push/limits.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
+#include "node/frontend/nats/subjects/audiences.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/subjects/audiences.h"
-#include "node/service/subjects/captures.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

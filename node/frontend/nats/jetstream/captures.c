@@ -1,0 +1,149 @@
+#include "node/frontend/nats/jetstream/captures.h"
+
+#include "node/base/hash.h"
+#include "node/frontend/nats/subjects/subscriber_access.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include <stdio.h>
+
+struct indexed_topic {
+    struct capture capture;
+    UT_hash_handle hh;
+    size_t pattern_count;
+    struct indexed_pattern {
+        struct subject_trie_entry entry;
+        const struct capture *capture;
+    } patterns[];
+};
+
+struct captures {
+    struct service *service;
+    uint64_t version;             /* The metadata version that the index reflects. */
+    struct indexed_topic *topics; /* By name. */
+    struct subject_trie trie;
+};
+
+bool topic_has_flag(const struct topic_meta *topic, const char *label)
+{
+    const char *value = topic_setting(topic, label);
+    return value != NULL && strcmp(value, "true") == 0;
+}
+
+static void add_topic(struct captures *c, const struct topic_meta *topic)
+{
+    struct subject_list list;
+    subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
+    const char *limit = topic_setting(topic, LABEL_MAX_MESSAGE_BYTES);
+    int64_t limit_bytes = limit != NULL ? strtoll(limit, NULL, 10) : 0;
+
+    struct indexed_topic *t = memory_zalloc(sizeof *t + list.count * sizeof *t->patterns);
+    strcpy(t->capture.topic, topic->name);
+    t->capture.max_message_bytes = limit_bytes > 0 ? (size_t)limit_bytes : SIZE_MAX;
+    t->capture.acknowledges = !topic_has_flag(topic, LABEL_NO_ACK);
+    t->capture.is_sealed = topic_has_flag(topic, LABEL_SEALED);
+    t->capture.allows_rollup = topic->config.allows_rollup;
+    const char *transform = topic_setting(topic, LABEL_TRANSFORM);
+    t->capture.transform = transform != NULL ? memory_strdup(transform) : NULL;
+    t->pattern_count = list.count;
+    for (size_t i = 0; i < list.count; i++) {
+        t->patterns[i].capture = &t->capture;
+        subject_trie_add(&c->trie, list.patterns[i], &t->patterns[i].entry);
+    }
+    HASH_ADD_STR(c->topics, capture.topic, t);
+}
+
+static void remove_topic(struct captures *c, struct indexed_topic *t)
+{
+    for (size_t i = 0; i < t->pattern_count; i++)
+        subject_trie_remove(&c->trie, &t->patterns[i].entry);
+    HASH_DEL(c->topics, t);
+    free(t->capture.transform);
+    free(t);
+}
+
+static void update_topic(void *data, const struct topic_meta *topic)
+{
+    struct captures *c = data;
+    struct indexed_topic *t;
+    HASH_FIND_STR(c->topics, topic->name, t);
+    if (t != NULL)
+        remove_topic(c, t);
+    if (topic_captures(topic))
+        add_topic(c, topic);
+}
+
+static void update_index(struct captures *c, const struct metadata *m)
+{
+    if (metadata_has_deleted_topics(m, c->version)) {
+        for (struct indexed_topic *t = c->topics, *next; t != NULL; t = next) {
+            next = t->hh.next;
+            if (metadata_topic(m, t->capture.topic) == NULL)
+                remove_topic(c, t);
+        }
+    }
+    metadata_each_changed_topic(m, c->version, update_topic, c);
+    c->version = metadata_version(m);
+}
+
+static void on_match(void *found, struct subject_trie_entry *entry)
+{
+    *(const struct capture **)found = container_of(entry, struct indexed_pattern, entry)->capture;
+}
+
+const struct capture *captures_find(struct captures *c, const char *subject)
+{
+    const struct metadata *m = view_metadata(c->service);
+    if (c->version != metadata_version(m))
+        update_index(c, m);
+    const struct capture *found = NULL;
+    subject_trie_match(&c->trie, subject, on_match, &found);
+    return found;
+}
+
+struct captures *captures_create(struct service *s)
+{
+    struct captures *c = memory_zalloc(sizeof *c);
+    c->service = s;
+    return c;
+}
+
+void captures_destroy(struct captures *c)
+{
+    while (c->topics != NULL)
+        remove_topic(c, c->topics);
+    free(c);
+}
+
+int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size)
+{
+    struct subject_list list;
+    subject_list_parse(&list, label); /* The controller rejects an invalid label. */
+    for (size_t i = 0; i < list.count; i++) {
+        int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
+        if (denial != 0) {
+            snprintf(message, message_size, "user %.100s lacks the right to read all subjects of %.100s",
+                     session->user, list.patterns[i]);
+            return denial;
+        }
+    }
+    return 0;
+}
+
+int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+                                 char *message, size_t message_size)
+{
+    char pattern[SUBJECT_MAX + 1];
+    if (!republish_pattern(label, pattern)) {
+        snprintf(message, message_size, "the destination of republish is invalid");
+        return ERR_INVALID_CONFIG;
+    }
+    int denial = authorize(session, ACL_READ, ACL_TOPIC, topic);
+    if (denial == 0)
+        denial = subject_authorize_all(session, ACL_WRITE, pattern);
+    if (denial != 0)
+        snprintf(message, message_size,
+                 "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
+                 session->user, pattern);
+    return denial;
+}

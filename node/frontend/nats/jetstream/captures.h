@@ -1,0 +1,38 @@
+/* Finds the topic that stores the messages of a subject. The index is a trie of all topics' patterns, which a
+ * lookup brings up to date if the metadata has changed. */
+#ifndef FRONTEND_NATS_JETSTREAM_CAPTURES_H
+#define FRONTEND_NATS_JETSTREAM_CAPTURES_H
+
+#include "node/cluster/metadata/topic_subjects.h"
+#include "node/service/service.h"
+
+#define LABEL_NO_ACK            "label.nats.no_ack"
+#define LABEL_MAX_MESSAGE_BYTES "label.nats.max_msg_size"
+#define LABEL_SEALED            "label.nats.sealed"
+#define LABEL_TRANSFORM         "label.nats.subject_transform"
+
+/* The properties of a topic that every captured message needs. */
+struct capture {
+    char topic[TOPIC_NAME_MAX + 1];
+    size_t max_message_bytes; /* SIZE_MAX if there is no limit. */
+    char *transform;          /* The value of LABEL_TRANSFORM, or NULL. */
+    bool acknowledges, is_sealed, allows_rollup;
+};
+
+struct captures *captures_create(struct service *s);
+void captures_destroy(struct captures *c);
+/* Returns NULL if no topic captures the subject. The result is valid until the next call. */
+const struct capture *captures_find(struct captures *c, const char *subject);
+
+/* Returns 0 if the session may read every subject that this value of LABEL_SUBJECTS captures, and otherwise
+ * ERR_SUBJECT_DENIED with a message. */
+int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size);
+/* Works likewise for LABEL_REPUBLISH, which needs the rights to read the topic and to write every
+ * destination. */
+int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+                                 char *message, size_t message_size);
+
+/* Returns true if the topic's label has the value "true". */
+bool topic_has_flag(const struct topic_meta *topic, const char *label);
+
+#endif

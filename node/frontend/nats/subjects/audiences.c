@@ -1,0 +1,324 @@
+/* An index of the queues that have a deliver subject, which follows the metadata and the interests. */
+#include "node/base/id_map.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/frontend/nats/subjects/audiences.h"
+#include "node/frontend/nats/subjects/subjects_internal.h"
+#include "node/frontend/nats/subjects/subscriber_access.h"
+#include "node/service/metadata_view.h"
+#include "node/session/access.h"
+#include "proto/util/memory.h"
+#include <jansson.h>
+#include <stdlib.h>
+
+#define LABEL_HEARTBEAT LABEL_PREFIX "nats.idle_heartbeat"
+
+struct audience {
+    struct list node, changed_node;
+    struct subject_trie_entry entry;
+    uint64_t queue_id, generation;
+    bool has_heartbeats, is_deleted;
+    const char *group, *queue; /* Stored after the subject. `queue` is its name in ACLs. */
+    char subject[];
+};
+
+struct audiences {
+    struct subjects *subjects;
+    void (*changed)(void *data, uint64_t queue_id);
+    void *data;
+    uint64_t version; /* The metadata_queues_version that the index reflects. */
+    uint64_t generations;
+    struct id_map by_queue;
+    struct subject_trie by_subject;
+    struct list all, to_report;
+    struct list removed; /* Not in the index any more, and not reported yet. */
+    struct env_task report;
+    struct access_observer access;
+};
+
+bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1])
+{
+    json_t *json = label != NULL ? json_loads(label, JSON_DECODE_ANY, NULL) : NULL;
+    bool is_valid = json_is_string(json) && json_string_length(json) <= SUBJECT_MAX;
+    strcpy(text, is_valid ? json_string_value(json) : "");
+    json_decref(json);
+    return is_valid;
+}
+
+/* ---- the index ---- */
+
+static void on_report(struct env_task *task);
+
+static void report_later(struct audiences *all, struct audience *a)
+{
+    if (list_empty(&a->changed_node))
+        list_push(&all->to_report, &a->changed_node);
+    env_defer(all->subjects->service->env, &all->report, on_report);
+}
+
+static void remove_audience(struct audiences *all, struct audience *a)
+{
+    id_map_remove(&all->by_queue, a->queue_id);
+    subject_trie_remove(&all->by_subject, &a->entry);
+    list_remove(&a->changed_node);
+    list_remove(&a->node);
+    list_push(&all->removed, &a->node);
+    env_defer(all->subjects->service->env, &all->report, on_report);
+}
+
+static struct audience *add_audience(struct audiences *all, const struct queue_meta *q, const char *subject,
+                                     const char *group)
+{
+    char queue[ACL_SCOPED_NAME_SIZE];
+    acl_scoped_name(q->vhost, q->name, queue);
+    struct audience *a = memory_zalloc(sizeof *a + strlen(subject) + strlen(group) + strlen(queue) + 3);
+    char *end = stpcpy(a->subject, subject) + 1;
+    a->group = strcpy(end, group);
+    a->queue = strcpy(end + strlen(group) + 1, queue);
+    a->queue_id = q->id;
+    a->has_heartbeats = queue_setting_value(q->set, q->set_count, LABEL_HEARTBEAT) != NULL;
+    a->generation = ++all->generations;
+    list_init(&a->changed_node);
+    list_push(&all->all, &a->node);
+    id_map_add(&all->by_queue, q->id, a);
+    subject_trie_add(&all->by_subject, a->subject, &a->entry);
+    return a;
+}
+
+static void index_queue(void *data, const struct queue_meta *q)
+{
+    struct audiences *all = data;
+    char subject[SUBJECT_MAX + 1], group[SUBJECT_MAX + 1];
+    if (q->changed < all->version || q->storage != QUEUE_ATTACHED)
+        return;
+    audience_label_parse(queue_setting_value(q->set, q->set_count, LABEL_DELIVER_SUBJECT), subject);
+    audience_label_parse(queue_setting_value(q->set, q->set_count, LABEL_DELIVER_GROUP), group);
+    struct audience *a = id_map_find(&all->by_queue, q->id);
+    if (a != NULL && (strcmp(a->subject, subject) != 0 || strcmp(a->group, group) != 0)) {
+        remove_audience(all, a);
+        a = NULL;
+    }
+    if (subject_is_valid(subject))
+        report_later(all, a != NULL ? a : add_audience(all, q, subject, group));
+}
+
+static void update_index(struct audiences *all)
+{
+    const struct metadata *m = view_metadata(all->subjects->service);
+    if (all->version == metadata_queues_version(m))
+        return;
+    for (struct list *node = list_first(&all->all), *next; node != &all->all; node = next) {
+        next = node->next;
+        struct audience *a = LIST_ITEM(node, struct audience, node);
+        a->is_deleted = metadata_queue_by_id(m, a->queue_id) == NULL;
+        if (a->is_deleted)
+            remove_audience(all, a);
+    }
+    metadata_each_queue(m, index_queue, all);
+    all->version = metadata_queues_version(m);
+}
+
+static struct audience *find_audience(struct service *s, uint64_t queue_id)
+{
+    struct audiences *all = s->subjects != NULL ? s->subjects->audiences : NULL;
+    if (all == NULL)
+        return NULL;
+    update_index(all);
+    return id_map_find(&all->by_queue, queue_id);
+}
+
+/* ---- reports ---- */
+
+static bool is_member(const struct audiences *all, const struct audience *a, const struct interest *interest)
+{
+    return strcmp(interest->key.pattern, a->subject) == 0 && strcmp(interest->key.group, a->group) == 0 &&
+           subject_is_readable(all->subjects->service, &interest->key, a->subject) &&
+           subject_queue_is_readable(all->subjects->service, &interest->key, a->queue);
+}
+
+struct deletion {
+    const struct audiences *all;
+    const struct audience *audience;
+    bool has_successor;
+};
+
+static void on_successor(void *data, struct subject_trie_entry *entry)
+{
+    (void)entry;
+    ((struct deletion *)data)->has_successor = true;
+}
+
+static void on_former_member(void *data, struct subject_trie_entry *entry)
+{
+    const struct deletion *d = data;
+    const struct interest *interest = container_of(entry, struct interest, entry);
+    if (interest->set->link != NULL || !is_member(d->all, d->audience, interest))
+        return;
+    LIST_FOR_EACH (node, &interest->subscriptions) {
+        const struct subject_subscription *s = LIST_ITEM(node, struct subject_subscription, node);
+        if (s->consumer_deleted != NULL)
+            s->consumer_deleted(s->data);
+    }
+}
+
+/* Each node notifies its own members. A client that gets heartbeats notices their end instead, and an error
+ * would keep it from creating the consumer again. */
+static void notify_members(struct audiences *all, const struct audience *a)
+{
+    struct deletion d = {all, a, false};
+    if (!a->is_deleted || a->has_heartbeats)
+        return;
+    subject_trie_match(&all->by_subject, a->subject, on_successor, &d);
+    if (!d.has_successor)
+        subject_trie_match(&all->subjects->trie, a->subject, on_former_member, &d);
+}
+
+static void report_removed(struct audiences *all)
+{
+    while (!list_empty(&all->removed)) {
+        struct audience *a = LIST_ITEM(list_first(&all->removed), struct audience, node);
+        list_remove(&a->node);
+        all->changed(all->data, a->queue_id);
+        free(a);
+    }
+}
+
+static void on_report(struct env_task *task)
+{
+    struct audiences *all = container_of(task, struct audiences, report);
+    update_index(all);
+    LIST_FOR_EACH (node, &all->removed)
+        notify_members(all, LIST_ITEM(node, struct audience, node));
+    report_removed(all);
+    while (!list_empty(&all->to_report)) {
+        struct audience *a = LIST_ITEM(list_first(&all->to_report), struct audience, changed_node);
+        list_remove(&a->changed_node);
+        all->changed(all->data, a->queue_id);
+    }
+}
+
+void audiences_review(struct service *s)
+{
+    if (s->subjects != NULL && s->subjects->audiences != NULL)
+        env_defer(s->env, &s->subjects->audiences->report, on_report);
+}
+
+static void on_access_changed(struct access_observer *observer)
+{
+    struct audiences *all = container_of(observer, struct audiences, access);
+    LIST_FOR_EACH (node, &all->all)
+        report_later(all, LIST_ITEM(node, struct audience, node));
+}
+
+struct interest_change {
+    struct audiences *all;
+    const struct interest *interest;
+    bool has_shrunk;
+};
+
+static void on_affected(void *data, struct subject_trie_entry *entry)
+{
+    const struct interest_change *change = data;
+    struct audience *a = container_of(entry, struct audience, entry);
+    if (!is_member(change->all, a, change->interest))
+        return;
+    if (change->has_shrunk)
+        a->generation = ++change->all->generations;
+    report_later(change->all, a);
+}
+
+void audiences_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk)
+{
+    struct audiences *all = subjects->audiences;
+    if (all != NULL && all->by_queue.count > 0 && subject_is_valid(interest->key.pattern))
+        subject_trie_match(&all->by_subject, interest->key.pattern, on_affected,
+                           &(struct interest_change){all, interest, has_shrunk});
+}
+
+/* ---- members ---- */
+
+struct survey {
+    const struct audiences *all;
+    const struct audience *audience;
+    struct audience_state state;
+    bool has_lower_node;
+};
+
+static void on_possible_member(void *data, struct subject_trie_entry *entry)
+{
+    struct survey *s = data;
+    struct interest *interest = container_of(entry, struct interest, entry);
+    const struct subject_link *link = interest->set->link;
+    if (!is_member(s->all, s->audience, interest))
+        return;
+    s->state.has_members = true;
+    s->state.is_full = s->state.is_full && subjects_interest_is_full(interest);
+    if (link == NULL) {
+        s->state.host =
+            LIST_ITEM(list_first(&interest->subscriptions), struct subject_subscription, node)->session;
+    } else {
+        s->state.awaits_links |= subject_link_is_congested(link);
+        s->has_lower_node |= subject_link_node_id(link) < cluster_self(s->all->subjects->service->cluster);
+    }
+}
+
+struct audience_state audience_state(struct service *s, uint64_t queue_id)
+{
+    struct survey survey = {.audience = find_audience(s, queue_id), .state.is_full = true};
+    if (survey.audience != NULL) {
+        survey.all = s->subjects->audiences;
+        subject_trie_match(&s->subjects->trie, survey.audience->subject, on_possible_member, &survey);
+    }
+    survey.state.awaits_links &= survey.state.is_full;
+    if (survey.has_lower_node)
+        survey.state.host = NULL;
+    return survey.state;
+}
+
+uint64_t audience_generation(struct service *s, uint64_t queue_id)
+{
+    const struct audience *a = find_audience(s, queue_id);
+    return a != NULL ? a->generation : 0;
+}
+
+bool audience_send(struct service *s, uint64_t queue_id, struct subject_message message)
+{
+    const struct audience *a = find_audience(s, queue_id);
+    if (a == NULL)
+        return false;
+    if (message.subject == NULL)
+        message.subject = a->subject;
+    return subjects_route(s->subjects,
+                          &(struct subject_envelope){.address = a->subject, message, .queue = a->queue});
+}
+
+/* ---- life cycle ---- */
+
+static void destroy_audiences(struct audiences *all)
+{
+    all->subjects->audiences = NULL;
+    while (!list_empty(&all->all))
+        remove_audience(all, LIST_ITEM(list_first(&all->all), struct audience, node));
+    report_removed(all);
+    env_task_cancel(all->subjects->service->env, &all->report);
+    access_remove_observer(&all->access);
+    id_map_close(&all->by_queue);
+    free(all);
+}
+
+void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data)
+{
+    if (s->subjects == NULL || (changed != NULL) == (s->subjects->audiences != NULL))
+        return;
+    if (changed == NULL) {
+        destroy_audiences(s->subjects->audiences);
+        return;
+    }
+    struct audiences *all = s->subjects->audiences = memory_alloc(sizeof *all);
+    *all = (struct audiences){s->subjects, changed, data, .access.changed = on_access_changed};
+    list_init(&all->all);
+    list_init(&all->to_report);
+    list_init(&all->removed);
+    access_add_observer(s, &all->access);
+    audiences_review(s);
+}

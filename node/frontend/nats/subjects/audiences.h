@@ -1,0 +1,43 @@
+/* The subscribers of push consumers (decision 146). A queue with the label LABEL_DELIVER_SUBJECT has an
+ * *audience*: the subscriptions, on any node, that name exactly this subject and the queue's deliver group,
+ * and whose user may read the queue. Every node knows every audience, and the lowest node with a member
+ * delivers.
+ *
+ * The functions take a queue's id, and treat any other queue as one without members. */
+#ifndef FRONTEND_NATS_SUBJECTS_AUDIENCES_H
+#define FRONTEND_NATS_SUBJECTS_AUDIENCES_H
+
+#include "node/frontend/nats/subjects/subjects.h"
+#include "proto/label.h"
+
+/* Each holds a JSON string. */
+#define LABEL_DELIVER_SUBJECT LABEL_PREFIX "nats.deliver_subject"
+#define LABEL_DELIVER_GROUP   LABEL_PREFIX "nats.deliver_group"
+/* Decodes such a label. Returns false, and an empty text, if it is NULL, invalid or too long. */
+bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1]);
+
+/* Sets the node's only observer, without which no audience has members. NULL removes it. `changed` runs after
+ * a change of the queue or of its audience_state, and never from inside another function of this folder,
+ * except subjects_close. */
+void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data);
+/* The owner of the service calls this when the definitions of queues have changed. */
+void audiences_review(struct service *s);
+
+struct audience_state {
+    bool has_members;
+    /* If this node must deliver: the session of one of its members, valid until the next call. */
+    const struct session *host;
+    bool is_full;      /* No member can take a message now. */
+    bool awaits_links; /* A congested link is a cause of that. Its end is not reported. */
+};
+struct audience_state audience_state(struct service *s, uint64_t queue_id);
+/* Returns a number that changes whenever a member leaves or the subject or group changes; 0 for an unknown
+ * queue. */
+uint64_t audience_generation(struct service *s, uint64_t queue_id);
+
+/* Sends the message to all subscriptions that match the deliver subject and whose user may read the queue.
+ * Within a queue group, all that are not full have the same chance. A NULL `message.subject` stands for the
+ * deliver subject. Returns false if there is no receiver. */
+bool audience_send(struct service *s, uint64_t queue_id, struct subject_message message);
+
+#endif

@@ -1,0 +1,185 @@
+/* A bookmark carries a client's seek, or a reader's start at the end or at an age, to its next subscribe.
+ * That may reach any node, so the bookmark is in the cluster metadata
+ * (node/cluster/metadata/queues/bookmarks.h).
+ *
+ * The client sends the same start with each subscribe until it has read a message, so the bookmark stays
+ * until the client shows progress. The first subscribe *takes* it, and from then on it applies only to that
+ * start. */
+#include "node/cluster/metadata/queues/bookmarks.h"
+#include "node/cluster/queue_changes.h"
+#include "node/env/sabotage.h"
+#include "node/frontend/pulsar/subscriptions/consumer.h"
+#include "node/service/metadata_view.h"
+#include "node/session/creators.h"
+#include "proto/bytes.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include <sodium.h>
+#include <stdio.h>
+
+/* How long a bookmark is safe from eviction. A node that fails cannot report the disconnect. */
+enum { DISCONNECTED_MS = 2 * 60 * 1000, CONNECTED_MS = 7 * 24 * 60 * 60 * 1000 };
+
+static uint64_t hash(uint64_t seed, const char *text)
+{
+    unsigned char key[crypto_generichash_KEYBYTES_MIN] = {0}, digest[crypto_generichash_BYTES_MIN];
+    store_be64(key, seed);
+    crypto_generichash(digest, sizeof digest, (const unsigned char *)text, strlen(text), key, sizeof key);
+    return load_be64(digest);
+}
+
+void bookmark_init(struct topic_consumer *c)
+{
+    const struct topic_consumer_options *o = &c->options;
+    Flotilla__Bookmark *record = &c->bookmark.record;
+    flotilla__bookmark__init(record);
+    record->user = hash(0, c->session.user);
+    uint64_t key = hash(o->reader_id, o->subscription != NULL ? "subscription" : "reader");
+    record->consumer = hash(hash(hash(key, o->reader_name) + o->partition, o->topic), o->name);
+    record->start = o->start;
+    record->start_at = o->start_at;
+}
+
+static struct cluster *cluster_of(const struct topic_consumer *c)
+{
+    return c->session.service->cluster;
+}
+
+static const Flotilla__Bookmark *find_stored(const struct topic_consumer *c)
+{
+    return metadata_bookmark(view_metadata(c->session.service), &c->bookmark.record);
+}
+
+static void on_stored(struct cluster_op *op)
+{
+    struct bookmark *b = container_of(op, struct bookmark, op);
+    b->is_storing = false;
+    if (op->status == ERR_TOO_LARGE)
+        snprintf(op->message, sizeof op->message,
+                 "the metadata is full, or too many consumers have read nothing since their start or seek "
+                 "(limits: %d per user, %d in all); close some, or start readers at a message id",
+                 USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
+    /* A conflict is with the client's previous connection, so a retry succeeds. */
+    b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
+}
+
+/* A new version keeps the client's earlier connections from releasing the bookmark. */
+static uint64_t new_version(const struct topic_consumer *c)
+{
+    return env_random(c->session.service->env) | 1;
+}
+
+/* A `lifetime_ms` of 0 deletes the bookmark. */
+static void store(struct bookmark *b, const struct topic_consumer *c, uint64_t expected_version,
+                  int64_t lifetime_ms)
+{
+    Flotilla__PutBookmark change = FLOTILLA__PUT_BOOKMARK__INIT;
+    change.bookmark = &b->record;
+    change.expected_version = expected_version;
+    change.deletes = lifetime_ms == 0;
+    change.time_ms = cluster_time_ms(cluster_of(c));
+    b->record.expires_ms = change.time_ms + lifetime_ms;
+    b->op = (struct cluster_op){.requester = creators_requester(&c->session)};
+    b->is_storing = true;
+    cluster_put_bookmark(cluster_of(c), &b->op, &change, on_stored);
+}
+
+void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
+                  bookmark_cb cb)
+{
+    *b = (struct bookmark){.record = FLOTILLA__BOOKMARK__INIT, .cb = cb};
+    b->record.user = c->bookmark.record.user;
+    b->record.consumer = c->bookmark.record.consumer;
+    b->record.offset = seek->offset;
+    b->record.batch_offset = seek->batch_offset;
+    b->record.request_id = seek->id;
+    b->record.version = new_version(c);
+    store(b, c, 0, DISCONNECTED_MS);
+}
+
+bool bookmark_is_in_use(const struct topic_consumer *c)
+{
+    const Flotilla__Bookmark *stored = find_stored(c);
+    return stored != NULL &&
+           stored->expires_ms - cluster_time_ms(cluster_of(c)) > (stored->is_taken ? 2 * DISCONNECTED_MS : 0);
+}
+
+void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb)
+{
+    struct bookmark *b = &c->bookmark;
+    b->cb = cb;
+    b->record.is_taken = true;
+    b->record.offset = offset;
+    b->record.batch_offset = -1;
+    b->record.request_id = c->options.request_id + 1; /* A restarted application may repeat this request. */
+    b->record.version = new_version(c);
+    store(b, c, 0, CONNECTED_MS);
+}
+
+/* Returns false for a subscribe that the client has abandoned before the seek, and for that of a restarted
+ * application with the same names. Clients number their requests from 0 or from a random start. */
+static bool follows_seek(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
+{
+    return c->options.request_id - stored->request_id <= UINT32_MAX;
+}
+
+static void on_caught_up(struct cluster_op *op)
+{
+    struct topic_consumer *c = container_of(op, struct topic_consumer, bookmark.op);
+    struct bookmark *b = &c->bookmark;
+    const Flotilla__Bookmark *stored = op->status == 0 && !c->is_finished ? find_stored(c) : NULL;
+    if (stored == NULL || (!follows_seek(c, stored) && bookmark_is_in_use(c))) {
+        b->cb(b, op->status);
+        return;
+    }
+    bool has_same_start = stored->start == b->record.start && stored->start_at == b->record.start_at;
+    b->was_taken = stored->is_taken;
+    b->record.is_taken =
+        follows_seek(c, stored) &&
+        (!stored->is_taken ||
+         (has_same_start && !env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_SEEK_FORGOTTEN)));
+    b->record.version = new_version(c);
+    b->record.offset = stored->offset;
+    b->record.batch_offset = stored->batch_offset;
+    b->record.request_id = stored->request_id;
+    store(b, c, stored->version, b->record.is_taken ? CONNECTED_MS : 0);
+}
+
+void bookmark_take(struct topic_consumer *c, bookmark_cb cb)
+{
+    c->bookmark.cb = cb;
+    /* A subscription's node has just shown that its definitions are current, so it needs no controller. */
+    if (c->options.subscription != NULL)
+        on_caught_up(&c->bookmark.op);
+    else
+        cluster_catch_up(cluster_of(c), &c->bookmark.op, on_caught_up);
+}
+
+static void on_released(struct bookmark *b, int status)
+{
+    (void)status; /* It expires otherwise. */
+    topic_consumer_unref(container_of(b, struct topic_consumer, bookmark));
+}
+
+/* Returns true for the bookmark of a seek that the client has given up on before it opened this consumer, or
+ * whose application has ended. */
+static bool is_abandoned(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
+{
+    return !stored->is_taken &&
+           (follows_seek(c, stored) || stored->expires_ms < cluster_time_ms(cluster_of(c)));
+}
+
+void bookmark_release(struct topic_consumer *c, bool is_needed)
+{
+    if (c->bookmark.is_storing || c->session.service->is_stopped)
+        return;
+    const Flotilla__Bookmark *stored = find_stored(c);
+    if (stored == NULL ||
+        (stored->version != c->bookmark.record.version && (is_needed || !is_abandoned(c, stored))))
+        return;
+    if (c->options.opens_once_after_seek && !c->is_opened) /* A failed attempt does not count. */
+        c->bookmark.record.is_taken = c->bookmark.was_taken;
+    c->references++;
+    c->bookmark.cb = on_released;
+    store(&c->bookmark, c, stored->version, is_needed ? DISCONNECTED_MS : 0);
+}

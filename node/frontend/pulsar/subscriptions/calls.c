@@ -1,0 +1,275 @@
+/* Implements topic_consumer_call. A call is a chain of operations, of which one is pending. It
+ * keeps the consumer's memory, and with it the session, until it ends. */
+#include "node/frontend/pulsar/subscriptions/consumer.h"
+#include "node/service/data/partition_query.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "node/session/pools.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { TIMEOUT_MS = 20000 }; /* Clients give up after 30 seconds. */
+
+struct call {
+    struct topic_call public;
+    struct topic_consumer *consumer;
+    struct list node;
+    struct fair_hold memory;
+    bool is_deferred;
+    struct env_task task;
+    struct receiver_req settling;
+    struct partition_query query;
+    struct inspect_req inspection;
+    struct bookmark bookmark;
+};
+
+static struct env *env_of(const struct call *call)
+{
+    return call->consumer->session.service->env;
+}
+
+/* `message` may be NULL. */
+static void complete(struct call *call, int status, const char *message)
+{
+    struct topic_consumer *c = call->consumer;
+    list_remove(&call->node);
+    fair_hold_close(&call->memory);
+    if (!c->is_closed)
+        c->options.completed(c->options.data, &call->public, status,
+                             message != NULL || status == 0 ? message : error_text(status));
+    free(call);
+    topic_consumer_unref(c);
+}
+
+static void on_task(struct env_task *task)
+{
+    complete(container_of(task, struct call, task), 0, NULL);
+}
+
+static void complete_later(struct call *call)
+{
+    call->is_deferred = true;
+    env_defer(env_of(call), &call->task, on_task);
+}
+
+static void on_inspected(struct inspect_req *req, int status)
+{
+    struct call *call = container_of(req, struct call, inspection);
+    uint32_t partition = call->consumer->options.partition;
+    if (status == 0 && partition < req->partition_count) {
+        const struct queue_stats *stats = &req->partitions[partition];
+        call->public.offset = stats->position.ack_floor;
+        call->public.backlog = stats->ready + stats->in_flight + stats->delayed;
+        if (call->public.kind == TOPIC_CHECK_ALONE && stats->consumers > 1) {
+            complete(call, ERR_IN_USE, "the subscription has other consumers; close them first");
+            return;
+        }
+    }
+    complete(call, status, req->message);
+}
+
+static void locate(struct call *call, int64_t target, partition_query_cb cb)
+{
+    const struct topic_consumer *c = call->consumer;
+    call->query = (struct partition_query){.topic = c->options.topic, .partition = c->options.partition};
+    partition_query_locate(&c->session, &call->query, target, cb);
+}
+
+static void on_last_located(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    const struct topic_consumer *c = call->consumer;
+    call->public.last_offset = query->next_offset < query->summary.end_offset ? query->next_offset : -1;
+    call->public.backlog = (uint64_t)max_i64(0, call->public.last_offset + 1 - call->public.offset);
+    if (status == 0 && c->options.subscription != NULL)
+        queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
+    else
+        complete(call, status, NULL);
+}
+
+static void on_bookmarked(struct bookmark *b, int status)
+{
+    struct call *call = container_of(b, struct call, bookmark);
+    char message[sizeof b->op.message + 80];
+    snprintf(message, sizeof message, "%s%s",
+             call->consumer->options.subscription != NULL
+                 ? "the subscription has moved, but may start earlier within a batch: "
+                 : "",
+             b->op.message);
+    complete(call, status, status != 0 ? message : NULL);
+}
+
+static void on_sought(struct inspect_req *req, int status)
+{
+    struct call *call = container_of(req, struct call, inspection);
+    const struct topic_consumer *c = call->consumer;
+    /* The queue has the position, so a bookmark only reports a batch, limits reconnects, or replaces another.
+     */
+    bool limits_reconnects = c->options.opens_once_after_seek && !call->public.is_time;
+    if (status == 0 && (call->public.batch_offset >= 0 || limits_reconnects || c->bookmark.record.is_taken))
+        bookmark_put(&call->bookmark, call->consumer, &call->public, on_bookmarked);
+    else
+        complete(call, status, req->message);
+}
+
+static void on_target_located(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    const struct topic_consumer *c = call->consumer;
+    call->public.offset =
+        call->public.is_time ? query->next_offset : min_i64(call->public.position, query->next_offset);
+    if (status == 0 && c->options.subscription != NULL)
+        queue_seek_evicting(&c->session, &call->inspection, c->queue_id, c->options.partition,
+                            call->public.offset, on_sought);
+    else if (status == 0)
+        bookmark_put(&call->bookmark, c, &call->public, on_bookmarked);
+    else
+        complete(call, status, NULL);
+}
+
+static void locate_target(struct call *call)
+{
+    locate(call, call->public.is_time ? call->public.position : LOCATE_END, on_target_located);
+}
+
+static void on_batch_start_read(struct partition_query *query, int status)
+{
+    struct call *call = container_of(query, struct call, query);
+    if (status == ERR_NOT_FOUND)
+        complete(call, status,
+                 "the id names a producer's batch whose first message is deleted; seek to a "
+                 "consumer's id, to a time, or to the earliest message");
+    else if (status != 0 && status != ERR_TOO_LARGE)
+        complete(call, status, NULL);
+    else
+        locate_target(call);
+}
+
+/* A shared consumer cannot tell a batch's deleted records from those that others have got, so it would
+ * deliver the rest from before the client's target. */
+static void seek(struct call *call)
+{
+    const struct topic_consumer *c = call->consumer;
+    if (topic_sharing_is_ordered(c->options.sharing) || call->public.position != call->public.batch_offset) {
+        locate_target(call);
+        return;
+    }
+    call->query = (struct partition_query){.topic = c->options.topic, .partition = c->options.partition};
+    partition_query_read(&c->session, &call->query, call->public.position, on_batch_start_read);
+}
+
+/* The call for another partition may have deleted the queue. */
+static void on_unsubscribed(struct inspect_req *req, int status)
+{
+    complete(container_of(req, struct call, inspection), status == ERR_UNKNOWN_QUEUE ? 0 : status,
+             req->message);
+}
+
+/* The queue stays while another partition is subscribed. */
+static void on_deletion_tried(struct inspect_req *req, int status)
+{
+    on_unsubscribed(req, status == ERR_IN_USE ? 0 : status);
+}
+
+static void on_partition_unsubscribed(struct inspect_req *req, int status)
+{
+    const struct topic_consumer *c = container_of(req, struct call, inspection)->consumer;
+    if (status == 0)
+        queue_delete_under(&c->session, req, c->queue_id, IF_UNSUBSCRIBED, on_deletion_tried);
+    else
+        on_unsubscribed(req, status);
+}
+
+static void on_settled(struct receiver_req *req, int status)
+{
+    struct call *call = container_of(req, struct call, settling);
+    struct topic_consumer *c = call->consumer;
+    enum topic_call_kind kind = call->public.kind;
+    if (status == 0 && kind == TOPIC_FLUSH && c->has_undelivered_ack) {
+        c->has_undelivered_ack = false;
+        complete(
+            call, ERR_NOT_FOUND,
+            "an acknowledged message is in a transaction, or has not been delivered yet; seek to skip it");
+    } else if (status != 0 || kind == TOPIC_FLUSH || kind == TOPIC_FINISH) {
+        complete(call, status, NULL);
+    } else if (c->is_closed || c->session.service->is_stopped) {
+        complete(call, ERR_SHUTTING_DOWN, NULL);
+    } else if (kind == TOPIC_SEEK) {
+        seek(call);
+    } else {
+        queue_unsubscribe(&c->session, &call->inspection, c->queue_id, c->options.partition,
+                          on_partition_unsubscribed);
+    }
+}
+
+static void start_for_subscription(struct topic_consumer *c, struct call *call)
+{
+    switch (call->public.kind) {
+    case TOPIC_FLUSH:
+        receiver_flush(c->receiver, &call->settling, on_settled);
+        break;
+    case TOPIC_FINISH:
+    case TOPIC_SEEK:
+    case TOPIC_UNSUBSCRIBE:
+        topic_consumer_finish(c, &call->settling, on_settled);
+        break;
+    case TOPIC_DESCRIBE:
+        locate(call, LOCATE_LAST, on_last_located);
+        break;
+    case TOPIC_CHECK_ALONE:
+        queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
+        break;
+    }
+}
+
+static void start_for_reader(struct topic_consumer *c, struct call *call)
+{
+    enum topic_call_kind kind = call->public.kind;
+    call->public.offset = c->marked.size > 0 ? c->marked.ranges[0].first : stream_reader_offset(c->reader);
+    if (kind == TOPIC_FINISH || kind == TOPIC_SEEK || kind == TOPIC_UNSUBSCRIBE)
+        topic_consumer_finish(c, NULL, NULL);
+    if (kind == TOPIC_SEEK)
+        seek(call);
+    else if (kind == TOPIC_DESCRIBE)
+        locate(call, LOCATE_LAST, on_last_located);
+    else
+        complete_later(call);
+}
+
+int topic_consumer_call(struct topic_consumer *c, const struct topic_call *public)
+{
+    struct fair_hold memory = {0};
+    if (!c->is_opened || c->is_finished || c->session.service->is_stopped)
+        return ERR_QUEUE_LOADING;
+    if (!session_take(&c->session, POOL_CLIENT_STATE_BYTES, sizeof(struct call), &memory))
+        return ERR_OVERLOADED;
+    struct call *call = memory_alloc(sizeof *call);
+    *call = (struct call){*public, c, .memory = memory, .inspection.timeout_ms = TIMEOUT_MS};
+    list_push(&c->calls, &call->node);
+    c->references++;
+    /* A client whose subscribe has timed out closes the consumer without giving credit, and tries again. */
+    if (public->kind == TOPIC_FINISH || public->kind == TOPIC_UNSUBSCRIBE)
+        bookmark_release(c, c->credit == 0 && c->delivered_end == 0);
+    if (c->receiver != NULL)
+        start_for_subscription(c, call);
+    else
+        start_for_reader(c, call);
+    return 0;
+}
+
+void topic_calls_cancel(struct topic_consumer *c)
+{
+    for (struct list *node = list_first(&c->calls), *next; node != &c->calls; node = next) {
+        next = node->next;
+        struct call *call = LIST_ITEM(node, struct call, node);
+        if (call->inspection.op != NULL) {
+            inspect_req_cancel(&call->inspection);
+        } else if (call->query.pending != NULL || call->is_deferred) {
+            partition_query_cancel(&call->query);
+            env_task_cancel(env_of(call), &call->task);
+            complete(call, ERR_CANCELED, NULL);
+        }
+    }
+}

@@ -1,0 +1,485 @@
+/* Opens topic consumers, and translates between their offsets and the leases of a receiver or the position of
+ * a reader; see topic_consumer.h. */
+#include "node/frontend/pulsar/subscriptions/consumer.h"
+
+#include "node/cluster/cluster.h"
+#include "node/env/sabotage.h"
+#include "node/service/metadata_view.h"
+#include "node/session/authorize.h"
+#include "proto/crc32c.h"
+#include "proto/error.h"
+#include "proto/queue/subscription_label.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Beyond this, a reader remembers its acknowledgements less exactly, and a redelivery may repeat some. */
+enum { READER_RANGES_MAX = 4096 };
+
+static struct lease_range range_at(int64_t offset)
+{
+    return (struct lease_range){.first = offset, .count = 1};
+}
+
+static void unmark(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    for (struct lease_range range; lease_set_find(&c->marked, first, end, &range);)
+        lease_set_remove(&c->marked, range);
+}
+
+/* ---- subscriptions ---- */
+
+struct creation {
+    struct session session;
+    struct definition_req req;
+    struct env_task rejection;
+    int status;
+    char topic[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
+    struct queue_setting settings[5];
+    void (*cb)(void *data, int status, const char *message);
+    void *data;
+    uint64_t *queue_id; /* May be NULL. */
+};
+
+static void on_declared(struct definition_req *req, int status)
+{
+    struct creation *n = container_of(req, struct creation, req);
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(n->session.service), req->queue_id);
+    if (status == 0 && q != NULL &&
+        (q->storage != QUEUE_ATTACHED || strcmp(q->settings.topic, n->topic) != 0)) {
+        status = ERR_DEFINITION_DIFFERS;
+        snprintf(req->message, sizeof req->message,
+                 "queue '%s' does not read the topic; delete it, or rename the subscription", n->name);
+    }
+    if (n->queue_id != NULL)
+        *n->queue_id = req->queue_id;
+    n->cb(n->data, status, req->message);
+    free(n);
+}
+
+static void on_rejected(struct env_task *task)
+{
+    struct creation *n = container_of(task, struct creation, rejection);
+    on_declared(&n->req, n->status);
+}
+
+/* The clients implement attempt limits and back-offs. A topic's name has no colon, so the name is unique. */
+static void create(const struct creation *arguments, const struct topic_consumer_options *o)
+{
+    struct creation *n = memory_dup(arguments, sizeof *n);
+    const struct queue_setting settings[] = {{"topic", n->topic},
+                                             {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
+                                             {"max-attempts", "none"},
+                                             {"backoff-on", "none"},
+                                             {SUBSCRIPTION_LABEL, topic_sharing_is_ordered(o->sharing)
+                                                                      ? SUBSCRIPTION_ORDERED
+                                                                      : SUBSCRIPTION_SHARED}};
+    _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
+    memcpy(n->settings, settings, sizeof settings);
+    snprintf(n->topic, sizeof n->topic, "%s", o->topic);
+    int length = snprintf(n->name, sizeof n->name, "pulsar:%s:%s", o->topic, o->subscription);
+    if ((n->status = authorize(&n->session, ACL_READ, ACL_TOPIC, n->topic)) != 0) {
+        snprintf(n->req.message, sizeof n->req.message, "user '%.200s' may not read topic '%s'",
+                 n->session.user, n->topic);
+    } else if (o->subscription[0] == '\0' || length > QUEUE_NAME_MAX) {
+        n->status = ERR_INVALID_ARGUMENT;
+        snprintf(n->req.message, sizeof n->req.message,
+                 "a subscription needs a name, which may have %zu bytes together with that of its topic",
+                 QUEUE_NAME_MAX - strlen("pulsar::"));
+    }
+    if (n->status != 0)
+        env_defer(n->session.service->env, &n->rejection, on_rejected);
+    else
+        queue_declare(&n->session, &n->req,
+                      &(struct queue_declaration){VHOST_DEFAULT, n->name, n->settings,
+                                                  .setting_count = sizeof settings / sizeof settings[0]},
+                      on_declared);
+}
+
+void topic_subscription_create(const struct session *session, const char *topic, const char *subscription,
+                               void (*cb)(void *data, int status, const char *message), void *data)
+{
+    create(&(struct creation){*session, .cb = cb, .data = data},
+           &(struct topic_consumer_options){topic, subscription, .sharing = SHARING_ANY,
+                                            .start = STREAM_START_OFFSET});
+}
+
+/* ---- the events of receivers and readers ---- */
+
+static void on_bookmark_taken(struct bookmark *b, int status);
+
+/* Such a start would be at a later offset after a reconnect. */
+static bool has_moving_start(const struct topic_consumer *c)
+{
+    return c->reader != NULL && c->options.start != STREAM_START_OFFSET && !c->bookmark.record.is_taken;
+}
+
+static void on_opened(void *data)
+{
+    struct topic_consumer *c = data;
+    if (c->is_opened) /* A redelivery reopens the reader. */
+        return;
+    if (has_moving_start(c) && !bookmark_is_in_use(c)) {
+        int64_t offset = stream_reader_offset(c->reader);
+        stream_reader_close(c->reader);
+        c->reader = NULL;
+        c->references++;
+        bookmark_put_start(c, offset, on_bookmark_taken);
+        return;
+    }
+    c->is_opened = true;
+    c->options.opened(c->options.data);
+}
+
+static void on_ended(void *data, int status, const char *message)
+{
+    struct topic_consumer *c = data;
+    topic_consumer_finish(c, NULL, NULL);
+    c->options.ended(c->options.data, status, message);
+}
+
+static void on_active_changed(void *data, uint32_t partition, bool is_active)
+{
+    struct topic_consumer *c = data;
+    (void)partition;
+    if (c->options.sharing != SHARING_FAILOVER)
+        return;
+    /* The successor waits for these messages, which a client may acknowledge only together with later ones.
+     */
+    if (!is_active && receiver_unsettled(c->receiver) > 0)
+        topic_consumer_redeliver(c, 0, INT64_MAX);
+    c->options.active_changed(c->options.data, is_active);
+}
+
+/* The client knows no leases, so a lost one must not keep its place. A late acknowledgement still counts. An
+ * ordered consumer starts again instead, because a seek may have passed it while it was unreachable. */
+static void on_lease_lost(void *data, struct message_ref ref, int cause)
+{
+    struct topic_consumer *c = data;
+    (void)cause;
+    if (ref.delivery == 0)
+        c->has_undelivered_ack = true;
+    else if (topic_sharing_is_ordered(c->options.sharing))
+        on_ended(c, ERR_LEASE_LOST, "the consumer has lost its messages; subscribe again");
+    else
+        receiver_settle(c->receiver, ref, OUTCOME_RELEASE, 0, NULL);
+}
+
+/* Clients drop a message below their cumulative acknowledgement as a duplicate. A later one must therefore
+ * not cover a message that is out of order, or that a delay may have put there. */
+static void note_order(struct topic_consumer *c, int64_t offset, bool is_delayed)
+{
+    if (is_delayed || offset < c->delivered_end)
+        lease_set_add(&c->marked, range_at(offset));
+    if (offset >= INBOX_FIRST_OFFSET)
+        return;
+    if (offset < c->delivered_end)
+        c->dropped_end = max_i64(c->dropped_end, offset + 1);
+    c->delivered_end = max_i64(c->delivered_end, offset + 1);
+}
+
+/* A subscription keeps the treatment of delays with which it was created, although its consumers' sharing
+ * may change. */
+static void on_delivery(void *data, const struct delivery *d)
+{
+    struct topic_consumer *c = data;
+    bool ordered = topic_sharing_is_ordered(c->options.sharing);
+    int64_t due_ms;
+    bool is_delayed = ordered != c->ignores_delays &&
+                      message_header_number(message_header(&d->record, HEADER_DUE), &due_ms);
+    int64_t now_ms = cluster_time_ms(c->session.service->cluster);
+    if (ordered) {
+        note_order(c, d->ref.offset, is_delayed);
+    } else if (is_delayed && due_ms > now_ms) {
+        receiver_settle(c->receiver, d->ref, OUTCOME_UNSENT, due_ms - now_ms, NULL);
+        receiver_set_credit(c->receiver, c->credit);
+        return;
+    }
+    c->credit--;
+    c->options.deliver(c->options.data, &d->record, ordered ? 0 : d->failures);
+}
+
+static bool on_record(void *data, const struct record *record, struct buf *owner)
+{
+    struct topic_consumer *c = data;
+    struct lease_range range = range_at(record->offset);
+    (void)owner;
+    if (record->offset >= c->delivered_end) {
+        if (c->marked.range_count >= READER_RANGES_MAX) {
+            struct lease_range last = c->marked.ranges[c->marked.range_count - 1];
+            range.first = max_i64(last.first + last.count, record->offset - INT32_MAX);
+            range.count = (uint32_t)(record->offset + 1 - range.first);
+        }
+        lease_set_add(&c->marked, range);
+        c->delivered_end = record->offset + 1;
+    } else if (!lease_set_overlaps(&c->marked, range)) {
+        return false;
+    }
+    c->credit--;
+    c->options.deliver(c->options.data, record, 0);
+    return true;
+}
+
+/* ---- opening and closing ---- */
+
+static void open_reader(struct topic_consumer *c, enum stream_start start, int64_t start_at)
+{
+    c->reader =
+        stream_reader_open(&c->session, &(struct stream_reader_options){.topic = c->options.topic,
+                                                                        .partition = c->options.partition,
+                                                                        .start = start,
+                                                                        .start_at = start_at,
+                                                                        .prefetch = c->credit,
+                                                                        .name = c->options.name,
+                                                                        .data = c,
+                                                                        .opened = on_opened,
+                                                                        .deliver = on_record,
+                                                                        .ended = on_ended});
+    stream_reader_pause(c->reader, c->is_paused);
+}
+
+/* Spreads the partitions over failover consumers of equal priority, by rendezvous hashing of their names. In
+ * partition 0, and so in a topic of one partition, the first consumer stays active. */
+static int32_t priority_of(const struct topic_consumer_options *o)
+{
+    if (o->sharing != SHARING_FAILOVER || o->partition == 0)
+        return o->priority;
+    uint64_t hash = (uint64_t)crc32c(0, o->name, strlen(o->name)) << 32 | o->partition;
+    for (int round = 0; round < 2; round++)
+        hash = (hash ^ hash >> 31) * UINT64_C(0x9e3779b97f4a7c15);
+    return (int32_t)(max_i64(min_i64(o->priority, INT16_MAX), INT16_MIN) * 65536 + (int64_t)(hash >> 48));
+}
+
+static void open_receiver(struct topic_consumer *c)
+{
+    const struct topic_consumer_options *o = &c->options;
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(c->session.service), c->queue_id);
+    c->ignores_delays = q != NULL && subscription_ignores_delays(q->set, q->set_count);
+    const struct receiver_options options = {
+        .queue_id = c->queue_id,
+        .has_partition = true,
+        .partition = o->partition,
+        .is_consumer = true,
+        .is_exclusive = o->sharing == SHARING_EXCLUSIVE,
+        /* The next exclusive consumer must also wait until the messages of its predecessor have returned. */
+        .is_failover = topic_sharing_is_ordered(o->sharing),
+        .affinity = o->sharing == SHARING_BY_KEY ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_NONE,
+        .is_topic_consumer = true,
+        .has_credit = true,
+        .priority = priority_of(o),
+        .lease = LEASE_FIXED,
+        .data = c,
+        .opened = on_opened,
+        .deliver = on_delivery,
+        .lease_lost = on_lease_lost,
+        .active_changed = on_active_changed,
+        .ended = on_ended};
+    c->receiver = receiver_open(&c->session, &options);
+    receiver_set_name(c->receiver, o->name, strlen(o->name));
+    receiver_set_credit(c->receiver, c->credit);
+    receiver_pause(c->receiver, c->is_paused);
+}
+
+static void on_bookmark_taken(struct bookmark *b, int status)
+{
+    struct topic_consumer *c = container_of(b, struct topic_consumer, bookmark);
+    const struct topic_consumer_options *o = &c->options;
+    const Flotilla__Bookmark *seek = &b->record;
+    bool keeps_start =
+        !seek->is_taken || (seek->offset == seek->batch_offset && seek->offset == o->batch_offset);
+    if (c->is_finished)
+        bookmark_release(c, true);
+    else if (status != 0)
+        on_ended(c, status, b->op.message);
+    else if (seek->is_taken && b->was_taken && o->opens_once_after_seek)
+        on_ended(c, ERR_CONFLICT, "the consumer has been opened since its seek; create a new one");
+    else if (o->subscription != NULL)
+        open_receiver(c);
+    else
+        open_reader(c, keeps_start ? o->start : STREAM_START_OFFSET,
+                    keeps_start ? o->start_at : seek->offset);
+    topic_consumer_unref(c);
+}
+
+static void on_resubscribed(struct inspect_req *req, int status)
+{
+    struct topic_consumer *c = container_of(req, struct topic_consumer, resubscription);
+    if (!c->is_finished && status == 0) {
+        bookmark_take(c, on_bookmark_taken);
+        return;
+    }
+    if (!c->is_finished)
+        on_ended(c, status, req->message);
+    topic_consumer_unref(c);
+}
+
+/* To clients, a partition that was unsubscribed has no subscription, so it starts like a new one. */
+static void on_created(void *data, int status, const char *message)
+{
+    struct topic_consumer *c = data;
+    if (!c->is_finished && status == 0) {
+        queue_resubscribe(&c->session, &c->resubscription, c->queue_id, c->options.partition,
+                          c->options.start == STREAM_START_NEXT ? INT64_MAX : 0, on_resubscribed);
+        return;
+    }
+    if (!c->is_finished)
+        on_ended(c, status, message);
+    topic_consumer_unref(c);
+}
+
+struct topic_consumer *topic_consumer_open(const struct session *session,
+                                           const struct topic_consumer_options *options)
+{
+    struct topic_consumer *c = memory_alloc(sizeof *c);
+    *c = (struct topic_consumer){*session, *options, .references = 2};
+    list_init(&c->calls);
+    c->options.topic = memory_strdup(options->topic);
+    c->options.name = memory_strdup(options->name);
+    bookmark_init(c);
+    if (options->subscription == NULL) {
+        bookmark_take(c, on_bookmark_taken);
+        return c;
+    }
+    c->options.subscription = memory_strdup(options->subscription);
+    create(&(struct creation){*session, .cb = on_created, .data = c, .queue_id = &c->queue_id}, options);
+    return c;
+}
+
+void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb)
+{
+    if (c->receiver != NULL)
+        receiver_close(c->receiver, req, cb);
+    if (c->reader != NULL)
+        stream_reader_close(c->reader);
+    c->receiver = NULL;
+    c->reader = NULL;
+    c->is_finished = true;
+}
+
+void topic_consumer_unref(struct topic_consumer *c)
+{
+    if (--c->references > 0)
+        return;
+    lease_set_clear(&c->marked);
+    free((void *)c->options.topic);
+    free((void *)c->options.subscription);
+    free((void *)c->options.name);
+    free(c);
+}
+
+void topic_consumer_close(struct topic_consumer *c)
+{
+    c->is_closed = true;
+    topic_consumer_finish(c, NULL, NULL);
+    topic_calls_cancel(c);
+    bookmark_release(c, true);
+    inspect_req_cancel(&c->resubscription);
+    topic_consumer_unref(c);
+}
+
+bool topic_consumer_last_seek(const struct topic_consumer *c, int64_t *position, int64_t *batch_offset)
+{
+    *position = c->bookmark.record.offset;
+    *batch_offset = c->bookmark.record.batch_offset;
+    return c->bookmark.record.is_taken;
+}
+
+/* ---- credit and acknowledgements ---- */
+
+void topic_consumer_add_credit(struct topic_consumer *c, uint32_t messages)
+{
+    messages = (uint32_t)min_u64(messages, INT32_MAX - c->credit);
+    c->credit += messages;
+    if (c->receiver != NULL)
+        receiver_set_credit(c->receiver, c->credit);
+    if (c->reader != NULL)
+        stream_reader_add_credit(c->reader, messages);
+}
+
+uint32_t topic_consumer_credit(const struct topic_consumer *c)
+{
+    return c->credit;
+}
+
+uint64_t topic_consumer_unacknowledged(const struct topic_consumer *c)
+{
+    return c->receiver != NULL ? receiver_unsettled(c->receiver) : c->marked.size;
+}
+
+void topic_consumer_pause(struct topic_consumer *c, bool paused)
+{
+    c->is_paused = paused;
+    if (c->receiver != NULL)
+        receiver_pause(c->receiver, paused);
+    if (c->reader != NULL)
+        stream_reader_pause(c->reader, paused);
+}
+
+/* Acknowledges the held messages in [first, end) that are not marked. Returns the number of the others. */
+static uint64_t acknowledge_held(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    uint64_t count = 0;
+    for (struct lease_range skipped; first < end; first = skipped.first + skipped.count) {
+        lease_set_find(&c->marked, first, end, &skipped);
+        if (first < skipped.first)
+            receiver_settle_range(c->receiver, c->options.partition, first, skipped.first, OUTCOME_DONE,
+                                  NULL);
+        count += skipped.count;
+    }
+    return count;
+}
+
+int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is_cumulative)
+{
+    if (is_cumulative && !topic_sharing_is_ordered(c->options.sharing))
+        return ERR_UNSUPPORTED;
+    if (c->receiver == NULL && c->reader == NULL)
+        return ERR_OVERLOADED;
+    if (offset < 0)
+        return 0;
+    if (c->is_opened && !c->options.opens_once_after_seek && (c->receiver != NULL || c->delivered_end > 0))
+        bookmark_release(c, false);
+    offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
+    int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
+    if (c->reader != NULL) {
+        if (is_cumulative || c->marked.range_count < READER_RANGES_MAX)
+            unmark(c, first, offset + 1);
+        return 0;
+    }
+    uint32_t partition = c->options.partition;
+    bool is_held = receiver_holds(c->receiver, partition, offset, offset + 1);
+    unmark(c, offset, offset + 1);
+    uint64_t skipped = acknowledge_held(
+        c, first,
+        offset + 1 + (is_cumulative && env_sabotaged(c->session.service->env, SABOTAGE_PULSAR_ACK_TOO_FAR)));
+    if (is_cumulative)
+        c->skipped = skipped;
+    /* The leader does not know which messages to skip. */
+    bool covers_others = c->ignores_delays && c->marked.size == 0 && offset >= c->dropped_end;
+    if (is_cumulative && offset < INBOX_FIRST_OFFSET)
+        c->dropped_end = max_i64(c->dropped_end, min_i64(offset + 1, c->delivered_end));
+    return is_held
+               ? 0
+               : receiver_acknowledge_any(c->receiver, partition, covers_others ? first : offset, offset + 1);
+}
+
+/* A client that acknowledges rarely stalls before all of its messages are skipped ones. */
+bool topic_consumer_skips_too_many(const struct topic_consumer *c)
+{
+    return c->skipped > PREFETCH_MAX / 2;
+}
+
+void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)
+{
+    if (c->reader != NULL && c->marked.size > 0) {
+        stream_reader_close(c->reader);
+        open_reader(c, STREAM_START_OFFSET, c->marked.ranges[0].first);
+    } else if (c->receiver != NULL && topic_sharing_is_ordered(c->options.sharing)) {
+        lease_set_clear(&c->marked);
+        c->delivered_end = c->dropped_end;
+        receiver_rewind(c->receiver);
+    } else if (c->receiver != NULL && first >= 0 && first < end) {
+        receiver_settle_range(c->receiver, c->options.partition, first, end, OUTCOME_RETRY, NULL);
+    }
+}

@@ -1,0 +1,71 @@
+/* The state of a topic consumer, which the files of this folder share. */
+#ifndef FRONTEND_PULSAR_SUBSCRIPTIONS_CONSUMER_H
+#define FRONTEND_PULSAR_SUBSCRIPTIONS_CONSUMER_H
+
+#include "node/cluster/cluster_op.h"
+#include "node/frontend/pulsar/subscriptions/topic_consumer.h"
+#include "node/service/queues/consume/lease_set.h"
+#include "node/service/queues/consume/receiver.h"
+#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/inspect/inspect.h"
+#include "proto/schema/metadata.pb-c.h"
+
+struct bookmark;
+typedef void (*bookmark_cb)(struct bookmark *b, int status); /* `op.message` explains an error. */
+
+struct bookmark {
+    Flotilla__Bookmark record;
+    struct cluster_op op;
+    bookmark_cb cb;
+    bool is_storing;
+    bool was_taken; /* By an earlier subscribe. */
+};
+
+struct topic_consumer {
+    struct session session;
+    struct topic_consumer_options options; /* It owns the strings. */
+    unsigned references;                   /* One for the owner, and one for each pending operation. */
+    struct list calls;
+    bool is_opened, is_paused, is_closed;
+    bool is_finished; /* It has neither a receiver nor a reader, and gets none. */
+    uint32_t credit;
+
+    uint64_t queue_id;
+    struct inspect_req resubscription;
+    struct receiver *receiver;
+    bool ignores_delays;      /* See proto/queue/subscription_label.h. */
+    bool has_undelivered_ack; /* Since the last flush. */
+
+    struct stream_reader *reader;
+    struct bookmark bookmark;
+
+    /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
+     */
+    int64_t delivered_end;
+    int64_t dropped_end; /* An ordered consumer's client may drop the messages below it. */
+    /* A reader's unacknowledged messages, or those of a receiver that a cumulative acknowledgement skips. */
+    struct lease_set marked;
+    uint64_t skipped; /* By the last cumulative acknowledgement of a receiver. */
+};
+
+void topic_consumer_unref(struct topic_consumer *c);
+/* Closes the receiver or the reader. `req` and `cb` are those of receiver_close. */
+void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb);
+/* Makes the pending calls end soon. */
+void topic_calls_cancel(struct topic_consumer *c);
+
+/* Needs `options.reader_name`, which the consumer does not keep. */
+void bookmark_init(struct topic_consumer *c);
+/* Returns true if a consumer with the same names relies on the bookmark. This one may then come from a
+ * subscribe that the client has given up on. */
+bool bookmark_is_in_use(const struct topic_consumer *c);
+/* These three call back exactly once. Taking sets `record.is_taken` if a bookmark applies, and may call
+ * back immediately for a subscription. */
+void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
+                  bookmark_cb cb);
+void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb);
+void bookmark_take(struct topic_consumer *c, bookmark_cb cb);
+/* Deletes the consumer's bookmark, if any, or lets it expire if a reconnect still needs it. */
+void bookmark_release(struct topic_consumer *c, bool is_needed);
+
+#endif
