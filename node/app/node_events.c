@@ -1,7 +1,6 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
-#include "node/frontend/nats/subjects/audiences.h"
 #include "node/queue/host.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -158,7 +157,6 @@ void node_on_queues_changed(void *data)
         return;
     queue_host_definitions_changed(n->service.queue_host);
     queue_router_definitions_changed(n->service.queue_router);
-    audiences_review(&n->service);
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
     if (n->move_tasks != NULL)

@@ -11,6 +11,7 @@
 
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
+#include "node/service/extensions.h"
 #include "node/service/wait_queue.h"
 #include "node/session/quota.h"
 #include "node/session/session.h"
@@ -41,7 +42,6 @@ struct registry;
 struct rpc;
 struct schema_compiler;
 struct storage_quotas;
-struct subjects;
 struct throttle;
 struct tracer;
 struct transaction_host;
@@ -81,6 +81,8 @@ struct service {
     struct restore *restore;                   /* See node/archive/restore/restore.h. */
     struct copy_runner *copy_runner;           /* See node/archive/copy/runner.h. */
 
+    struct service_extensions extensions; /* Set by frontends. */
+
     /* Read-only. */
     bool draining;   /* True while the node is stopping. Calls then complete without waiting. */
     bool is_stopped; /* True once the cluster module may be closed. */
@@ -108,7 +110,6 @@ struct service {
     struct schema_compiler *schema_compiler;     /* See schemas/compiler.h. */
     struct contracts *contracts;                 /* See schemas/contract.h. */
     struct decoder *decoder;                     /* See schemas/decoder.h. */
-    struct subjects *subjects;                   /* See subjects/subjects.h. */
     struct storage_quotas *storage_quotas;       /* See storage/storage_quota.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];

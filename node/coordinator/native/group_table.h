@@ -12,14 +12,13 @@
 #include "node/base/hash.h"
 #include "node/coordinator/partition_set.h"
 #include "proto/bytes.h"
+#include "proto/group_limits.h"
 #include "proto/schema/group.pb-c.h"
 
 /* Error message for a request that would exceed the limit on groups. */
 #define GROUPS_FULL_MESSAGE "the coordinator has reached its limit on groups (max-groups)"
 
 enum {
-    GROUP_NAME_MAX = 255,     /* Length in bytes. */
-    GROUP_MEMBER_ID_MAX = 64, /* Length in bytes. */
     /* Length in bytes. The id of a member of Kafka's classic protocol includes its client id. */
     GROUP_CLASSIC_ID_MAX = 319,
 };

@@ -1,5 +1,4 @@
-/* The limits and rights that apply to every member of a native group, whatever its protocol. Internal to the
- * service layer. */
+/* The limits and rights that apply to every member of a native group, whatever its protocol. */
 #ifndef SERVICE_GROUPS_MEMBER_RULES_H
 #define SERVICE_GROUPS_MEMBER_RULES_H
 

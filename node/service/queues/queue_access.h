@@ -1,5 +1,5 @@
 /* Authorization for queues and exchanges. It maps a virtual host and a name to the resource name that ACLs
- * use (docs/reference/permissions.md). Internal to the service layer. */
+ * use (docs/reference/permissions.md). */
 #ifndef SERVICE_QUEUES_QUEUE_ACCESS_H
 #define SERVICE_QUEUES_QUEUE_ACCESS_H
 

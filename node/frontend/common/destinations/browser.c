@@ -1,9 +1,9 @@
 /* Lists a queue with queue_scan, and applies the selector on this node; see browser.h. */
-#include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/frontend/common/destinations/browser.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -132,7 +132,7 @@ static void check_queue(struct env_timer *timer)
     const struct service *s = b->session->service;
     if (b->status != 0 || s->is_stopped)
         return;
-    if (b->is_scanning || metadata_queue_by_id(cluster_metadata(s->cluster), b->options.queue_id) != NULL) {
+    if (b->is_scanning || view_opened_queue(s, b->options.queue_id) != NULL) {
         env_timer_start(b->env, timer, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
         return;
     }

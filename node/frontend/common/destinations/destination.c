@@ -3,7 +3,6 @@
  * A named subscription's queue has the definition in its labels, and every consumer repeats the binding. A
  * crash between the two steps thus leaves a subscription that was never confirmed, and that its next consumer
  * completes. */
-#include "node/cluster/cluster.h"
 #include "node/frontend/common/destinations/address.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -83,11 +82,6 @@ struct destination_op {
     struct record_header arguments[5];
     struct binding_meta binding;
 };
-
-static const struct metadata *metadata_of(const struct destinations *all)
-{
-    return cluster_metadata(all->session->service->cluster);
-}
 
 static void write_random(const struct destinations *all, size_t digits, char *text)
 {
@@ -385,7 +379,7 @@ void destinations_set_client_id(struct destinations *all, struct destination_req
 static void on_queue_ready(struct destination_op *op, int status)
 {
     op->queue_id = op->definition.queue_id;
-    const struct queue_meta *q = metadata_queue_by_id(metadata_of(op->all), op->queue_id);
+    const struct queue_meta *q = view_opened_queue(op->all->session->service, op->queue_id);
     if (status != 0 || !op->is_consumer)
         finish(op, status);
     else if (q != NULL && q->storage == QUEUE_STREAM && !op->reads_streams)
@@ -419,7 +413,7 @@ bool destination_is_ready(const struct destinations *all, const struct destinati
 {
     if (!destination_is_queue(d))
         return !destination_is_pattern(d);
-    return metadata_queue(metadata_of(all), all->vhost, d->name) != NULL || destination_is_reply(d);
+    return view_has_queue(all->session->service, all->vhost, d->name) || destination_is_reply(d);
 }
 
 void destination_prepare(struct destinations *all, struct destination_req *req, const struct destination *d,
@@ -506,8 +500,9 @@ void destination_delete_temporary(struct destinations *all, const struct destina
 {
     struct temporary_topic *t;
     if (d->kind == DESTINATION_TEMPORARY_QUEUE) {
-        const struct queue_meta *q = metadata_queue(metadata_of(all), all->vhost, d->name);
-        if (q != NULL && q->owner.session_id != 0 && queue_check_owner(all->session, q) == 0)
+        const struct queue_meta *q;
+        if (view_queue_by_name(all->session, all->vhost, d->name, &q) && q != NULL &&
+            q->owner.session_id != 0 && queue_check_owner(all->session, q) == 0)
             delete_own_queue(all, d->name);
     } else if (d->kind == DESTINATION_TEMPORARY_TOPIC && (t = find_temporary_topic(all, d->name)) != NULL) {
         list_remove(&t->node);
@@ -553,9 +548,8 @@ static void find_subscription(struct destination_op *op, int status)
 
 static void on_subscription_bound(struct destination_op *op, int status)
 {
-    const struct queue_meta *q = metadata_queue(metadata_of(op->all), op->vhost, op->queue);
     if (status == ERR_UNKNOWN_QUEUE || status == ERR_DEFINITION_DIFFERS ||
-        (status == 0 && (q == NULL || q->id != op->queue_id)))
+        (status == 0 && view_opened_queue(op->all->session->service, op->queue_id) == NULL))
         find_subscription(op, 0);
     else
         finish(op, status);
@@ -600,7 +594,7 @@ static void replace_subscription(struct destination_op *op)
 
 static void on_subscription_found(struct destination_op *op, int status)
 {
-    const struct queue_meta *q = metadata_queue_by_id(metadata_of(op->all), op->definition.queue_id);
+    const struct queue_meta *q = view_opened_queue(op->all->session->service, op->definition.queue_id);
     if (status == ERR_UNKNOWN_QUEUE && op->has_destination)
         declare_queue(op, on_subscription_declared);
     else if (status != 0 || q == NULL)

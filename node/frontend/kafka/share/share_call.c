@@ -1,14 +1,12 @@
 /* Runs the calls of share sessions. A fetch polls in rounds. Each round divides the remaining records and
  * bytes among partitions that have reported work, so a member never leases more than it has asked for. */
-#include "node/coordinator/native/group_table.h"
 #include "node/frontend/kafka/share/share_call.h"
 #include "node/frontend/kafka/share/share_session.h"
-#include "node/partition/partition.h"
 #include "node/service/data/fetch.h"
 #include "node/service/groups/member_rules.h"
 #include "node/service/groups/share/share_queues.h"
-#include "node/service/router.h"
 #include "proto/error.h"
+#include "proto/group_limits.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -58,13 +56,11 @@ static int authorize_group(struct share_call *call)
 /* A partition without a queue has no records yet: this node's metadata can be behind the coordinator's. */
 static void resolve_partition(struct share_call *call, struct share_partition *p)
 {
-    struct partition *replica;
-    p->status = router_resolve(call->client, &p->id, &p->access, LEADER_EPOCH_ANY, &p->route, &replica);
+    const struct queue_meta *q;
+    p->status = share_queue_resolve(call->client, call->group, &p->id, &p->access, &p->route, &q);
     /* The other errors wait, because the client could only repeat its request. */
     if (p->is_fetched && (p->route.kind == ROUTE_REMOTE || p->status == ERR_TOPIC_DENIED))
         limit_wait(call, 0);
-    const struct queue_meta *q =
-        p->status == 0 ? share_queue(call->client->service, call->group, partition_topic(replica)) : NULL;
     if (q == NULL)
         return;
     if (q->settings.lease_ms > 0 && (call->lease_ms == 0 || q->settings.lease_ms < call->lease_ms))

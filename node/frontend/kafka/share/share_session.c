@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
-#include "node/coordinator/native/group_table.h"
 #include "node/frontend/kafka/share/share_session.h"
 #include "proto/error.h"
+#include "proto/group_limits.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 

@@ -1,11 +1,9 @@
 #include "node/frontend/nats/jetstream/captures.h"
 
 #include "node/base/hash.h"
-#include "node/frontend/nats/subjects/subscriber_access.h"
+#include "node/frontend/nats/subjects/subject_trie.h"
 #include "node/service/metadata_view.h"
-#include "proto/error.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 
 struct indexed_topic {
     struct capture capture;
@@ -18,7 +16,7 @@ struct indexed_topic {
 };
 
 struct captures {
-    struct service *service;
+    struct session session;       /* The node's own. */
     uint64_t version;             /* The metadata version that the index reflects. */
     struct indexed_topic *topics; /* By name. */
     struct subject_trie trie;
@@ -93,8 +91,9 @@ static void on_match(void *found, struct subject_trie_entry *entry)
 
 const struct capture *captures_find(struct captures *c, const char *subject)
 {
-    const struct metadata *m = view_metadata(c->service);
-    if (c->version != metadata_version(m))
+    const struct metadata *m;
+    if (c->version != view_metadata_version(c->session.service) &&
+        view_whole_cluster(&c->session, ACL_DESCRIBE, &m) == 0)
         update_index(c, m);
     const struct capture *found = NULL;
     subject_trie_match(&c->trie, subject, on_match, &found);
@@ -104,7 +103,7 @@ const struct capture *captures_find(struct captures *c, const char *subject)
 struct captures *captures_create(struct service *s)
 {
     struct captures *c = memory_zalloc(sizeof *c);
-    c->service = s;
+    session_init_internal(&c->session, s);
     return c;
 }
 
@@ -113,37 +112,4 @@ void captures_destroy(struct captures *c)
     while (c->topics != NULL)
         remove_topic(c, c->topics);
     free(c);
-}
-
-int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size)
-{
-    struct subject_list list;
-    subject_list_parse(&list, label); /* The controller rejects an invalid label. */
-    for (size_t i = 0; i < list.count; i++) {
-        int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
-        if (denial != 0) {
-            snprintf(message, message_size, "user %.100s lacks the right to read all subjects of %.100s",
-                     session->user, list.patterns[i]);
-            return denial;
-        }
-    }
-    return 0;
-}
-
-int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
-                                 char *message, size_t message_size)
-{
-    char pattern[SUBJECT_MAX + 1];
-    if (!republish_pattern(label, pattern)) {
-        snprintf(message, message_size, "the destination of republish is invalid");
-        return ERR_INVALID_CONFIG;
-    }
-    int denial = authorize(session, ACL_READ, ACL_TOPIC, topic);
-    if (denial == 0)
-        denial = subject_authorize_all(session, ACL_WRITE, pattern);
-    if (denial != 0)
-        snprintf(message, message_size,
-                 "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
-                 session->user, pattern);
-    return denial;
 }

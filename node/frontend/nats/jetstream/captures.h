@@ -3,7 +3,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CAPTURES_H
 #define FRONTEND_NATS_JETSTREAM_CAPTURES_H
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/service/access/subject_access.h"
 #include "node/service/service.h"
 
 #define LABEL_NO_ACK            "label.nats.no_ack"
@@ -23,14 +23,6 @@ struct captures *captures_create(struct service *s);
 void captures_destroy(struct captures *c);
 /* Returns NULL if no topic captures the subject. The result is valid until the next call. */
 const struct capture *captures_find(struct captures *c, const char *subject);
-
-/* Returns 0 if the session may read every subject that this value of LABEL_SUBJECTS captures, and otherwise
- * ERR_SUBJECT_DENIED with a message. */
-int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size);
-/* Works likewise for LABEL_REPUBLISH, which needs the rights to read the topic and to write every
- * destination. */
-int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
-                                 char *message, size_t message_size);
 
 /* Returns true if the topic's label has the value "true". */
 bool topic_has_flag(const struct topic_meta *topic, const char *label);

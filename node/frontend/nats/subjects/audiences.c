@@ -1,14 +1,14 @@
 /* An index of the queues that have a deliver subject, which follows the metadata and the interests. */
 #include "node/base/id_map.h"
-#include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/config/config.h"
 #include "node/frontend/nats/subjects/audiences.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"
 #include "node/frontend/nats/subjects/subscriber_access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "node/session/access.h"
 #include "proto/util/memory.h"
-#include <jansson.h>
 #include <stdlib.h>
 
 #define LABEL_HEARTBEAT LABEL_PREFIX "nats.idle_heartbeat"
@@ -34,16 +34,8 @@ struct audiences {
     struct list removed; /* Not in the index any more, and not reported yet. */
     struct env_task report;
     struct access_observer access;
+    struct session session; /* The node's own. */
 };
-
-bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1])
-{
-    json_t *json = label != NULL ? json_loads(label, JSON_DECODE_ANY, NULL) : NULL;
-    bool is_valid = json_is_string(json) && json_string_length(json) <= SUBJECT_MAX;
-    strcpy(text, is_valid ? json_string_value(json) : "");
-    json_decref(json);
-    return is_valid;
-}
 
 /* ---- the index ---- */
 
@@ -104,8 +96,9 @@ static void index_queue(void *data, const struct queue_meta *q)
 
 static void update_index(struct audiences *all)
 {
-    const struct metadata *m = view_metadata(all->subjects->service);
-    if (all->version == metadata_queues_version(m))
+    const struct metadata *m;
+    if (view_whole_cluster(&all->session, ACL_DESCRIBE, &m) != 0 ||
+        all->version == metadata_queues_version(m))
         return;
     for (struct list *node = list_first(&all->all), *next; node != &all->all; node = next) {
         next = node->next;
@@ -120,7 +113,7 @@ static void update_index(struct audiences *all)
 
 static struct audience *find_audience(struct service *s, uint64_t queue_id)
 {
-    struct audiences *all = s->subjects != NULL ? s->subjects->audiences : NULL;
+    struct audiences *all = subjects_of(s) != NULL ? subjects_of(s)->audiences : NULL;
     if (all == NULL)
         return NULL;
     update_index(all);
@@ -199,8 +192,9 @@ static void on_report(struct env_task *task)
 
 void audiences_review(struct service *s)
 {
-    if (s->subjects != NULL && s->subjects->audiences != NULL)
-        env_defer(s->env, &s->subjects->audiences->report, on_report);
+    struct audiences *all = subjects_of(s)->audiences;
+    if (all != NULL)
+        env_defer(s->env, &all->report, on_report);
 }
 
 static void on_access_changed(struct access_observer *observer)
@@ -258,7 +252,7 @@ static void on_possible_member(void *data, struct subject_trie_entry *entry)
             LIST_ITEM(list_first(&interest->subscriptions), struct subject_subscription, node)->session;
     } else {
         s->state.awaits_links |= subject_link_is_congested(link);
-        s->has_lower_node |= subject_link_node_id(link) < cluster_self(s->all->subjects->service->cluster);
+        s->has_lower_node |= subject_link_node_id(link) < s->all->subjects->service->config->node_id;
     }
 }
 
@@ -266,8 +260,8 @@ struct audience_state audience_state(struct service *s, uint64_t queue_id)
 {
     struct survey survey = {.audience = find_audience(s, queue_id), .state.is_full = true};
     if (survey.audience != NULL) {
-        survey.all = s->subjects->audiences;
-        subject_trie_match(&s->subjects->trie, survey.audience->subject, on_possible_member, &survey);
+        survey.all = subjects_of(s)->audiences;
+        subject_trie_match(&subjects_of(s)->trie, survey.audience->subject, on_possible_member, &survey);
     }
     survey.state.awaits_links &= survey.state.is_full;
     if (survey.has_lower_node)
@@ -288,7 +282,7 @@ bool audience_send(struct service *s, uint64_t queue_id, struct subject_message 
         return false;
     if (message.subject == NULL)
         message.subject = a->subject;
-    return subjects_route(s->subjects,
+    return subjects_route(subjects_of(s),
                           &(struct subject_envelope){.address = a->subject, message, .queue = a->queue});
 }
 
@@ -308,14 +302,15 @@ static void destroy_audiences(struct audiences *all)
 
 void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data)
 {
-    if (s->subjects == NULL || (changed != NULL) == (s->subjects->audiences != NULL))
+    if (subjects_of(s) == NULL || (changed != NULL) == (subjects_of(s)->audiences != NULL))
         return;
     if (changed == NULL) {
-        destroy_audiences(s->subjects->audiences);
+        destroy_audiences(subjects_of(s)->audiences);
         return;
     }
-    struct audiences *all = s->subjects->audiences = memory_alloc(sizeof *all);
-    *all = (struct audiences){s->subjects, changed, data, .access.changed = on_access_changed};
+    struct audiences *all = subjects_of(s)->audiences = memory_alloc(sizeof *all);
+    *all = (struct audiences){subjects_of(s), changed, data, .access.changed = on_access_changed};
+    session_init_internal(&all->session, s);
     list_init(&all->all);
     list_init(&all->to_report);
     list_init(&all->removed);

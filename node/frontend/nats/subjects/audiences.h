@@ -10,18 +10,10 @@
 #include "node/frontend/nats/subjects/subjects.h"
 #include "proto/label.h"
 
-/* Each holds a JSON string. */
-#define LABEL_DELIVER_SUBJECT LABEL_PREFIX "nats.deliver_subject"
-#define LABEL_DELIVER_GROUP   LABEL_PREFIX "nats.deliver_group"
-/* Decodes such a label. Returns false, and an empty text, if it is NULL, invalid or too long. */
-bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1]);
-
 /* Sets the node's only observer, without which no audience has members. NULL removes it. `changed` runs after
  * a change of the queue or of its audience_state, and never from inside another function of this folder,
  * except subjects_close. */
 void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data);
-/* The owner of the service calls this when the definitions of queues have changed. */
-void audiences_review(struct service *s);
 
 struct audience_state {
     bool has_members;

@@ -1,11 +1,10 @@
 /* The links to the other nodes; see subject_links.h. */
 #include "node/base/assert.h"
-#include "node/cluster/cluster.h"
+#include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/nats/subjects/subject_links.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"
-#include "node/rpc/channel.h"
-#include "node/service/metadata_view.h"
+#include "node/service/peer_channel.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -41,7 +40,7 @@ struct subject_links {
     const struct interest_set *local;
     subject_received_fn *received;
     void *data;
-    struct rpc_channel *channel;
+    struct peer_channel *channel;
     struct list all, selected;
     uint64_t version;              /* Rises with each announcement. */
     bool has_met_congestion;       /* A message has joined a long backlog since the last wait for space. */
@@ -62,7 +61,7 @@ static struct subject_link *find_link(const struct subject_links *links, uint32_
 
 static size_t backlog_bytes(const struct subject_link *link)
 {
-    return rpc_channel_backlog_bytes(link->links->channel, link->node_id);
+    return peer_channel_backlog_bytes(link->links->channel, link->node_id);
 }
 
 /* ---- sending ---- */
@@ -76,7 +75,7 @@ static void flush(struct subject_link *link)
         bytes_close(&link->batch);
         bytes_init(&link->batch);
     }
-    rpc_channel_send(link->links->channel, link->node_id, 0, items, NULL, 0);
+    peer_channel_send(link->links->channel, link->node_id, items);
 }
 
 static void on_flush(struct env_task *task)
@@ -190,7 +189,7 @@ uint32_t subject_link_node_id(const struct subject_link *link)
 
 bool subject_link_is_sibling(const struct subject_link *link)
 {
-    return nodes_share_host(link->node_id, cluster_self(link->links->service->cluster));
+    return nodes_share_host(link->node_id, link->links->service->config->node_id);
 }
 
 /* Returns a link that keeps the wait from ending, or NULL. */
@@ -303,7 +302,7 @@ static void set_interest(struct subject_link *link, const struct interest_key *k
     struct interest *interest = interest_obtain(&link->interests, key);
     if (interest == NULL)
         return; /* A correct peer applies the same limit to itself. */
-    audiences_note_interest(link->links->service->subjects, interest, count < interest->count);
+    audiences_note_interest(subjects_of(link->links->service), interest, count < interest->count);
     interest->count = count;
     interest->full_count = is_full ? count : 0;
     if (count == 0)
@@ -345,15 +344,14 @@ static void on_item(struct subject_link *link, const struct subject_item *item)
     }
 }
 
-static void on_received(void *data, uint32_t node_id, uint64_t session, const struct rpc_received *frame)
+static void on_received(void *data, uint32_t node_id, const void *frame, size_t size)
 {
     struct subject_link *link = find_link(data, node_id);
     struct subject_item item;
     struct reader r;
-    (void)session;
     if (link == NULL)
         return; /* The channel is reset when the peer becomes reachable. */
-    reader_init(&r, frame->header, frame->header_size);
+    reader_init(&r, frame, size);
     while (subject_item_decode(&r, &item))
         on_item(link, &item);
 }
@@ -381,7 +379,7 @@ static void close_link(struct subject_link *link)
 {
     env_task_cancel(link->links->service->env, &link->flush);
     for (const struct interest *i = link->interests.table; i != NULL; i = i->hh.next)
-        audiences_note_interest(link->links->service->subjects, i, true);
+        audiences_note_interest(subjects_of(link->links->service), i, true);
     interest_set_clear(&link->interests);
     bytes_close(&link->batch);
     bytes_close(&link->groups);
@@ -389,13 +387,13 @@ static void close_link(struct subject_link *link)
     free(link);
 }
 
-static void on_reset(void *data, uint32_t node_id)
+static void on_reset(void *data, uint32_t node_id, bool is_up)
 {
     struct subject_links *links = data;
     struct subject_link *link = find_link(links, node_id);
     if (link != NULL)
         close_link(link);
-    if (rpc_peer_is_up(links->service->rpc, node_id))
+    if (is_up)
         open_link(links, node_id);
     schedule_check(links);
 }
@@ -433,13 +431,13 @@ struct subject_links *subject_links_create(struct service *s, const struct inter
     list_init(&links->selected);
     for (unsigned kind = 0; kind < WAIT_KINDS; kind++)
         list_init(&links->waits[kind]);
-    const struct rpc_channel_options options = {.type = FRAME_PEER_SUBJECTS,
-                                                .backlog_bytes_max = BACKLOG_RESET_BYTES,
-                                                .data = links,
-                                                .received = on_received,
-                                                .reset = on_reset,
-                                                .acknowledged = on_acknowledged};
-    links->channel = rpc_channel_create(s->rpc, &options);
+    const struct peer_channel_options options = {.type = FRAME_PEER_SUBJECTS,
+                                                 .backlog_bytes_max = BACKLOG_RESET_BYTES,
+                                                 .data = links,
+                                                 .received = on_received,
+                                                 .reset = on_reset,
+                                                 .acknowledged = on_acknowledged};
+    links->channel = peer_channel_create(s, &options);
     add_metrics(links, s->metrics);
     return links;
 }
@@ -448,7 +446,7 @@ void subject_links_destroy(struct subject_links *links)
 {
     struct env *env = links->service->env;
     ASSERT(!has_waits(links));
-    rpc_channel_destroy(links->channel);
+    peer_channel_destroy(links->channel);
     while (!list_empty(&links->all))
         close_link(LIST_ITEM(list_first(&links->all), struct subject_link, node));
     env_timer_stop(env, &links->wait_timeout);

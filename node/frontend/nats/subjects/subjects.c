@@ -39,7 +39,7 @@ static void change_full_count(struct subjects *subjects, struct interest *intere
 /* Only pushed messages ask, so the other subscriptions of a slow connection cause no announcements. */
 static bool is_full(struct subject_subscription *subscription)
 {
-    struct subjects *subjects = subscription->session->service->subjects;
+    struct subjects *subjects = subjects_of(subscription->session->service);
     if (list_empty(&subscription->full_node) && subscription->is_full != NULL &&
         !is_withdrawn(subjects, subscription->interest) && subscription->is_full(subscription->data)) {
         list_push(&subjects->full, &subscription->full_node);
@@ -60,7 +60,7 @@ bool subjects_interest_is_full(struct interest *interest)
 
 void subject_resume(const struct session *session)
 {
-    struct subjects *subjects = session->service->subjects;
+    struct subjects *subjects = subjects_of(session->service);
     if (subjects == NULL)
         return;
     for (struct list *node = list_first(&subjects->full), *next; node != &subjects->full; node = next) {
@@ -78,7 +78,7 @@ void subject_resume(const struct session *session)
 int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
                       struct subject_subscription **subscription)
 {
-    struct subjects *subjects = session->service->subjects;
+    struct subjects *subjects = subjects_of(session->service);
     char host[SESSION_PEER_SIZE] = "";
     struct interest_key key = {options->pattern, options->group != NULL ? options->group : "", "", host};
     if (authorize_is_enforced(session->service) && !session->is_internal) {
@@ -149,7 +149,7 @@ static void leave_interest(struct subjects *subjects, struct subject_subscriptio
 
 bool subject_withdraw(struct subject_subscription *subscription)
 {
-    struct subjects *subjects = subscription->session->service->subjects;
+    struct subjects *subjects = subjects_of(subscription->session->service);
     ASSERT(!is_withdrawn(subjects, subscription->interest));
     struct interest *withdrawn = interest_obtain(&subjects->withdrawn, &subscription->interest->key);
     if (withdrawn == NULL)
@@ -164,7 +164,7 @@ bool subject_withdraw(struct subject_subscription *subscription)
 
 void subject_unsubscribe(struct subject_subscription *subscription)
 {
-    struct subjects *subjects = subscription->session->service->subjects;
+    struct subjects *subjects = subjects_of(subscription->session->service);
     leave_interest(subjects, subscription);
     list_remove(&subscription->selection);
     overlaps_remove(&subjects->overlaps, &subscription->claim);
@@ -397,8 +397,8 @@ static void check_lag(const struct route *r, struct subject_subscription *receiv
 
 bool subject_take_lag(struct service *s)
 {
-    bool has_met_lag = s->subjects->has_met_lag;
-    s->subjects->has_met_lag = false;
+    bool has_met_lag = subjects_of(s)->has_met_lag;
+    subjects_of(s)->has_met_lag = false;
     return has_met_lag;
 }
 
@@ -443,7 +443,7 @@ static void on_received(void *data, struct subject_link *from, const struct subj
 
 int subject_publish(const struct session *session, const struct subject_message *message)
 {
-    struct route r = {.subjects = session->service->subjects,
+    struct route r = {.subjects = subjects_of(session->service),
                       .envelope = {.address = message->subject, .message = *message},
                       .publisher = session};
     if (!subject_envelope_is_valid(&r.envelope) || message->size > SUBJECT_MESSAGE_MAX_BYTES)
@@ -464,13 +464,13 @@ bool subjects_route(struct subjects *subjects, const struct subject_envelope *e)
 
 bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message)
 {
-    return s->subjects != NULL &&
-           subjects_route(s->subjects, &(struct subject_envelope){.address = inbox, .message = *message});
+    return subjects_of(s) != NULL &&
+           subjects_route(subjects_of(s), &(struct subject_envelope){.address = inbox, .message = *message});
 }
 
 void subject_show(const struct session *session, const char *address, const struct subject_message *request)
 {
-    struct route r = {.subjects = session->service->subjects,
+    struct route r = {.subjects = subjects_of(session->service),
                       .envelope = {.address = address, .message = *request},
                       .publisher = session};
     if (!subject_has_subscribers(session->service, address) || !subject_envelope_is_valid(&r.envelope))
@@ -496,8 +496,8 @@ static void on_possible_reader(void *data, struct subject_trie_entry *entry)
 bool subject_has_subscribers(const struct service *s, const char *subject)
 {
     struct reader_search search = {.service = s, .subject = subject};
-    if (s->subjects != NULL)
-        subject_trie_match(&s->subjects->trie, subject, on_possible_reader, &search);
+    if (subjects_of(s) != NULL)
+        subject_trie_match(&subjects_of(s)->trie, subject, on_possible_reader, &search);
     return search.is_found;
 }
 
@@ -505,12 +505,12 @@ bool subject_has_subscribers(const struct service *s, const char *subject)
 
 bool subject_wait_for_interest(struct service *s, struct subject_wait *wait)
 {
-    return subject_links_wait_for_interest(s->subjects->links, wait);
+    return subject_links_wait_for_interest(subjects_of(s)->links, wait);
 }
 
 bool subject_wait_for_space(struct service *s, struct subject_wait *wait)
 {
-    return subject_links_wait_for_space(s->subjects->links, wait);
+    return subject_links_wait_for_space(subjects_of(s)->links, wait);
 }
 
 void subject_wait_cancel(struct subject_wait *wait)
@@ -527,11 +527,18 @@ static double read_subscriptions(void *data)
     return subjects->subscriptions;
 }
 
+static void advise(struct service *s, const char *subject, const unsigned char *body, size_t size)
+{
+    subject_respond(s, subject, &(struct subject_message){subject, .data = body, .size = size});
+}
+
 void subjects_open(struct service *s)
 {
-    struct subjects *subjects = s->subjects = memory_zalloc(sizeof *subjects);
+    struct subjects *subjects = memory_zalloc(sizeof *subjects);
     struct metric *m = subjects->metrics;
     subjects->service = s;
+    subjects->bus = (struct subject_bus){.advise = advise, .queues_changed = audiences_review};
+    s->extensions.subjects = &subjects->bus;
     list_init(&subjects->full);
     subjects->local.trie = &subjects->trie;
     subjects->withdrawn.trie = &subjects->withdrawn_trie;
@@ -560,7 +567,7 @@ void subjects_open(struct service *s)
 
 void subjects_close(struct service *s)
 {
-    struct subjects *subjects = s->subjects;
+    struct subjects *subjects = subjects_of(s);
     if (subjects == NULL)
         return;
     audiences_observe(s, NULL, NULL);
@@ -572,5 +579,5 @@ void subjects_close(struct service *s)
     overlaps_close(&subjects->overlaps);
     free(subjects->candidates);
     free(subjects);
-    s->subjects = NULL;
+    s->extensions.subjects = NULL;
 }

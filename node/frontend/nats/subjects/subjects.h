@@ -10,6 +10,7 @@
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECTS_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECTS_H
 
+#include "node/service/access/subject_access.h"
 #include "node/service/service.h"
 #include "proto/subject.h"
 
@@ -64,9 +65,6 @@ bool subject_withdraw(struct subject_subscription *subscription);
 /* Reports that the session's subscriptions are no longer full. */
 void subject_resume(const struct session *session);
 
-/* Returns 0 or ERR_SUBJECT_DENIED. The session must also be allowed to publish to `reply`, because the
- * responder does so on its behalf. Either may be NULL. */
-int subject_authorize_publish(const struct session *session, const char *subject, const char *reply);
 /* Checks the rights, charges the quota, and sends. Returns 0, ERR_NO_ROUTE if no subscription is known,
  * ERR_INVALID_ARGUMENT or ERR_SUBJECT_DENIED. */
 int subject_publish(const struct session *session, const struct subject_message *message);

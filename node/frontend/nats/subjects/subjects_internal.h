@@ -1,10 +1,12 @@
-/* The state that subjects.c shares with audiences.c and the links. Internal to node/frontend/nats/subjects/. */
+/* The state that subjects.c shares with audiences.c and the links. Internal to node/frontend/nats/subjects/.
+ */
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
 
 #include "node/frontend/nats/subjects/overlaps.h"
 #include "node/frontend/nats/subjects/subject_links.h"
 #include "node/session/pools.h"
+#include "proto/util/memory.h"
 
 struct subject_subscription {
     struct list node;      /* Link in interest.subscriptions. */
@@ -24,6 +26,7 @@ struct subject_subscription {
 };
 
 struct subjects {
+    struct subject_bus bus;
     struct service *service;
     struct subject_trie trie; /* The interests of all nodes. */
     struct interest_set local;
@@ -43,11 +46,19 @@ struct subjects {
     struct metric metrics[8];
 };
 
+/* Returns NULL unless the module is open. */
+static inline struct subjects *subjects_of(const struct service *s)
+{
+    return s->extensions.subjects != NULL ? container_of(s->extensions.subjects, struct subjects, bus) : NULL;
+}
+
 /* Sends the node's own message. Returns false if it is invalid or has no receiver. */
 bool subjects_route(struct subjects *subjects, const struct subject_envelope *e);
 /* Returns true if none of the interest's subscriptions can take a pushed message now. */
 bool subjects_interest_is_full(struct interest *interest);
 /* Reports a change of the interest's subscriptions or of their capacity, before the interest is removed. */
 void audiences_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk);
+/* Reports that the definitions of queues have changed. */
+void audiences_review(struct service *s);
 
 #endif

@@ -12,7 +12,5 @@ int subject_authorize_subscribe(const struct session *session, const struct inte
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
 /* Returns true if the interest's reader may now read the queue, which is named as in ACLs. */
 bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue);
-/* Returns 0 if the session has the right on every subject that matches the pattern, or ERR_SUBJECT_DENIED. */
-int subject_authorize_all(const struct session *session, enum acl_operation operation, const char *pattern);
 
 #endif

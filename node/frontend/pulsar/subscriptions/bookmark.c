@@ -5,17 +5,15 @@
  * The client sends the same start with each subscribe until it has read a message, so the bookmark stays
  * until the client shows progress. The first subscribe *takes* it, and from then on it applies only to that
  * start. */
-#include "node/cluster/metadata/queues/bookmarks.h"
-#include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/pulsar/subscriptions/consumer.h"
-#include "node/service/metadata_view.h"
 #include "node/session/creators.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <sodium.h>
 #include <stdio.h>
+#include <string.h>
 
 /* How long a bookmark is safe from eviction. A node that fails cannot report the disconnect. */
 enum { DISCONNECTED_MS = 2 * 60 * 1000, CONNECTED_MS = 7 * 24 * 60 * 60 * 1000 };
@@ -40,14 +38,9 @@ void bookmark_init(struct topic_consumer *c)
     record->start_at = o->start_at;
 }
 
-static struct cluster *cluster_of(const struct topic_consumer *c)
-{
-    return c->session.service->cluster;
-}
-
 static const Flotilla__Bookmark *find_stored(const struct topic_consumer *c)
 {
-    return metadata_bookmark(view_metadata(c->session.service), &c->bookmark.record);
+    return view_bookmark(c->session.service, &c->bookmark.record);
 }
 
 static void on_stored(struct cluster_op *op)
@@ -73,15 +66,8 @@ static uint64_t new_version(const struct topic_consumer *c)
 static void store(struct bookmark *b, const struct topic_consumer *c, uint64_t expected_version,
                   int64_t lifetime_ms)
 {
-    Flotilla__PutBookmark change = FLOTILLA__PUT_BOOKMARK__INIT;
-    change.bookmark = &b->record;
-    change.expected_version = expected_version;
-    change.deletes = lifetime_ms == 0;
-    change.time_ms = cluster_time_ms(cluster_of(c));
-    b->record.expires_ms = change.time_ms + lifetime_ms;
-    b->op = (struct cluster_op){.requester = creators_requester(&c->session)};
     b->is_storing = true;
-    cluster_put_bookmark(cluster_of(c), &b->op, &change, on_stored);
+    bookmarks_store(&c->session, &b->op, &b->record, expected_version, lifetime_ms, on_stored);
 }
 
 void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
@@ -100,8 +86,8 @@ void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const stru
 bool bookmark_is_in_use(const struct topic_consumer *c)
 {
     const Flotilla__Bookmark *stored = find_stored(c);
-    return stored != NULL &&
-           stored->expires_ms - cluster_time_ms(cluster_of(c)) > (stored->is_taken ? 2 * DISCONNECTED_MS : 0);
+    return stored != NULL && stored->expires_ms - service_time_ms(c->session.service) >
+                                 (stored->is_taken ? 2 * DISCONNECTED_MS : 0);
 }
 
 void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb)
@@ -152,7 +138,7 @@ void bookmark_take(struct topic_consumer *c, bookmark_cb cb)
     if (c->options.subscription != NULL)
         on_caught_up(&c->bookmark.op);
     else
-        cluster_catch_up(cluster_of(c), &c->bookmark.op, on_caught_up);
+        bookmarks_catch_up(c->session.service, &c->bookmark.op, on_caught_up);
 }
 
 static void on_released(struct bookmark *b, int status)
@@ -166,7 +152,7 @@ static void on_released(struct bookmark *b, int status)
 static bool is_abandoned(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
 {
     return !stored->is_taken &&
-           (follows_seek(c, stored) || stored->expires_ms < cluster_time_ms(cluster_of(c)));
+           (follows_seek(c, stored) || stored->expires_ms < service_time_ms(c->session.service));
 }
 
 void bookmark_release(struct topic_consumer *c, bool is_needed)

@@ -2,9 +2,7 @@
  * a reader; see topic_consumer.h. */
 #include "node/frontend/pulsar/subscriptions/consumer.h"
 
-#include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
-#include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -13,6 +11,7 @@
 #include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Beyond this, a reader remembers its acknowledgements less exactly, and a redelivery may repeat some. */
 enum { READER_RANGES_MAX = 4096 };
@@ -45,7 +44,7 @@ struct creation {
 static void on_declared(struct definition_req *req, int status)
 {
     struct creation *n = container_of(req, struct creation, req);
-    const struct queue_meta *q = metadata_queue_by_id(view_metadata(n->session.service), req->queue_id);
+    const struct queue_meta *q = view_opened_queue(n->session.service, req->queue_id);
     if (status == 0 && q != NULL &&
         (q->storage != QUEUE_ATTACHED || strcmp(q->settings.topic, n->topic) != 0)) {
         status = ERR_DEFINITION_DIFFERS;
@@ -188,7 +187,7 @@ static void on_delivery(void *data, const struct delivery *d)
     int64_t due_ms;
     bool is_delayed = ordered != c->ignores_delays &&
                       message_header_number(message_header(&d->record, HEADER_DUE), &due_ms);
-    int64_t now_ms = cluster_time_ms(c->session.service->cluster);
+    int64_t now_ms = service_time_ms(c->session.service);
     if (ordered) {
         note_order(c, d->ref.offset, is_delayed);
     } else if (is_delayed && due_ms > now_ms) {
@@ -254,7 +253,7 @@ static int32_t priority_of(const struct topic_consumer_options *o)
 static void open_receiver(struct topic_consumer *c)
 {
     const struct topic_consumer_options *o = &c->options;
-    const struct queue_meta *q = metadata_queue_by_id(view_metadata(c->session.service), c->queue_id);
+    const struct queue_meta *q = view_opened_queue(c->session.service, c->queue_id);
     c->ignores_delays = q != NULL && subscription_ignores_delays(q->set, q->set_count);
     const struct receiver_options options = {
         .queue_id = c->queue_id,

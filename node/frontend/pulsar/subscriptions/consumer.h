@@ -2,8 +2,8 @@
 #ifndef FRONTEND_PULSAR_SUBSCRIPTIONS_CONSUMER_H
 #define FRONTEND_PULSAR_SUBSCRIPTIONS_CONSUMER_H
 
-#include "node/cluster/cluster_op.h"
 #include "node/frontend/pulsar/subscriptions/topic_consumer.h"
+#include "node/service/queues/bookmarks.h"
 #include "node/service/queues/consume/lease_set.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/definitions.h"

@@ -1,8 +1,10 @@
 /* Finds and creates the queues of share groups; see share_queues.h. */
+#include "node/partition/partition.h"
 #include "node/service/groups/share/share_queues.h"
 #include "node/service/groups/share/share_settings.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/router.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -30,6 +32,15 @@ const struct queue_meta *share_queue(const struct service *s, const char *group,
     snprintf(name, sizeof(name), "%s@%s", group, topic);
     const struct queue_meta *q = metadata_queue(view_metadata(s), VHOST_DEFAULT, name);
     return q != NULL && is_attached_to(q, topic) ? q : NULL;
+}
+
+int share_queue_resolve(const struct session *session, const char *group, const struct partition_id *id,
+                        struct topic_access *access, struct route *route, const struct queue_meta **q)
+{
+    struct partition *replica;
+    int status = router_resolve(session, id, access, LEADER_EPOCH_ANY, route, &replica);
+    *q = status == 0 ? share_queue(session->service, group, partition_topic(replica)) : NULL;
+    return status;
 }
 
 bool share_queue_group(const struct queue_meta *q, char group[QUEUE_NAME_MAX + 1])

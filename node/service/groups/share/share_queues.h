@@ -6,11 +6,16 @@
 #ifndef SERVICE_GROUPS_SHARE_SHARE_QUEUES_H
 #define SERVICE_GROUPS_SHARE_SHARE_QUEUES_H
 
+#include "node/service/partition_call.h"
 #include "node/service/queues/definitions/definitions.h"
 
 /* Returns the queue in this node's view, or NULL if there is none or it is not attached to the topic. Checks
  * no right. The pointer is valid during the loop iteration. */
 const struct queue_meta *share_queue(const struct service *s, const char *group, const char *topic);
+/* Checks `access` and fills `route`. Returns 0 if this node leads the partition, and otherwise an error of
+ * partition_call.h. Sets `*q` to the group's queue for that topic, or to NULL, as after every error. */
+int share_queue_resolve(const struct session *session, const char *group, const struct partition_id *id,
+                        struct topic_access *access, struct route *route, const struct queue_meta **q);
 
 /* Returns true if the queue belongs to a share group, and copies the group's name. */
 bool share_queue_group(const struct queue_meta *q, char group[QUEUE_NAME_MAX + 1]);

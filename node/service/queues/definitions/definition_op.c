@@ -1,5 +1,5 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
-#include "node/frontend/nats/subjects/audiences.h"
+#include "node/service/access/subject_access.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/creators.h"
 #include "proto/amqp/arguments.h"

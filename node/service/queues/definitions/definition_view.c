@@ -28,6 +28,16 @@ const struct queue_meta *view_queue(const struct session *session, uint64_t queu
     return q != NULL && is_visible(session, ACL_QUEUE, q->vhost, q->name) ? q : NULL;
 }
 
+const struct queue_meta *view_opened_queue(const struct service *s, uint64_t queue_id)
+{
+    return metadata_queue_by_id(view_metadata(s), queue_id);
+}
+
+bool view_has_queue(const struct service *s, const char *vhost, const char *name)
+{
+    return metadata_queue(view_metadata(s), vhost, name) != NULL;
+}
+
 bool view_queue_by_name(const struct session *session, const char *vhost, const char *name,
                         const struct queue_meta **q)
 {

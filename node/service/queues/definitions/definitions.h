@@ -117,6 +117,10 @@ void binding_remove(const struct session *session, struct definition_req *req, c
  * iteration. */
 
 const struct queue_meta *view_queue(const struct session *session, uint64_t queue_id); /* NULL if unknown. */
+/* These two check no right. The first is for an id that an authorized call has returned to the same client,
+ * and returns NULL once the queue is deleted. The result of the second must not reach a client. */
+const struct queue_meta *view_opened_queue(const struct service *s, uint64_t queue_id);
+bool view_has_queue(const struct service *s, const char *vhost, const char *name);
 /* Returns false if the session may not describe this name. Otherwise sets `*q` to the queue, or to NULL. */
 bool view_queue_by_name(const struct session *session, const char *vhost, const char *name,
                         const struct queue_meta **q);

@@ -1,6 +1,5 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/base/assert.h"
-#include "node/frontend/nats/subjects/subjects.h"
 #include "node/queue/host.h"
 #include "node/service/queues/consume/holder.h"
 #include "node/service/queues/consume/takers.h"
@@ -11,9 +10,9 @@
 
 static void publish_advisory(struct queue_router *r, const Flotilla__QueueAdvisory *advisory)
 {
-    subject_respond(r->service, advisory->subject,
-                    &(struct subject_message){advisory->subject, .data = advisory->body.data,
-                                              .size = advisory->body.len});
+    const struct subject_bus *bus = r->service->extensions.subjects;
+    if (bus != NULL)
+        bus->advise(r->service, advisory->subject, advisory->body.data, advisory->body.len);
 }
 
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
@@ -69,6 +68,8 @@ void queue_router_definitions_changed(struct queue_router *r)
 {
     if (!r->is_stopped)
         env_defer(r->env, &r->definitions_task, check_definitions);
+    if (r->service->extensions.subjects != NULL)
+        r->service->extensions.subjects->queues_changed(r->service);
 }
 
 void queue_router_leader_changed(struct queue_router *r, uint64_t raft_group_id)

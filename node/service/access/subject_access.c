@@ -1,0 +1,103 @@
+#include "node/cluster/metadata/topic_subjects.h"
+#include "node/service/access/subject_access.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Writes the text before the pattern's first wildcard. Returns false if it has none. */
+static bool prefix_of(const char *pattern, char prefix[SUBJECT_MAX])
+{
+    for (const char *rest = pattern; rest != NULL;) {
+        struct subject_token token = subject_token_next(&rest);
+        if (token.wildcard != 0) {
+            snprintf(prefix, SUBJECT_MAX, "%.*s", (int)(token.text - pattern), pattern);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool subject_is_partly_readable(const struct session *session, const char *pattern)
+{
+    char prefix[SUBJECT_MAX];
+    return prefix_of(pattern, prefix) && authorize_permits_some_subject(session, ACL_READ, prefix);
+}
+
+struct prefix_check {
+    const struct session *session;
+    enum acl_operation operation;
+    char prefix[SUBJECT_MAX];
+    int status;
+};
+
+static void check_denied_name(void *data, const struct acl *rule)
+{
+    struct prefix_check *check = data;
+    if (check->status == 0 && rule->resource == ACL_SUBJECT && rule->permission == ACL_DENY &&
+        strncmp(rule->name, check->prefix, strlen(check->prefix)) == 0)
+        check->status = authorize(check->session, check->operation, ACL_SUBJECT, rule->name);
+}
+
+int subject_authorize_all(const struct session *session, enum acl_operation operation, const char *pattern)
+{
+    struct prefix_check check = {.session = session, .operation = operation};
+    check.status = authorize(session, operation, ACL_SUBJECT, pattern);
+    if (check.status == 0 && subject_patterns_overlap(pattern, ALL_INBOXES))
+        check.status = authorize(session, operation, ACL_SUBJECT, ALL_INBOXES);
+    if (check.status != 0 || !prefix_of(pattern, check.prefix))
+        return check.status;
+    /* A rule must allow the entire prefix, and no rule may deny this session a name below it. */
+    check.status = authorize(session, operation, ACL_SUBJECT, check.prefix);
+    acl_table_each(metadata_acls(view_metadata(session->service)), NULL, check_denied_name, &check);
+    return check.status;
+}
+
+int subject_authorize_publish(const struct session *session, const char *subject, const char *reply)
+{
+    int rv = subject != NULL ? authorize(session, ACL_WRITE, ACL_SUBJECT, subject) : 0;
+    return rv == 0 && reply != NULL ? authorize(session, ACL_WRITE, ACL_SUBJECT, reply) : rv;
+}
+
+int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size)
+{
+    struct subject_list list;
+    subject_list_parse(&list, label); /* The controller rejects an invalid label. */
+    for (size_t i = 0; i < list.count; i++) {
+        int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
+        if (denial != 0) {
+            snprintf(message, message_size, "user %.100s lacks the right to read all subjects of %.100s",
+                     session->user, list.patterns[i]);
+            return denial;
+        }
+    }
+    return 0;
+}
+
+int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+                                 char *message, size_t message_size)
+{
+    char pattern[SUBJECT_MAX + 1];
+    if (!republish_pattern(label, pattern)) {
+        snprintf(message, message_size, "the destination of republish is invalid");
+        return ERR_INVALID_CONFIG;
+    }
+    int denial = authorize(session, ACL_READ, ACL_TOPIC, topic);
+    if (denial == 0)
+        denial = subject_authorize_all(session, ACL_WRITE, pattern);
+    if (denial != 0)
+        snprintf(message, message_size,
+                 "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
+                 session->user, pattern);
+    return denial;
+}
+
+bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1])
+{
+    json_t *json = label != NULL ? json_loads(label, JSON_DECODE_ANY, NULL) : NULL;
+    bool is_valid = json_is_string(json) && json_string_length(json) <= SUBJECT_MAX;
+    strcpy(text, is_valid ? json_string_value(json) : "");
+    json_decref(json);
+    return is_valid;
+}
