@@ -7,7 +7,7 @@
 #include "node/security/names.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definitions.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "proto/amqp/default_type.h"
 #include "proto/security/imported_password.h"
 #include "proto/util/memory.h"

@@ -1,8 +1,8 @@
 /* The operations on exchanges and their bindings. */
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/definitions/policies.h"
-#include "node/service/sns/topics.h"
 #include "proto/amqp/json.h"
 #include <string.h>
 

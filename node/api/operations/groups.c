@@ -5,7 +5,7 @@
 #include "node/monitor/consumer_lag.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/reset.h"
-#include "node/service/groups/share/share_offsets.h"
+#include "node/service/groups/share_offsets.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

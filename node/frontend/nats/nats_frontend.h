@@ -1,4 +1,4 @@
-/* The NATS frontend (docs/reference/nats.md): core NATS on service/subjects, and JetStream in jetstream/.
+/* The NATS frontend (docs/reference/nats.md): core NATS on subjects/, and JetStream in jetstream/.
  * This header has the state that a node's NATS connections share. */
 #ifndef FRONTEND_NATS_NATS_FRONTEND_H
 #define FRONTEND_NATS_NATS_FRONTEND_H

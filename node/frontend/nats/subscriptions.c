@@ -1,4 +1,4 @@
-/* SUB and UNSUB: maps the client's subscription ids (sids) to subscriptions of service/subjects. */
+/* SUB and UNSUB: maps the client's subscription ids (sids) to subscriptions of subjects/. */
 #include "node/base/hash.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "proto/error.h"

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_PULSAR_MESSAGE_H
 #define FRONTEND_PULSAR_MESSAGE_H
 
-#include "node/service/queues/sequencer.h"
+#include "node/service/queues/publish/sequencer.h"
 #include "proto/arena.h"
 #include "proto/schema/pulsar.pb-c.h"
 

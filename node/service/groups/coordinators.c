@@ -4,7 +4,7 @@
 #include "node/config/memory_budget.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
-#include "node/service/groups/share/share_members.h"
+#include "node/service/groups/share_members.h"
 #include "node/session/authorize.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

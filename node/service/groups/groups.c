@@ -5,7 +5,7 @@
 #include "node/coordinator/space.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/groups.h"
-#include "node/service/groups/share/share_groups.h"
+#include "node/service/groups/share_groups.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/session/creators.h"

@@ -1,7 +1,7 @@
 /* Finds the partitions that a group reads; see positions.h. */
 #include "node/coordinator/coordinator.h"
 #include "node/service/groups/positions.h"
-#include "node/service/groups/share/share_queues.h"
+#include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"

@@ -1,9 +1,9 @@
 /* Authorizes operations on queues and exchanges; see queue_access.h. */
 #include "node/cluster/cluster.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/protection.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/service.h"
-#include "node/service/sns/topics.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
 #include <string.h>

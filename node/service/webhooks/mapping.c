@@ -1,5 +1,5 @@
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/service/webhooks/mapping.h"
-#include "node/service/sns/documents.h"
 #include "proto/security/webhook_signature.h"
 #include <ctype.h>
 #include <inttypes.h>

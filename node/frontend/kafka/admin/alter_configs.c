@@ -3,7 +3,7 @@
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/service/groups/share/share_settings.h"
+#include "node/service/groups/share_settings.h"
 #include <stdio.h>
 #include <string.h>
 

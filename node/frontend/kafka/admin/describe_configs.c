@@ -4,7 +4,7 @@
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/release.h"
 #include "node/service/admin/move_rate_view.h"
-#include "node/service/groups/share/share_settings.h"
+#include "node/service/groups/share_settings.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* Handles ListConfigResources, which lists the topics, the brokers, and the groups that have a setting. */
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/service/groups/share/share_settings.h"
+#include "node/service/groups/share_settings.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/service/groups/polling_members.h"
-#include "node/service/groups/share/share_groups.h"
+#include "node/service/groups/share_groups.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

@@ -2,7 +2,7 @@
  * arena runs out, the lists remain incomplete and the request is rejected. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/service/groups/share/share_offsets.h"
+#include "node/service/groups/share_offsets.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>

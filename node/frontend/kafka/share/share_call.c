@@ -4,7 +4,7 @@
 #include "node/frontend/kafka/share/share_session.h"
 #include "node/service/data/fetch.h"
 #include "node/service/groups/member_rules.h"
-#include "node/service/groups/share/share_queues.h"
+#include "node/service/groups/share_queues.h"
 #include "proto/error.h"
 #include "proto/group_limits.h"
 #include "proto/util/memory.h"

@@ -3,8 +3,8 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CAPTURES_H
 #define FRONTEND_NATS_JETSTREAM_CAPTURES_H
 
-#include "node/service/access/subject_access.h"
 #include "node/service/service.h"
+#include "node/service/subject_access.h"
 
 #define LABEL_NO_ACK            "label.nats.no_ack"
 #define LABEL_MAX_MESSAGE_BYTES "label.nats.max_msg_size"

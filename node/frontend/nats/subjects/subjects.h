@@ -10,8 +10,8 @@
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECTS_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECTS_H
 
-#include "node/service/access/subject_access.h"
 #include "node/service/service.h"
+#include "node/service/subject_access.h"
 #include "proto/subject.h"
 
 enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024, SUBJECT_OVERLAPS_MAX = 32768 };

@@ -1,7 +1,7 @@
 /* The actions that list queues. A page's token is its last name in hex, so any node can continue the list. */
 #include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/translation.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/notifications.h"
 #include <sodium.h>
 #include <string.h>
 

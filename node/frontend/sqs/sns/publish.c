@@ -5,9 +5,9 @@
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"
 #include "node/frontend/sqs/queues/attributes.h"
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/service/queues/publish/publisher.h"
-#include "node/service/sns/documents.h"
 #include "proto/error.h"
 
 enum { PUBLISH_BYTES_MAX = 256 * 1024, SUBJECT_CHARACTERS_MAX = 100, ENTRY_ID_MAX = 80, PROTOCOLS = 3 };

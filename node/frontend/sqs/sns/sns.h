@@ -4,7 +4,7 @@
 #define FRONTEND_SQS_SNS_SNS_H
 
 #include "node/frontend/sqs/call.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/notifications.h"
 
 #define SNS_LABEL_CONTENT_DEDUPLICATION SNS_LABEL("ContentBasedDeduplication")
 #define SNS_LABEL_THROUGHPUT_SCOPE      SNS_LABEL("FifoThroughputScope")

@@ -5,11 +5,11 @@
 #include "node/env/env.h"
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/queues/attributes.h"
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/publish/publisher.h"
-#include "node/service/sns/delivery_policy.h"
-#include "node/service/sns/documents.h"
 #include "proto/error.h"
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/security/access_policy.h"
-#include "node/service/sns/delivery_policy.h"
+#include "node/service/queues/definitions/delivery_policy.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
-#include "node/service/access/subject_access.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/subject_access.h"
 #include "node/session/creators.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"

@@ -2,8 +2,8 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/removal/removal.h"
-#include "node/service/sns/topics.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>

@@ -12,9 +12,9 @@
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
+#include "node/service/queues/publish/diversion.h"
+#include "node/service/queues/publish/fifo_claim.h"
 #include "node/service/queues/publish/publish_check.h"
-#include "node/service/queues/router/diversion.h"
-#include "node/service/sns/fifo_claim.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "node/cluster/role.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
-#include "node/service/queues/router/diversion.h"
+#include "node/service/queues/publish/diversion.h"
 #include "node/service/queues/transactions/commit.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

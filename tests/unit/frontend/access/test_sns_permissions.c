@@ -1,6 +1,6 @@
 /* Tests the rights of every action of SNS; see support/permissions/rights.h. */
 #include "node/frontend/sqs/service.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>

@@ -4,7 +4,7 @@
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
 #include "node/service/groups/group_op.h"
-#include "node/service/groups/share/share_groups.h"
+#include "node/service/groups/share_groups.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"

@@ -2,8 +2,8 @@
  */
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
-#include "node/service/sns/delivery_policy.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/delivery_policy.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

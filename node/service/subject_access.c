@@ -1,6 +1,6 @@
 #include "node/cluster/metadata/topic_subjects.h"
-#include "node/service/access/subject_access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/subject_access.h"
 #include "proto/error.h"
 #include <jansson.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
 #include "node/cluster/queue_changes.h"
 #include "node/service/groups/group_op.h"
-#include "node/service/groups/share/share_groups.h"
-#include "node/service/groups/share/share_offsets.h"
-#include "node/service/groups/share/share_queues.h"
+#include "node/service/groups/share_groups.h"
+#include "node/service/groups/share_offsets.h"
+#include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "proto/error.h"

@@ -1,7 +1,7 @@
 /* Finds and creates the queues of share groups; see share_queues.h. */
 #include "node/partition/partition.h"
-#include "node/service/groups/share/share_queues.h"
-#include "node/service/groups/share/share_settings.h"
+#include "node/service/groups/share_queues.h"
+#include "node/service/groups/share_settings.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/router.h"

@@ -2,8 +2,8 @@
  * and callbacks. The calls need rights on the group and the topics. Only a deletion can need one on a
  * queue (share_queue_permits). They are not atomic, and can be repeated after an error. Each can fail like
  * share_group_check, or with ERR_TIMED_OUT. */
-#ifndef SERVICE_GROUPS_SHARE_SHARE_OFFSETS_H
-#define SERVICE_GROUPS_SHARE_SHARE_OFFSETS_H
+#ifndef SERVICE_GROUPS_SHARE_OFFSETS_H
+#define SERVICE_GROUPS_SHARE_OFFSETS_H
 
 #include "node/service/groups/committed.h"
 #include "proto/arena.h"

@@ -1,6 +1,6 @@
 /* The rights on subjects, which are the same in every protocol (docs/reference/permissions.md). */
-#ifndef SERVICE_ACCESS_SUBJECT_ACCESS_H
-#define SERVICE_ACCESS_SUBJECT_ACCESS_H
+#ifndef SERVICE_SUBJECT_ACCESS_H
+#define SERVICE_SUBJECT_ACCESS_H
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/session/authorize.h"

@@ -2,12 +2,12 @@
  *
  * The table is not replicated. No member owns a partition, so nothing depends on an agreement about the
  * members, and their heartbeats rebuild the table on a new coordinator (decision 90). */
-#ifndef SERVICE_GROUPS_SHARE_SHARE_MEMBERS_H
-#define SERVICE_GROUPS_SHARE_SHARE_MEMBERS_H
+#ifndef SERVICE_GROUPS_SHARE_MEMBERS_H
+#define SERVICE_GROUPS_SHARE_MEMBERS_H
 
 #include "node/base/sorted_set.h"
 #include "node/security/fair_pool.h"
-#include "node/service/groups/share/share_groups.h"
+#include "node/service/groups/share_groups.h"
 
 struct share_member {
     char *id, *rack, *client_id;

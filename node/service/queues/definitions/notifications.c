@@ -1,9 +1,9 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/definitions/delivery_policy.h"
+#include "node/service/queues/definitions/notifications.h"
+#include "node/service/queues/publish/fifo_claim.h"
 #include "node/service/removal/removal.h"
-#include "node/service/sns/delivery_policy.h"
-#include "node/service/sns/fifo_claim.h"
-#include "node/service/sns/topics.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
 #include <sodium.h>

@@ -13,8 +13,8 @@
  *
  * The caller limits the memory in flight. Callbacks never run from inside a call to this module, and may
  * destroy the sequencer. */
-#ifndef SERVICE_QUEUES_SEQUENCER_H
-#define SERVICE_QUEUES_SEQUENCER_H
+#ifndef SERVICE_QUEUES_PUBLISH_SEQUENCER_H
+#define SERVICE_QUEUES_PUBLISH_SEQUENCER_H
 
 #include "node/service/service.h"
 #include "proto/batch.h"

@@ -1,6 +1,6 @@
 /* The tool checks definitions with this function. In topics.c, it would link the whole node into the tool. */
-#include "node/service/sns/delivery_policy.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/delivery_policy.h"
+#include "node/service/queues/definitions/notifications.h"
 #include <stdio.h>
 
 struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,

@@ -1,11 +1,11 @@
-#include "node/service/sns/fan_out.h"
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/selector/attributes.h"
+#include "node/service/queues/definitions/notifications.h"
+#include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/queue_access.h"
-#include "node/service/sns/documents.h"
-#include "node/service/sns/topics.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <sodium.h>

@@ -2,8 +2,8 @@
  * which message is the original for a deduplication id (decision 147). The publisher of a duplicate gets the
  * original back and fans that out again, because the first fan-out may have been interrupted. Internal to the
  * service. */
-#ifndef SERVICE_SNS_FIFO_CLAIM_H
-#define SERVICE_SNS_FIFO_CLAIM_H
+#ifndef SERVICE_QUEUES_PUBLISH_FIFO_CLAIM_H
+#define SERVICE_QUEUES_PUBLISH_FIFO_CLAIM_H
 
 #include "node/session/session.h"
 #include "proto/queue/message.h"

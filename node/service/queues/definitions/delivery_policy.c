@@ -1,5 +1,5 @@
-#include "node/service/sns/delivery_policy.h"
-#include "node/service/sns/topics.h"
+#include "node/service/queues/definitions/delivery_policy.h"
+#include "node/service/queues/definitions/notifications.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>

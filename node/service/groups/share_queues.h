@@ -3,8 +3,8 @@
  * two. An operator may create that queue in advance, with any settings.
  *
  * As in Kafka, the rights to read the group and the topic suffice to consume. */
-#ifndef SERVICE_GROUPS_SHARE_SHARE_QUEUES_H
-#define SERVICE_GROUPS_SHARE_SHARE_QUEUES_H
+#ifndef SERVICE_GROUPS_SHARE_QUEUES_H
+#define SERVICE_GROUPS_SHARE_QUEUES_H
 
 #include "node/service/partition_call.h"
 #include "node/service/queues/definitions/definitions.h"

@@ -2,8 +2,8 @@
  *
  * A share group exists while it has a member, a queue (share_queues.h) or SHARE_KEPT_MARK. It shares its name
  * space with the consumer groups: group_list, group_describe and group_delete cover both. */
-#ifndef SERVICE_GROUPS_SHARE_SHARE_GROUPS_H
-#define SERVICE_GROUPS_SHARE_SHARE_GROUPS_H
+#ifndef SERVICE_GROUPS_SHARE_GROUPS_H
+#define SERVICE_GROUPS_SHARE_GROUPS_H
 
 #include "node/coordinator/partition_set.h"
 #include "node/service/groups/groups.h"

@@ -1,6 +1,6 @@
 /* Checks the settings of share groups and translates them into queue settings. */
-#include "node/service/groups/share/share_queues.h"
-#include "node/service/groups/share/share_settings.h"
+#include "node/service/groups/share_queues.h"
+#include "node/service/groups/share_settings.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"

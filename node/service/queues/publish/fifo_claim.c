@@ -4,9 +4,9 @@
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/publish/fifo_claim.h"
 #include "node/service/queues/result_address.h"
 #include "node/service/queues/router/appender.h"
-#include "node/service/sns/fifo_claim.h"
 #include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

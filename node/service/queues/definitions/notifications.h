@@ -5,8 +5,8 @@
  *
  * An HTTP subscription has a queue of its own, whose webhook sends its messages. That queue has the label
  * SNS_LABEL_TOPIC, and is deleted with the subscription or the topic. */
-#ifndef SERVICE_SNS_TOPICS_H
-#define SERVICE_SNS_TOPICS_H
+#ifndef SERVICE_QUEUES_DEFINITIONS_NOTIFICATIONS_H
+#define SERVICE_QUEUES_DEFINITIONS_NOTIFICATIONS_H
 
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/definitions/definitions.h"

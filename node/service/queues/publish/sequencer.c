@@ -1,11 +1,11 @@
 /* One batch is in flight at a time, and has all groups that were ready. If its result is lost, it is sent
  * again, and the leader's conflict then shows that it is stored. The first request is a batch that always
  * conflicts, and so asks for the producer's state. */
-#include "node/service/queues/sequencer.h"
+#include "node/service/queues/publish/sequencer.h"
 
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
-#include "node/service/queues/router/diversion.h"
+#include "node/service/queues/publish/diversion.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <sodium.h>

@@ -1,8 +1,8 @@
 /* The part of placement (router/placement.h) that serves the subscriptions of SNS topics. It chooses each
  * one's queue or dead-letter queue, and wraps the message in SNS's envelope unless the subscription is raw.
  * Internal to the service. */
-#ifndef SERVICE_SNS_FAN_OUT_H
-#define SERVICE_SNS_FAN_OUT_H
+#ifndef SERVICE_QUEUES_PUBLISH_FAN_OUT_H
+#define SERVICE_QUEUES_PUBLISH_FAN_OUT_H
 
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/publish/placement.h"

@@ -1,7 +1,7 @@
 /* The retries and the requests of an HTTP subscription ("Amazon SNS message delivery retries" in its
  * Developer Guide). All functions are pure. */
-#ifndef SERVICE_SNS_DELIVERY_POLICY_H
-#define SERVICE_SNS_DELIVERY_POLICY_H
+#ifndef SERVICE_QUEUES_DEFINITIONS_DELIVERY_POLICY_H
+#define SERVICE_QUEUES_DEFINITIONS_DELIVERY_POLICY_H
 
 #include "node/cluster/metadata/queues/subscription.h"
 #include <jansson.h>

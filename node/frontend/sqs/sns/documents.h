@@ -1,7 +1,7 @@
 /* The JSON documents that SNS sends to subscribers, and the headers of the records that hold them. They have
  * no signature (decision 147). All functions are pure. */
-#ifndef SERVICE_SNS_DOCUMENTS_H
-#define SERVICE_SNS_DOCUMENTS_H
+#ifndef FRONTEND_SQS_SNS_DOCUMENTS_H
+#define FRONTEND_SQS_SNS_DOCUMENTS_H
 
 #include "node/cluster/metadata/queues/subscription.h"
 

@@ -1,4 +1,4 @@
-#include "node/service/sns/documents.h"
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/selector/attributes.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"

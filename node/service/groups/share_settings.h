@@ -1,7 +1,7 @@
 /* The settings of share groups, under Kafka's names. The cluster metadata stores them whether or not the
  * group exists. Some of them stand for a setting of the group's queues. */
-#ifndef SERVICE_GROUPS_SHARE_SHARE_SETTINGS_H
-#define SERVICE_GROUPS_SHARE_SHARE_SETTINGS_H
+#ifndef SERVICE_GROUPS_SHARE_SETTINGS_H
+#define SERVICE_GROUPS_SHARE_SETTINGS_H
 
 #include "node/service/queues/definitions/definitions.h"
 

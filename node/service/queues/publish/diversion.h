@@ -1,6 +1,6 @@
 /* Lets a publisher check and charge messages for topics that its owner then stores itself. */
-#ifndef SERVICE_QUEUES_ROUTER_DIVERSION_H
-#define SERVICE_QUEUES_ROUTER_DIVERSION_H
+#ifndef SERVICE_QUEUES_PUBLISH_DIVERSION_H
+#define SERVICE_QUEUES_PUBLISH_DIVERSION_H
 
 #include "node/service/queues/publish/placement.h"
 
