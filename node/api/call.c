@@ -140,7 +140,7 @@ static void complete(void *data, unsigned status, json_t *body)
 {
     struct api_call *call = data;
     call->done(call->data, status, body);
-    env_task_cancel(call->service->env, &call->cancel_task);
+    env_task_stop(call->service->env, &call->cancel_task);
     if (call->handle != NULL)
         *call->handle = NULL;
     for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {

@@ -114,7 +114,7 @@ static void finish(struct bucket_operation *op)
     complete(op, slice_none());
 }
 
-void bucket_cancel(struct bucket_req *req)
+void bucket_req_stop(struct bucket_req *req)
 {
     struct bucket_operation *op = req->operation;
     if (op == NULL)
@@ -125,7 +125,7 @@ void bucket_cancel(struct bucket_req *req)
     op->req = NULL;
     env_timer_stop(b->env, &op->timer);
     if (op->call.attempt != NULL)
-        b->store->cancel(b->store, &op->call);
+        b->store->stop(b->store, &op->call);
     if (!op->has_job)
         free_operation(op);
 }

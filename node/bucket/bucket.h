@@ -50,8 +50,8 @@ int bucket_open(const struct bucket_options *options, struct bucket **bucket, ch
 /* No request may be pending. Accepts NULL. */
 void bucket_close(struct bucket *b);
 
-/* The caller owns the request, and keeps it in place until the callback or bucket_cancel. A zeroed request is
- * idle, and so is one whose callback has begun. */
+/* The caller owns the request, and keeps it in place until the callback or bucket_req_stop. A zeroed request
+ * is idle, and so is one whose callback has begun. */
 struct bucket_req {
     void *data;
     struct slice content; /* Result of bucket_get. The callback takes over the reference. */
@@ -87,6 +87,6 @@ void bucket_delete(struct bucket *b, struct bucket_req *req, const char *name, b
  * completes without a request. */
 void bucket_probe(struct bucket *b, struct bucket_req *req, bucket_cb cb);
 /* Makes the request idle without a callback, so it may be freed. Has no effect on an idle request. */
-void bucket_cancel(struct bucket_req *req);
+void bucket_req_stop(struct bucket_req *req);
 
 #endif

@@ -483,9 +483,9 @@ credentials_source_create(const struct bucket_options *options, const char *regi
 
 void credentials_source_destroy(struct credentials_source *s)
 {
-    env_task_cancel(s->env, &s->task);
+    env_task_stop(s->env, &s->task);
     if (s->transfer != NULL)
-        env_trusted_http_cancel(s->env, s->transfer);
+        env_trusted_http_stop(s->env, s->transfer);
     wipe(&s->headers);
     explicit_bzero(&s->current, sizeof s->current);
     explicit_bzero(&s->found, sizeof s->found);

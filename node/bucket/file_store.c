@@ -279,7 +279,7 @@ static void on_finished(struct env_work *work)
         store_result_close(&result);
 }
 
-static void cancel(struct store *store, struct store_call *call)
+static void stop(struct store *store, struct store_call *call)
 {
     struct job *j = call->attempt;
     (void)store;
@@ -315,7 +315,7 @@ static void on_progress_check(struct env_timer *timer)
     }
     store_fail(&result, ERR_UNREACHABLE, "the directory %s does not respond; check its file system",
                j->store->root);
-    cancel(&j->store->base, call);
+    stop(&j->store->base, call);
     call->done(call, &result);
 }
 
@@ -354,7 +354,7 @@ const char *file_store_create(struct env *env, const char *path, struct store **
     if (path[0] != '/' || length == 0 || length >= CONFIG_PATH_SIZE)
         return "file:// must be followed by an absolute path, as in file:///mnt/backup";
     struct file_store *s = memory_zalloc(sizeof *s);
-    s->base = (struct store){start, cancel, destroy};
+    s->base = (struct store){start, stop, destroy};
     s->env = env;
     memcpy(s->root, path, length);
     memcpy(s->parent, path, max_size(1, (size_t)(strrchr(s->root, '/') - s->root)));

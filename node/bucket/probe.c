@@ -87,6 +87,6 @@ struct probe *probe_create(struct bucket *b, struct env *env,
 void probe_destroy(struct probe *p)
 {
     for (size_t i = 0; i < RACES * WRITERS; i++)
-        bucket_cancel(&p->races[i / WRITERS].requests[i % WRITERS]);
+        bucket_req_stop(&p->races[i / WRITERS].requests[i % WRITERS]);
     free(p);
 }

@@ -49,7 +49,7 @@ static void free_attempt(struct attempt *a)
 {
     a->call->attempt = NULL;
     list_remove(&a->node);
-    env_task_cancel(a->store->env, &a->task);
+    env_task_stop(a->store->env, &a->task);
     free(a->page_token);
     free(a);
 }
@@ -346,12 +346,12 @@ static void start(struct store *store, struct store_call *call)
     send_or_wait(a);
 }
 
-static void cancel(struct store *store, struct store_call *call)
+static void stop(struct store *store, struct store_call *call)
 {
     struct attempt *a = call->attempt;
     (void)store;
     if (a->transfer != NULL)
-        env_trusted_http_cancel(a->store->env, a->transfer);
+        env_trusted_http_stop(a->store->env, a->transfer);
     free_attempt(a);
 }
 
@@ -371,7 +371,7 @@ const char *s3_store_create(const struct bucket_options *options, const char *lo
         free(s);
         return fault;
     }
-    s->base = (struct store){start, cancel, destroy};
+    s->base = (struct store){start, stop, destroy};
     s->env = options->env;
     s->config = options->config;
     s->credentials = credentials_source_create(options, s->location.region, on_credentials, s);

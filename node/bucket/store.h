@@ -43,7 +43,7 @@ struct store_call {
 /* The first member of an implementation. */
 struct store {
     void (*start)(struct store *store, struct store_call *call);
-    void (*cancel)(struct store *store, struct store_call *call);
+    void (*stop)(struct store *store, struct store_call *call);
     void (*destroy)(struct store *store); /* No call may be pending. It may run inside `done`. */
 };
 

@@ -257,7 +257,7 @@ static void on_closed(struct env_task *task)
 static void on_metadata_closed(void *data)
 {
     struct cluster *c = data;
-    env_task_cancel(c->env, &c->step_task);
+    env_task_stop(c->env, &c->step_task);
     env_defer(c->env, &c->step_task, on_closed);
 }
 
@@ -298,7 +298,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     routing_lease_close(c);
     ids_close(c);
     cluster_metrics_remove(c);
-    env_task_cancel(c->env, &c->step_task);
+    env_task_stop(c->env, &c->step_task);
     cluster_wake(c);
 }
 

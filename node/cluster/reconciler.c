@@ -648,7 +648,7 @@ static void close_step(struct cluster *c)
         } else if (replica->state == REPLICA_WAITING || replica->state == REPLICA_FAILED) {
             drop(r, replica);
         } else if (replica->state == REPLICA_MARKING) {
-            journal_wait_cancel(&replica->marking);
+            journal_wait_stop(&replica->marking);
             drop(r, replica);
         }
     }

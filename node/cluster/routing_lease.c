@@ -187,7 +187,7 @@ bool routing_wait_is_pending(const struct routing_wait *wait)
     return wait->cb != NULL;
 }
 
-void routing_wait_cancel(struct routing_wait *wait)
+void routing_wait_stop(struct routing_wait *wait)
 {
     if (routing_wait_is_pending(wait))
         list_remove(&wait->node);
@@ -213,7 +213,7 @@ static void complete_waits(struct cluster *c)
     while ((wait = first_wait(&l->applying)) != NULL &&
            (has_applied(c, wait->version) || !routing_lease_is_behind(c))) {
         void (*cb)(struct routing_wait * wait) = wait->cb;
-        routing_wait_cancel(wait);
+        routing_wait_stop(wait);
         cb(wait);
     }
 }
@@ -292,7 +292,7 @@ void routing_lease_close(struct cluster *c)
     discard_grants(l);
     l->is_restored = false;
     while (!list_empty(&l->unleased))
-        routing_wait_cancel(first_wait(&l->unleased));
+        routing_wait_stop(first_wait(&l->unleased));
     while (!list_empty(&l->applying))
-        routing_wait_cancel(first_wait(&l->applying));
+        routing_wait_stop(first_wait(&l->applying));
 }

@@ -35,6 +35,6 @@ void cluster_await_routing(struct cluster *c, struct routing_wait *wait,
                            void (*cb)(struct routing_wait *wait));
 bool routing_wait_is_pending(const struct routing_wait *wait);
 /* Does nothing unless the wait is pending. */
-void routing_wait_cancel(struct routing_wait *wait);
+void routing_wait_stop(struct routing_wait *wait);
 
 #endif

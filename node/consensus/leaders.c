@@ -257,7 +257,7 @@ void consensus_evict_deleted_groups(struct consensus *c,
 void leaders_close(struct consensus *c)
 {
     struct leadership *l, *next;
-    env_task_cancel(c->options.env, &c->announce);
+    env_task_stop(c->options.env, &c->announce);
     HASH_ITER (hh, c->leaders, l, next)
         drop(c, l);
 }

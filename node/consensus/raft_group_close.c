@@ -9,8 +9,8 @@ void raft_group_stop(struct raft_group *g)
         return;
     quiescence_wake(g);
     g->running = false; /* Cleared first, so that no callback below can re-enter libraft. */
-    transfer_cancel(g, ERR_CANCELED);
-    change_cancel(g);
+    transfer_abort(g, ERR_CANCELED);
+    change_stop(g);
     proposals_fail(g);
     read_index_fail(g);
     libraft_close(g->libraft);
@@ -63,11 +63,11 @@ void raft_group_free(struct raft_group *g)
     list_remove(&g->node);
     list_remove(&g->waiting);
     election_close(g);
-    env_task_cancel(c->options.env, &g->life.fail_task);
-    env_task_cancel(c->options.env, &g->proposals.append_task);
-    append_ticket_cancel(&g->proposals.ticket);
-    env_task_cancel(c->options.env, &g->reads.start_task);
-    env_task_cancel(c->options.env, &g->transfer.start_task);
+    env_task_stop(c->options.env, &g->life.fail_task);
+    env_task_stop(c->options.env, &g->proposals.append_task);
+    append_ticket_stop(&g->proposals.ticket);
+    env_task_stop(c->options.env, &g->reads.start_task);
+    env_task_stop(c->options.env, &g->transfer.start_task);
     env_timer_stop(c->options.env, &g->transfer.timer);
     libraft_destroy(g->libraft);
     followers_close(&g->followers);
@@ -99,8 +99,8 @@ void raft_group_close_now(struct raft_group *g)
     contradiction_save_commit(g);
     raft_group_stop(g);
     raft_group_advance(g);
-    env_task_cancel(raft_group_env(g), &g->proposals.append_task);
-    append_ticket_cancel(&g->proposals.ticket);
+    env_task_stop(raft_group_env(g), &g->proposals.append_task);
+    append_ticket_stop(&g->proposals.ticket);
     if (g->log)
         log_close(g->log, g->life.close_clean && g->life.failed_status == 0, on_log_closed, g);
     else

@@ -35,7 +35,7 @@ static void finish_open(struct raft_group *g, int status, const char *message)
     g->life.opening = false;
     if (status != 0) {
         /* The open callback reports the failure instead. */
-        env_task_cancel(raft_group_env(g), &g->life.fail_task);
+        env_task_stop(raft_group_env(g), &g->life.fail_task);
         raft_group_set_failure(g, status, message);
     }
     bool close_waits = g->life.closing;
@@ -64,7 +64,7 @@ static void reopen_corrupt_log(struct raft_group *g)
 {
     g->life.reopened = true;
     raft_group_stop(g);
-    env_task_cancel(raft_group_env(g), &g->life.fail_task);
+    env_task_stop(raft_group_env(g), &g->life.fail_task);
     g->life.failed_status = 0;
     log_close(g->log, false, on_closed_for_reopen, g);
 }

@@ -248,7 +248,7 @@ void coordinator_stop(struct group_state *state)
     state->coordinator = NULL;
     env_timer_stop(env, &c->timer);
     env_timer_stop(env, &c->expiry);
-    env_task_cancel(env, &c->task);
+    env_task_stop(env, &c->task);
     classic_coordinator_destroy(c->classic);
     engine_destroy(c->engine);
     while (!list_empty(&c->pending_writes)) {
@@ -257,7 +257,7 @@ void coordinator_stop(struct group_state *state)
         f->coordinator = NULL;
     }
     coordinator_detach_deletions(c);
-    coordinator_cancel_repetition(c);
+    coordinator_stop_repetition(c);
     list_remove(&c->node);
     free(c);
 }

@@ -37,7 +37,7 @@ struct coordinator {
 
 /* Runs the engine at the end of this loop iteration, so it handles all of the iteration's events together. */
 void coordinator_run_soon(struct coordinator *c);
-void coordinator_cancel_repetition(struct coordinator *c);
+void coordinator_stop_repetition(struct coordinator *c);
 
 /* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
 void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records);

@@ -84,7 +84,7 @@ static void on_flush(struct env_task *task)
 
 void outbox_close(struct outbox *o)
 {
-    env_task_cancel(o->env, &o->flush);
+    env_task_stop(o->env, &o->flush);
     propose(o, NULL);
     batch_builder_close(&o->builder);
 }

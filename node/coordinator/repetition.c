@@ -130,7 +130,7 @@ void coordinator_repeat_state(struct coordinator *c)
     step(r);
 }
 
-void coordinator_cancel_repetition(struct coordinator *c)
+void coordinator_stop_repetition(struct coordinator *c)
 {
     if (c->repetition != NULL)
         c->repetition->coordinator = NULL;

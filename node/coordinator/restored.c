@@ -53,7 +53,7 @@ static void write_record(struct env_timer *timer)
 bool restored_check(struct group_state *state)
 {
     if (state->history >= groups_role_of(state).history) {
-        restored_cancel(state);
+        restored_stop(state);
         return true;
     }
     if (state->history_write == NULL) {
@@ -64,7 +64,7 @@ bool restored_check(struct group_state *state)
     return false;
 }
 
-void restored_cancel(struct group_state *state)
+void restored_stop(struct group_state *state)
 {
     struct history_write *w = state->history_write;
     if (w == NULL)

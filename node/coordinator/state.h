@@ -24,7 +24,7 @@ struct group_state {
 /* These four functions are defined in restored.c. The first returns true if the members belong to the
  * cluster's history. Otherwise it starts to remove them, and the coordinator must not start yet. */
 bool restored_check(struct group_state *state);
-void restored_cancel(struct group_state *state);
+void restored_stop(struct group_state *state);
 void restored_apply(struct group_state *state, const struct record *record);
 struct groups_role groups_role_of(const struct group_state *state);
 

@@ -149,7 +149,7 @@ void env_defer_flush(struct env *env, struct env_task *task, void (*cb)(struct e
     queue_task(&env->flushes, task, cb);
 }
 
-void env_task_cancel(struct env *env, struct env_task *task)
+void env_task_stop(struct env *env, struct env_task *task)
 {
     (void)env;
     if (task_waiting(task))
@@ -448,9 +448,9 @@ struct http_transfer *env_http_send(struct env *env, const struct http_outbound 
     return env->http->send(env->http, request);
 }
 
-void env_http_cancel(struct env *env, struct http_transfer *transfer)
+void env_http_stop(struct env *env, struct http_transfer *transfer)
 {
-    env->http->cancel(env->http, transfer);
+    env->http->stop(env->http, transfer);
 }
 
 struct http_transfer *env_trusted_http_send(struct env *env, const struct http_outbound *request)
@@ -458,9 +458,9 @@ struct http_transfer *env_trusted_http_send(struct env *env, const struct http_o
     return env->trusted_http->send(env->trusted_http, request);
 }
 
-void env_trusted_http_cancel(struct env *env, struct http_transfer *transfer)
+void env_trusted_http_stop(struct env *env, struct http_transfer *transfer)
 {
-    env->trusted_http->cancel(env->trusted_http, transfer);
+    env->trusted_http->stop(env->trusted_http, transfer);
 }
 
 uint32_t env_max_feature_level(const struct env *env)

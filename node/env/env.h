@@ -68,7 +68,7 @@ struct env_task {
     void (*cb)(struct env_task *task);
 };
 void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task));
-void env_task_cancel(struct env *env, struct env_task *task);
+void env_task_stop(struct env *env, struct env_task *task);
 
 /* A background job. env_work runs `work` on a worker thread and then `done` on the loop. `work` may only
  * access data that the job owns and call functions marked [worker]. Jobs run in no particular order. */

@@ -145,10 +145,10 @@ int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t
                       struct env_stream **stream,
                       void (*cb)(void *data, struct env_stream *stream, int status), void *data);
 /* Completes a pending connection attempt with ERR_CANCELED. Called while the stream is closing. */
-void uv_stream_connect_cancel(struct uv_stream *s);
-/* Stops the timer and name lookup of a pending attempt immediately. uv_stream_connect_cancel invokes the
+void uv_stream_connect_abort(struct uv_stream *s);
+/* Stops the timer and name lookup of a pending attempt immediately. uv_stream_connect_abort invokes the
  * callback later. */
-void uv_stream_connect_abandon(struct uv_stream *s);
+void uv_stream_connect_release(struct uv_stream *s);
 
 int uv_listener_listen(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                        void (*cb)(void *data, struct env_stream *stream), void *data);

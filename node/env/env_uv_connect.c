@@ -56,7 +56,7 @@ static void release(struct uv_connecting *c)
 {
     struct env *env = &c->stream->env->base;
     env_timer_stop(env, &c->timer);
-    env_task_cancel(env, &c->first_attempt);
+    env_task_stop(env, &c->first_attempt);
     if (c->lookup != NULL)
         lookup_end(c);
     if (c->addresses != NULL)
@@ -213,13 +213,13 @@ int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t
     return 0;
 }
 
-void uv_stream_connect_abandon(struct uv_stream *s)
+void uv_stream_connect_release(struct uv_stream *s)
 {
     if (s->connecting != NULL)
         release(s->connecting);
 }
 
-void uv_stream_connect_cancel(struct uv_stream *s)
+void uv_stream_connect_abort(struct uv_stream *s)
 {
     if (s->connecting != NULL)
         finish(s->connecting, ERR_CANCELED);

@@ -241,7 +241,7 @@ static void stream_read_stop(struct env_stream *stream)
     if (!s->reading)
         return;
     s->reading = false;
-    env_task_cancel(&s->env->base, &s->read_task);
+    env_task_stop(&s->env->base, &s->read_task);
     uv_read_stop((uv_stream_t *)&s->socket->tcp);
 }
 
@@ -391,9 +391,9 @@ static bool stream_is_loopback(const struct env_stream *stream)
 /* Completes the close. libuv has already failed its queued writes with UV_ECANCELED. */
 static void close_finish(struct uv_stream *s)
 {
-    uv_stream_connect_cancel(s);
+    uv_stream_connect_abort(s);
     complete_writes(s);
-    env_task_cancel(&s->env->base, &s->completed_task);
+    env_task_stop(&s->env->base, &s->completed_task);
     if (s->close_cb != NULL)
         s->close_cb(s->close_data);
     uv_stream_free(s);
@@ -420,8 +420,8 @@ static void stream_close(struct env_stream *stream, void (*cb)(void *data), void
     s->close_cb = cb;
     s->close_data = data;
     s->env->open--;
-    env_task_cancel(&s->env->base, &s->read_task);
-    uv_stream_connect_abandon(s);
+    env_task_stop(&s->env->base, &s->read_task);
+    uv_stream_connect_release(s);
     if (s->socket != NULL)
         uv_close((uv_handle_t *)&s->socket->tcp, on_socket_closed);
     else

@@ -29,7 +29,7 @@ void broker_destroy(struct broker *b)
     ASSERT(list_empty(&b->partitions));
     retention_stop(b);
     scrub_stop(b);
-    env_task_cancel(b->env, &b->complete);
+    env_task_stop(b->env, &b->complete);
     produce_complete_due(b);
     broker_metrics_close(&b->metrics);
     id_map_close(&b->by_group);

@@ -358,6 +358,6 @@ void partition_fetch_cancel(struct fetch_req *req)
     req->canceled = true;
     if (req->state == FETCH_THROTTLED)
         finish(req, ERR_CANCELED);
-    else if (partition_read_cancel(&req->source))
+    else if (partition_read_try_stop(&req->source))
         on_read(&req->source, ERR_CANCELED);
 }

@@ -203,7 +203,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
          * (consensus/recovery/only_replica.c). */
         p->start_offset = next_offset;
     compaction_truncate(&p->cleaner.state, next_offset);
-    cleaner_replica_cancel(&p->cleaner);
+    cleaner_replica_abort(&p->cleaner);
     removals_note_restore(p);
     tiering_note_restore(p);
     wake_later(p);
@@ -377,7 +377,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     removals_note_config(p);
     tiering_note_change(p);
     if (!topic_config_compacts(&p->config))
-        cleaner_replica_cancel(&p->cleaner);
+        cleaner_replica_abort(&p->cleaner);
 }
 
 void partition_delete_below(struct partition *p, int64_t offset)
@@ -408,10 +408,10 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
     bool was_running = partition_is_running(p);
     p->phase = PARTITION_CLOSING;
     p->closed = closed;
-    env_task_cancel(p->broker->env, &p->wake);
+    env_task_stop(p->broker->env, &p->wake);
     env_timer_stop(p->broker->env, &p->more_wakes);
     env_timer_stop(p->broker->env, &p->trim_timer);
-    cleaner_replica_cancel(&p->cleaner);
+    cleaner_replica_abort(&p->cleaner);
     if (p->machine != NULL)
         p->machine->leading(p->state, false, 0);
     report_role(p);

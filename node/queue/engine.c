@@ -633,7 +633,7 @@ void queue_engine_destroy(struct queue_engine *e)
         list_remove(&p->node);
         p->engine = NULL;
     }
-    env_task_cancel(r->log->env, &e->index_task);
+    env_task_stop(r->log->env, &e->index_task);
     destroy_index(r);
     if (r->mover != NULL)
         mover_destroy(r->mover);

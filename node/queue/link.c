@@ -153,7 +153,7 @@ void queue_link_stop(struct queue_link *link)
 {
     rpc_channel_destroy(link->channel);
     link->rpc = NULL;
-    env_task_cancel(link->env, &link->deliver_local);
+    env_task_stop(link->env, &link->deliver_local);
     while (!list_empty(&link->local))
         free_local(LIST_ITEM(list_first(&link->local), struct local_frame, node));
 }

@@ -197,7 +197,7 @@ static void end_download(struct remote_store *s, struct range_entry *e)
     e->download = NULL;
     s->cache.downloads--;
     d->store = NULL;
-    bucket_cancel(&d->req);
+    bucket_req_stop(&d->req);
     if (!d->has_job)
         free(d);
 }
@@ -530,6 +530,6 @@ void range_cache_close(struct remote_store *s)
     range_cache_requeue(s);
     while (s->cache.entries != NULL)
         remove_entry(&s->cache, s->cache.entries);
-    env_task_cancel(s->env, &s->cache.task);
+    env_task_stop(s->env, &s->cache.task);
     env_timer_stop(s->env, &s->cache.timer);
 }

@@ -64,14 +64,14 @@ static void destroy(struct remote_copy *k)
     free(k);
 }
 
-void remote_copier_cancel(struct remote_copier *c)
+void remote_copier_stop(struct remote_copier *c)
 {
     struct remote_copy *k = c->copy;
     if (k == NULL)
         return;
     remote_walk_close(&k->walk);
-    bucket_cancel(&k->get);
-    remote_put_cancel(&k->put);
+    bucket_req_stop(&k->get);
+    remote_put_stop(&k->put);
     env_timer_stop(c->env, &k->timer);
     c->copy = NULL;
     k->copier = NULL;
@@ -83,7 +83,7 @@ static void finish(struct remote_copy *k, int status)
 {
     struct remote_copier *c = k->copier;
     void (*cb)(struct remote_copier * c, int status) = k->cb;
-    remote_copier_cancel(c);
+    remote_copier_stop(c);
     cb(c, status);
 }
 
@@ -335,7 +335,7 @@ void remote_copier_start(struct remote_copier *c, const struct remote_log *log,
     remote_walk_next(&k->walk, on_walked);
 }
 
-void remote_copier_stop(struct remote_copier *c)
+void remote_copier_cancel(struct remote_copier *c)
 {
     if (c->copy != NULL)
         c->copy->is_stopping = true;

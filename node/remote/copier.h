@@ -39,8 +39,8 @@ void remote_copier_start(struct remote_copier *c, const struct remote_log *log,
 /* Ends the copy with ERR_CANCELED after the current object. Readers do not know the spare of an object
  * that is being replaced, so the copier repeats that write until it has been verified, however long that
  * takes. */
-void remote_copier_stop(struct remote_copier *c);
-/* Makes the copier idle immediately, without a callback. Has no effect on an idle copier. */
 void remote_copier_cancel(struct remote_copier *c);
+/* Makes the copier idle immediately, without a callback. Has no effect on an idle copier. */
+void remote_copier_stop(struct remote_copier *c);
 
 #endif

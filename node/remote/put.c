@@ -171,7 +171,7 @@ void remote_put(struct remote_store *s, struct remote_put *req, uint64_t raft_gr
     remote_put_named(s, req, remote_object_name(raft_group_id, object, name), content, cb);
 }
 
-void remote_put_cancel(struct remote_put *req)
+void remote_put_stop(struct remote_put *req)
 {
     struct remote_put_operation *op = req->operation;
     if (op == NULL)
@@ -180,7 +180,7 @@ void remote_put_cancel(struct remote_put *req)
     op->req = NULL;
     op->store->pending_writes--;
     env_timer_stop(op->store->env, &op->timer);
-    bucket_cancel(&op->call);
+    bucket_req_stop(&op->call);
     if (!op->has_job)
         free_operation(op);
 }

@@ -109,7 +109,7 @@ static void release(struct remote_operation *op, bool is_read)
     s->detached_count -= !list_empty(&op->node);
     list_remove(&op->node);
     env_timer_stop(s->env, &op->timer);
-    env_task_cancel(s->env, &op->task);
+    env_task_stop(s->env, &op->task);
     range_cache_unpin(s, &op->pin, is_read);
     op->req = NULL;
     if (!op->has_job)
@@ -174,7 +174,7 @@ void remote_drop_detached(struct remote_store *s)
         release(LIST_ITEM(list_first(&s->detached), struct remote_operation, node), false);
 }
 
-void remote_cancel(struct remote_req *req)
+void remote_req_stop(struct remote_req *req)
 {
     struct remote_operation *op = req->operation;
     req->operation = NULL;

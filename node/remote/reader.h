@@ -66,7 +66,7 @@ void remote_find_timestamp(struct remote_source source, struct remote_req *req, 
 /* Sets `part` to the chunk that has `offset`, and `bytes` to its filter of trace ids, which may be empty. */
 void remote_read_filter(struct remote_source source, struct remote_req *req, int64_t offset, remote_cb cb);
 
-void remote_cancel(struct remote_req *req); /* Has no effect on an idle request. */
+void remote_req_stop(struct remote_req *req); /* Has no effect on an idle request. */
 
 /* ---- memory ---- */
 

@@ -176,6 +176,6 @@ void spare_keeper_destroy(struct spare_keeper *k)
 {
     if (k == NULL)
         return;
-    bucket_cancel(&k->request);
+    bucket_req_stop(&k->request);
     free(k);
 }

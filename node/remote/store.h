@@ -58,6 +58,6 @@ void remote_put(struct remote_store *s, struct remote_put *req, uint64_t raft_gr
                 void (*cb)(struct remote_put *req, int status));
 void remote_put_named(struct remote_store *s, struct remote_put *req, const char *name, struct slice content,
                       void (*cb)(struct remote_put *req, int status)); /* Works likewise, for a spare. */
-void remote_put_cancel(struct remote_put *req);                        /* Has no effect on an idle request. */
+void remote_put_stop(struct remote_put *req);                          /* Has no effect on an idle request. */
 
 #endif

@@ -1,6 +1,6 @@
-#include "node/remote/walk.h"
 #include "node/base/assert.h"
 #include "node/remote/chunk.h"
+#include "node/remote/walk.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,8 +114,8 @@ void remote_walk_close(struct remote_walk *w)
     struct remote_walk_state *s = w->state;
     if (s == NULL)
         return;
-    env_task_cancel(s->env, &s->task);
-    bucket_cancel(&s->req);
+    env_task_stop(s->env, &s->task);
+    bucket_req_stop(&s->req);
     free(s->stack);
     free(s);
     w->state = NULL;

@@ -158,7 +158,7 @@ static void start_epoch(struct channel_peer *p, uint64_t epoch)
     p->is_epoch_confirmed = false;
     discard_all(&p->backlog);
     p->backlog_bytes = 0;
-    env_task_cancel(p->channel->env, &p->overflow);
+    env_task_stop(p->channel->env, &p->overflow);
     if (p->channel->options.resets != NULL)
         ++*p->channel->options.resets;
     send_status(p, true);
@@ -208,7 +208,7 @@ static void free_peer(struct channel_peer *p)
 {
     list_remove(&p->node);
     env_timer_stop(p->channel->env, &p->probe);
-    env_task_cancel(p->channel->env, &p->overflow);
+    env_task_stop(p->channel->env, &p->overflow);
     discard_all(&p->backlog);
     free(p);
 }

@@ -89,7 +89,7 @@ void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct
     schedule_round(rpc);
 }
 
-void rpc_probe_cancel(struct rpc_probe *probe)
+void rpc_probe_stop(struct rpc_probe *probe)
 {
     list_remove(&probe->node);
 }
@@ -152,6 +152,6 @@ void liveness_close(struct rpc *rpc)
     ASSERT(list_empty(&l->next) && list_empty(&l->current));
     l->awaited_peers = 0; /* Closing the links must not finish a round. */
     env_timer_stop(rpc->options.env, &l->timeout);
-    env_task_cancel(rpc->options.env, &l->start);
-    env_task_cancel(rpc->options.env, &l->finish);
+    env_task_stop(rpc->options.env, &l->start);
+    env_task_stop(rpc->options.env, &l->finish);
 }

@@ -183,7 +183,7 @@ struct rpc_probe {
  * or lost its link, or 50 ms after the pings. Concurrent probes share their pings. */
 void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct rpc_probe *probe));
 /* Prevents the callback of a pending probe. */
-void rpc_probe_cancel(struct rpc_probe *probe);
+void rpc_probe_stop(struct rpc_probe *probe);
 
 /* ---- messages ---- */
 

@@ -88,7 +88,7 @@ void peer_resume_output(struct rpc_peer *p)
 
 void peer_flush(struct rpc_peer *p)
 {
-    env_task_cancel(p->rpc->options.env, &p->output.flush);
+    env_task_stop(p->rpc->options.env, &p->output.flush);
     if (p->output.count > 0)
         on_flush(&p->output.flush);
 }
@@ -122,7 +122,7 @@ void peer_drop_unflushed(struct rpc_peer *p)
     release_slices(q->slices, q->count);
     q->queued_bytes -= q->unflushed_bytes;
     clear_unflushed(q);
-    env_task_cancel(p->rpc->options.env, &q->flush);
+    env_task_stop(p->rpc->options.env, &q->flush);
     buf_unref(q->heads);
     q->heads = NULL;
 }

@@ -201,7 +201,7 @@ static void on_task(struct env_task *task)
     complete_writes(t);
     if (!t->is_closing)
         return;
-    env_task_cancel(t->rpc->options.env, &t->task);
+    env_task_stop(t->rpc->options.env, &t->task);
     if (t->close_cb != NULL)
         t->close_cb(t->close_data);
     free(t->input);

@@ -1,8 +1,8 @@
 /* The accounts of a pool, and the rule for their shares; see fair_pool.h. */
-#include "node/security/fair_pool.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -223,7 +223,7 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
                         labels, &pool->denials);
 }
 
-void fair_pool_abandon_holds(struct fair_pool *pool)
+void fair_pool_drop_holds(struct fair_pool *pool)
 {
     while (pool->accounts != NULL) {
         struct fair_account *account = pool->accounts;

@@ -52,7 +52,7 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
 /* All holds must be closed. */
 void fair_pool_close(struct fair_pool *pool);
 /* Prepares fair_pool_close for a pool whose open holds will never be used again. */
-void fair_pool_abandon_holds(struct fair_pool *pool);
+void fair_pool_drop_holds(struct fair_pool *pool);
 
 /* ---- pools that reject ---- */
 

@@ -2,12 +2,12 @@
  *
  * A token with an unknown key id may be signed with a key that the issuer has just published. Clients treat a
  * rejection as fatal, so such a token waits for a download that starts after its arrival. */
-#include "node/security/oauth.h"
 #include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "node/config/security_rules.h"
 #include "node/security/download.h"
 #include "node/security/jwt.h"
+#include "node/security/oauth.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <openssl/err.h>
@@ -218,7 +218,7 @@ static void erase(struct bytes *b)
     bytes_close(b);
 }
 
-void oauth_check_cancel(struct oauth_check *check)
+void oauth_check_stop(struct oauth_check *check)
 {
     struct pending_token *p = check->private_;
     if (p == NULL)
@@ -236,7 +236,7 @@ static void complete(struct pending_token *p, int status, const char *reason)
     struct oauth_check *check = p->check;
     void (*cb)(struct oauth_check * check, int status) = p->cb;
     check->reason = reason;
-    oauth_check_cancel(check);
+    oauth_check_stop(check);
     cb(check, status);
 }
 

@@ -48,6 +48,6 @@ const struct oidc_client *oauth_client(const struct oauth *oauth);
 int oauth_check_grant(struct oauth *oauth, struct oauth_check *check, const struct oidc_grant *grant,
                       const char *host, void (*cb)(struct oauth_check *check, int status));
 /* Cancels the callback, after which `check` may be freed. Has no effect on a zeroed or completed check. */
-void oauth_check_cancel(struct oauth_check *check);
+void oauth_check_stop(struct oauth_check *check);
 
 #endif

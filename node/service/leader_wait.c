@@ -1,6 +1,6 @@
 /* Probes the peers and then waits for elections; see leader_wait.h. */
-#include "node/service/leader_wait.h"
 #include "node/cluster/cluster.h"
+#include "node/service/leader_wait.h"
 #include "node/service/service.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -56,7 +56,7 @@ void leader_wait_start(struct service *s, struct leader_wait *w,
 void leader_wait_stop(struct leader_wait *w)
 {
     if (w->probe != NULL)
-        rpc_probe_cancel(&w->probe->req);
+        rpc_probe_stop(&w->probe->req);
     free_probe(w);
     wait_queue_remove(&w->waiter);
 }

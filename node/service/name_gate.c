@@ -44,11 +44,11 @@ const char *names_error_text(int status)
                : error_text(status);
 }
 
-void name_wait_cancel(struct name_wait *wait)
+void name_wait_stop(struct name_wait *wait)
 {
     if (!name_wait_is_pending(wait))
         return;
-    routing_wait_cancel(&wait->lease);
+    routing_wait_stop(&wait->lease);
     list_remove(&wait->node);
     wait->cb = NULL;
 }
@@ -56,7 +56,7 @@ void name_wait_cancel(struct name_wait *wait)
 static void finish(struct name_wait *wait, int status)
 {
     name_wait_cb cb = wait->cb;
-    name_wait_cancel(wait);
+    name_wait_stop(wait);
     cb(wait, status);
 }
 

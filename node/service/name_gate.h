@@ -59,7 +59,7 @@ static inline bool name_wait_is_pending(const struct name_wait *wait)
     return wait->cb != NULL;
 }
 /* Ends the wait without a callback. Does nothing unless it is pending. */
-void name_wait_cancel(struct name_wait *wait);
+void name_wait_stop(struct name_wait *wait);
 
 /* Only service.c calls these. name_gate_drain fails the pending waits. */
 struct name_gate *name_gate_create(struct service *s);

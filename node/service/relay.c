@@ -57,7 +57,7 @@ static int send_request(struct service *s, struct relay_ticket to, struct fair_h
     return rv;
 }
 
-void relay_abandon_all(struct service *s)
+void relay_abort_all(struct service *s)
 {
     while (!list_empty(&s->relayed)) {
         struct sent_request *sent = LIST_ITEM(list_first(&s->relayed), struct sent_request, node);

@@ -33,7 +33,7 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
 void relay_cancel(struct service *s, struct relay_ticket ticket);
 /* Fails the requests that were sent with ERR_CONNECTION_LOST, while their callbacks can still use the
  * cluster. The service must be stopped, so that they send no others. */
-void relay_abandon_all(struct service *s);
+void relay_abort_all(struct service *s);
 
 struct relayed_request;
 /* Executes a request of another node, and calls relay_respond exactly once, immediately or later. `session`

@@ -86,7 +86,7 @@ void service_drain(struct service *s)
 void service_stop(struct service *s)
 {
     s->is_stopped = true;
-    relay_abandon_all(s);
+    relay_abort_all(s);
     wait_queues_retry_all(&s->waits);
 }
 

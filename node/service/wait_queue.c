@@ -1,7 +1,7 @@
 /* The per-partition wait queues and their retry timer; see wait_queue.h. */
-#include "node/service/wait_queue.h"
 #include "node/base/assert.h"
 #include "node/base/hash.h"
+#include "node/service/wait_queue.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -55,7 +55,7 @@ void wait_queues_close(struct wait_queues *q)
     delete_empty_queues(q);
     ASSERT(q->by_group == NULL);
     env_timer_stop(q->env, &q->poll);
-    env_task_cancel(q->env, &q->retry);
+    env_task_stop(q->env, &q->retry);
 }
 
 /* ---- waiters ---- */

@@ -76,8 +76,8 @@ void pools_close(struct service *s)
 {
     /* A listener waits for its requests, but the simulator calls the handlers itself and abandons them. */
     for (unsigned kind = POOL_HTTP_REQUESTS; kind <= POOL_SQS_RECEIVES; kind++)
-        fair_pool_abandon_holds(&s->pools->items[kind]);
-    fair_pool_abandon_holds(&s->pools->items[POOL_HTTP_BODY_BYTES]);
+        fair_pool_drop_holds(&s->pools->items[kind]);
+    fair_pool_drop_holds(&s->pools->items[POOL_HTTP_BODY_BYTES]);
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
         fair_pool_close(&s->pools->items[kind]);
     free(s->pools);

@@ -119,7 +119,7 @@ void transaction_coordinator_submit(struct transaction_coordinator *c, const cha
     env_timer_start(env_of(a), &req->timer, wait_ms * NS_PER_MS, on_wait_limit);
 }
 
-bool transaction_coordinator_withdraw(struct coordinator_req *req)
+bool coordinator_req_try_stop(struct coordinator_req *req)
 {
     if (req->queued_at == NULL)
         return false;
@@ -150,7 +150,7 @@ static void send_markers(struct active_id *a, const struct transaction *t, int64
                                   .coordinator_epoch = (int32_t)a->coordinator->term,
                                   .decision = decision};
     if (a->markers != NULL)
-        marker_job_cancel(a->markers);
+        marker_job_stop(a->markers);
     a->markers = marker_job_start(&a->coordinator->host->markers, &marker, t->partitions, t->partition_count,
                                   on_markers_written, a);
 }
@@ -213,7 +213,7 @@ static void on_stored(struct outbox_req *outbox, int status, const char *message
     } else if (a != NULL) {
         /* A waiting request may depend on the lost change. If the outcome is unknown, the term has ended. */
         dequeue_all(a, &w->requests);
-        env_task_cancel(env_of(a), &a->task);
+        env_task_stop(env_of(a), &a->task);
         run_after(a, RETRY_DELAY_MS * NS_PER_MS);
     }
     bool is_deposed = status == ERR_NOT_LEADER || status == ERR_OUTCOME_UNKNOWN;
@@ -536,7 +536,7 @@ struct active_id *active_id_wake(struct transaction_coordinator *c, const char *
         /* The coordinator that begins a transaction keeps its id active until the end. */
         a->is_inherited = a->current.state == TRANSACTION_ONGOING;
         if (a->markers != NULL && env_sabotaged(env_of(a), SABOTAGE_MARKERS_NOT_RESENT)) {
-            marker_job_cancel(a->markers);
+            marker_job_stop(a->markers);
             on_markers_written(a);
         }
     }
@@ -552,8 +552,8 @@ void active_id_destroy(struct active_id *a, struct list *abandoned)
     if (a->allocation != NULL)
         a->allocation->active = NULL;
     if (a->markers != NULL)
-        marker_job_cancel(a->markers);
-    env_task_cancel(env_of(a), &a->task);
+        marker_job_stop(a->markers);
+    env_task_stop(env_of(a), &a->task);
     env_timer_stop(env_of(a), &a->timer);
     HASH_DEL(a->coordinator->active, a);
     transaction_close(&a->current);

@@ -44,7 +44,7 @@ void transaction_coordinator_submit(struct transaction_coordinator *c, const cha
                                     void (*cb)(struct coordinator_req *req, int status));
 /* Withdraws a request that still waits, and returns true; its callback will not run. Returns false if the
  * request is being executed or is not submitted. */
-bool transaction_coordinator_withdraw(struct coordinator_req *req);
+bool coordinator_req_try_stop(struct coordinator_req *req);
 
 /* These functions show the coordinator's own state, without confirming its leadership. A view is valid until
  * the caller returns to the event loop. The first returns false for an unknown id. */

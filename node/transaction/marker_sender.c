@@ -48,12 +48,12 @@ static void release(struct marker_job *job)
         free(job);
 }
 
-void marker_job_cancel(struct marker_job *job)
+void marker_job_stop(struct marker_job *job)
 {
     job->sender->pending -= job->remaining;
     job->done = NULL;
     list_remove(&job->node);
-    env_task_cancel(job->sender->env, &job->finish);
+    env_task_stop(job->sender->env, &job->finish);
     release(job);
 }
 
@@ -62,7 +62,7 @@ static void on_finish(struct env_task *task)
     struct marker_job *job = container_of(task, struct marker_job, finish);
     void (*done)(void *data) = job->done;
     void *data = job->data;
-    marker_job_cancel(job);
+    marker_job_stop(job);
     done(data);
 }
 
@@ -314,7 +314,7 @@ void marker_sender_init(struct marker_sender *s, struct env *env, struct rpc *rp
 void marker_sender_stop(struct marker_sender *s)
 {
     ASSERT(list_empty(&s->fresh) && list_empty(&s->jobs));
-    env_task_cancel(s->env, &s->task);
+    env_task_stop(s->env, &s->task);
     env_timer_stop(s->env, &s->retry);
 }
 

@@ -44,7 +44,7 @@ struct marker_job *marker_job_start(struct marker_sender *s, const struct marker
                                     const uint64_t *partitions, size_t count, void (*done)(void *data),
                                     void *data);
 /* Stops sending. `done` will not run. */
-void marker_job_cancel(struct marker_job *job);
+void marker_job_stop(struct marker_job *job);
 
 /* Handles RPC_REQUEST_WRITE_MARKERS (marker_receiver.c). `data` is the broker. */
 void markers_receive(void *data, struct rpc_call *call, const struct rpc_received *request);

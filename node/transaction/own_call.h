@@ -26,7 +26,7 @@ struct own_call {
 /* `done` runs once, within a few seconds and never from inside this call. The host must not have stopped. */
 void own_call_start(struct transaction_host *host, struct own_call *call);
 /* Prevents the callback of a pending call. The call may still take effect. */
-void own_call_cancel(struct own_call *call);
+void own_call_stop(struct own_call *call);
 bool transaction_host_is_stopped(const struct transaction_host *host);
 
 #endif

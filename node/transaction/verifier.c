@@ -75,7 +75,7 @@ static void detach(struct verification *v)
     list_remove(&v->node);
     env_timer_stop(v->host->options.env, &v->retry);
     env_timer_stop(v->host->options.env, &v->limit);
-    if (!v->in_flight || transaction_coordinator_withdraw(&v->local))
+    if (!v->in_flight || coordinator_req_try_stop(&v->local))
         free(v);
 }
 
@@ -208,7 +208,7 @@ void own_call_start(struct transaction_host *host, struct own_call *call)
     start(host, &call->question, call);
 }
 
-void own_call_cancel(struct own_call *call)
+void own_call_stop(struct own_call *call)
 {
     detach(call->private_);
 }

@@ -201,7 +201,7 @@ static uint64_t computation_cost(const struct apply_job *job)
 
 static void finish(struct apply_job *job)
 {
-    pace_cancel(job->env, &job->pace);
+    pace_stop(job->env, &job->pace);
     fair_hold_close(&job->hold);
     apply_plan_close(&job->plan);
     definitions_close(&job->wanted);
@@ -241,7 +241,7 @@ static void advance(struct apply_job *job)
 static void cancel(struct api_call *call)
 {
     struct apply_job *job = call->state;
-    if (job->is_computing && costly_job_cancel(&job->computation))
+    if (job->is_computing && costly_job_try_stop(&job->computation))
         job->is_computing = false;
     job->is_advancing = true;
     for (struct list *node = job->tasks.next, *next; node != &job->tasks; node = next) {

@@ -37,9 +37,9 @@ static void on_received(void *data, int status)
         api_respond(call, json_pack("{sO}", "messages", ((struct receiving *)call->state)->messages));
 }
 
-static void abandon(struct api_call *call)
+static void on_canceled(struct api_call *call)
 {
-    lease_abandon(&((struct receiving *)call->state)->req);
+    lease_receive_stop(&((struct receiving *)call->state)->req);
     api_respond(call, json_pack("{s[]}", "messages"));
 }
 
@@ -63,7 +63,7 @@ static void on_found_for_receive(struct definition_req *req, int status)
     if (rv != 0)
         api_fail(call, rv, lease_error_text(call->service, rv));
     else
-        api_on_cancel(call, abandon);
+        api_on_cancel(call, on_canceled);
 }
 
 static void receive(struct api_call *call)

@@ -154,7 +154,7 @@ static void cancel(struct api_call *call)
 {
     uint64_t id = id_or_fail(call);
     if (id != 0)
-        move_task_cancel(call->session, create_request(call, call->timeout_ms), id, on_canceled);
+        move_task_abort(call->session, create_request(call, call->timeout_ms), id, on_canceled);
 }
 
 /* ---- describing ---- */

@@ -48,7 +48,7 @@ static void remove_log(struct pending_log *p)
 
 void adopter_stop(struct adopter *a)
 {
-    remote_copier_stop(&a->copier);
+    remote_copier_cancel(&a->copier);
     while (!list_empty(&a->logs))
         remove_log(LIST_ITEM(list_first(&a->logs), struct pending_log, node));
     a->current = NULL;
@@ -275,7 +275,7 @@ struct adopter *adopter_create(const struct backup_options *options)
 void adopter_destroy(struct adopter *a)
 {
     adopter_stop(a);
-    remote_copier_cancel(&a->copier);
+    remote_copier_stop(&a->copier);
     inheritance_close(&a->archives);
     free(a);
 }

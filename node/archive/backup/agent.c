@@ -61,9 +61,9 @@ static void end_round(struct agent *a)
     consensus_release(a->backup->options.consensus);
     env_timer_stop(a->backup->options.env, &a->timer);
     if (a->upload != NULL)
-        backup_upload_cancel(a->upload);
+        backup_upload_stop(a->upload);
     history_close(&a->history);
-    bucket_cancel(&a->check);
+    bucket_req_stop(&a->check);
     responder_send(&a->responder, ERR_CANCELED, NULL);
     flotilla__archive__request__free_unpacked(a->request, NULL);
     unpin_all(a);

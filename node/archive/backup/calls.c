@@ -91,7 +91,7 @@ void calls_send(struct backup *b, uint32_t node_id, const Flotilla__Archive__Req
         env_defer(call->env, &call->task, on_deferred);
 }
 
-void calls_abandon(struct backup *b)
+void calls_stop_pending(struct backup *b)
 {
     while (!list_empty(&b->calls)) {
         struct backup_call *call = LIST_ITEM(list_first(&b->calls), struct backup_call, node);
@@ -108,6 +108,6 @@ void calls_start(struct backup *b)
 
 void calls_stop(struct backup *b)
 {
-    calls_abandon(b);
+    calls_stop_pending(b);
     rpc_set_request_handler(b->options.rpc, RPC_REQUEST_BACKUP, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* The controller's rounds. Each one reads the newest cut, checks that the archive belongs to this cluster,
  * holds and releases the nodes, lets them upload, and writes the next cut. */
-#include "node/archive/backup/coordinator.h"
 #include "node/archive/backup/adopter.h"
+#include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/copy_job.h"
@@ -392,11 +392,11 @@ void coordinator_hurry(struct coordinator *c)
 void coordinator_destroy(struct coordinator *c)
 {
     env_timer_stop(c->env, &c->timer);
-    calls_abandon(c->backup);
+    calls_stop_pending(c->backup);
     if (c->change != NULL)
         c->change->coordinator = NULL;
     history_close(&c->history);
-    bucket_cancel(&c->request);
+    bucket_req_stop(&c->request);
     coordinator_stop_census(c, 0);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);

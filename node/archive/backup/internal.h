@@ -53,7 +53,7 @@ typedef void (*backup_call_cb)(void *data, uint32_t node_id, int status,
 void calls_send(struct backup *b, uint32_t node_id, const Flotilla__Archive__Request *request,
                 uint64_t timeout_ms, backup_call_cb cb, void *data);
 /* Prevents the callbacks of all pending calls. */
-void calls_abandon(struct backup *b);
+void calls_stop_pending(struct backup *b);
 /* These two add and remove the handler of the peers' requests. */
 void calls_start(struct backup *b);
 void calls_stop(struct backup *b);
@@ -82,12 +82,12 @@ void guard_destroy(struct guard *g);
 
 struct upload;
 /* Copies the ranges into data objects. `images` maps group ids to struct raft_group_image. It and `request`
- * must stay valid until `done` or backup_upload_cancel. `done` never runs from inside this call, and the
+ * must stay valid until `done` or backup_upload_stop. `done` never runs from inside this call, and the
  * upload is freed when it returns. */
 struct upload *backup_upload_start(struct backup *b, const Flotilla__Archive__Upload *request,
                                    const struct id_map *images,
                                    void (*done)(void *data, Flotilla__Archive__Uploaded *result), void *data);
-void backup_upload_cancel(struct upload *u);
+void backup_upload_stop(struct upload *u);
 
 /* ---- coordinator.c ---- */
 

@@ -18,7 +18,7 @@ void sweeper_init(struct sweeper *s, struct backup *b)
 void sweeper_stop(struct sweeper *s)
 {
     history_close(&s->history);
-    bucket_cancel(&s->request);
+    bucket_req_stop(&s->request);
     catalog_clear(&s->catalog);
     id_map_close(&s->needed);
     free(s->doomed);

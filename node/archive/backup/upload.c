@@ -36,7 +36,7 @@ struct put {
 /* A read of the log, which cannot be canceled. */
 struct read {
     struct log_range_req req;
-    struct upload *upload; /* NULL after backup_upload_cancel. */
+    struct upload *upload; /* NULL after backup_upload_stop. */
 };
 
 struct upload {
@@ -68,13 +68,13 @@ static size_t object_bytes(const struct upload *u)
     return env_limit(u->backup->options.env, SCALED_LIMIT_ARCHIVE, OBJECT_BYTES, SMALL_OBJECT_BYTES);
 }
 
-void backup_upload_cancel(struct upload *u)
+void backup_upload_stop(struct upload *u)
 {
     env_timer_stop(u->backup->options.env, &u->timer);
     if (u->read != NULL)
         u->read->upload = NULL;
     for (unsigned i = 0; i < PUTS_MAX; i++)
-        bucket_cancel(&u->puts[i].req);
+        bucket_req_stop(&u->puts[i].req);
     slice_unref(&u->object);
     free(u->pieces);
     free(u);
@@ -95,7 +95,7 @@ static void finish(struct upload *u)
     u->done(u->data, &result);
     free(result.extents);
     free(result.ranges);
-    backup_upload_cancel(u);
+    backup_upload_stop(u);
 }
 
 /* ---- objects ---- */

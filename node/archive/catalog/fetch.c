@@ -30,7 +30,7 @@ void fetch_destroy(struct fetch *f)
     f->cb = NULL;
     if (f->is_working)
         return;
-    bucket_cancel(&f->req);
+    bucket_req_stop(&f->req);
     for (struct fetched_extent *e = f->extents; e != NULL && e < f->extents + f->count; e++) {
         for (unsigned i = 0; i < e->entry_count; i++)
             slice_unref(&e->entries[i].bytes);

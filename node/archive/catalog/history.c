@@ -36,10 +36,10 @@ struct history_search {
     bool reuses_catalog;
 };
 
-static void cancel_reads(struct history_search *s)
+static void stop_reads(struct history_search *s)
 {
     for (unsigned i = 0; i < PARALLEL_READS; i++) {
-        bucket_cancel(&s->reads[i].req);
+        bucket_req_stop(&s->reads[i].req);
         flotilla__archive__cut__free_unpacked(s->reads[i].cut, NULL);
         s->reads[i].cut = NULL;
     }
@@ -48,8 +48,8 @@ static void cancel_reads(struct history_search *s)
 static void destroy(struct history_search *s)
 {
     s->req->search = NULL;
-    bucket_cancel(&s->request);
-    cancel_reads(s);
+    bucket_req_stop(&s->request);
+    stop_reads(s);
     flotilla__archive__cut__free_unpacked(s->target, NULL);
     free(s->numbers);
     free(s);
@@ -152,7 +152,7 @@ static void advance_chain(struct history_search *s)
                 finish(s, note_bad_cut(s, s->next_applied, "does not continue the cuts before it"));
                 return;
             }
-            cancel_reads(s); /* The catalog was that of an archive that has been replaced. */
+            stop_reads(s); /* The catalog was that of an archive that has been replaced. */
             begin_chain(s);
             continue;
         }

@@ -157,7 +157,7 @@ static void clear_parts(struct copy_builder *b)
 
 static void finish(struct copy_builder *b)
 {
-    env_task_cancel(b->options->env, &b->task);
+    env_task_stop(b->options->env, &b->task);
     clear_parts(b);
     history_close(&b->history);
     catalog_clear(&b->catalog);
@@ -182,10 +182,10 @@ static void advance(struct env_task *task)
     if (b->status != 0) {
         stop_reading(b);
         history_close(&b->history);
-        archived_metadata_cancel(&b->load);
-        remote_copier_cancel(&b->copier);
+        archived_metadata_stop(&b->load);
+        remote_copier_stop(&b->copier);
         if (b->is_waiting && b->sealing.data != NULL)
-            journal_wait_cancel(&b->sealing);
+            journal_wait_stop(&b->sealing);
         b->is_waiting = false;
         b->step = finish;
         close_logs(b);
@@ -691,7 +691,7 @@ struct copy_builder *builder_start(const struct copy_options *o, const Flotilla_
     return b;
 }
 
-void builder_cancel(struct copy_builder *b)
+void builder_abort(struct copy_builder *b)
 {
     fail(b, ERR_CANCELED, "%s", "");
 }

@@ -51,7 +51,7 @@ int definition_fill(const struct copy_options *o, const struct metadata *archive
  * no log is open any more, and the builder is freed afterwards. A status of 0 means that all are durable. */
 struct copy_builder *builder_start(const struct copy_options *o, const Flotilla__CopyJob *job,
                                    void (*done)(void *data, int status, const char *message), void *data);
-void builder_cancel(struct copy_builder *b);
+void builder_abort(struct copy_builder *b);
 uint64_t builder_done_bytes(const struct copy_builder *b); /* Includes those of earlier attempts. */
 bool builder_is_duplicating(const struct copy_builder *b); /* That adds nothing to the above. */
 /* Returns true if the node has completed all of its replicas. */

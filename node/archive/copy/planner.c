@@ -36,7 +36,7 @@ static void finish(struct copy_planner *p, int status, const Flotilla__CopyJob *
 {
     p->runner->planner = NULL;
     p->cb(p->data, status, job, message);
-    archived_metadata_cancel(&p->load);
+    archived_metadata_stop(&p->load);
     history_close(&p->history);
     catalog_clear(&p->catalog);
     bucket_close(p->bucket);
@@ -177,7 +177,7 @@ int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_c
     return 0;
 }
 
-void copy_plan_cancel(struct copy_runner *r, int status)
+void copy_plan_abort(struct copy_runner *r, int status)
 {
     if (r->planner != NULL)
         finish(r->planner, status, NULL, error_text(status));

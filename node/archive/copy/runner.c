@@ -139,7 +139,7 @@ static void on_check(struct env_timer *timer)
         return;
     if (job->id != r->job_id || job->state != r->job_state) {
         if (r->builder != NULL) {
-            builder_cancel(r->builder);
+            builder_abort(r->builder);
             return;
         }
         note_job(r, job);
@@ -162,9 +162,9 @@ void copy_runner_stop(struct copy_runner *r, void (*stopped)(void *data), void *
     r->stopped = stopped;
     r->stopped_data = data;
     env_timer_stop(r->options.env, &r->timer);
-    copy_plan_cancel(r, ERR_SHUTTING_DOWN);
+    copy_plan_abort(r, ERR_SHUTTING_DOWN);
     if (r->builder != NULL)
-        builder_cancel(r->builder);
+        builder_abort(r->builder);
     else
         stopped(data);
 }

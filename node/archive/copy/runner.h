@@ -58,6 +58,6 @@ typedef void (*copy_plan_cb)(void *data, int status, const Flotilla__CopyJob *jo
 int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_cb cb, void *data,
               char message[COPY_MESSAGE_SIZE]);
 /* Calls the callback of a pending plan with `status`, from inside this call. */
-void copy_plan_cancel(struct copy_runner *r, int status);
+void copy_plan_abort(struct copy_runner *r, int status);
 
 #endif

@@ -88,7 +88,7 @@ void census_destroy(struct census *c)
     if (c == NULL)
         return;
     remote_walk_close(&c->walk);
-    bucket_cancel(&c->request);
+    bucket_req_stop(&c->request);
     while (c->count > 0)
         remote_log_close(&c->logs[--c->count].log);
     free(c->logs);

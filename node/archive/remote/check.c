@@ -1,8 +1,8 @@
 /* A remote log only gains objects with higher sequence numbers, so one number per Raft group tells which ones
  * have been read. Each part of the remote log is walked by itself, and only if it is new. */
-#include "node/archive/remote/check.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
+#include "node/archive/remote/check.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/reader.h"
 #include "proto/error.h"
@@ -292,8 +292,8 @@ void remote_check_destroy(struct remote_check *c)
     if (c == NULL)
         return;
     remote_walk_close(&c->walk);
-    bucket_cancel(&c->request);
-    archived_metadata_cancel(&c->load);
+    bucket_req_stop(&c->request);
+    archived_metadata_stop(&c->load);
     history_close(&c->history);
     catalog_clear(&c->newest);
     inheritance_close(&c->archives);

@@ -1,6 +1,6 @@
 /* Compares a Location with a node's settings, and keeps its copy in a data directory. */
-#include "node/archive/remote/location.h"
 #include "node/archive/catalog/catalog.h"
+#include "node/archive/remote/location.h"
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "node/storage/format.h"
 #include "node/storage/text_file.h"
@@ -108,7 +108,7 @@ struct slice location_extend(const Flotilla__Remote__Location *l, const struct l
     return archive_pack(&next.base);
 }
 
-struct slice location_abandon(const struct archive_meta *meta)
+struct slice location_write_off(const struct archive_meta *meta)
 {
     Flotilla__Remote__Location *l = location_unpack(meta->remote);
     l->abandoned_ms = meta->restarted_ms;

@@ -42,7 +42,7 @@ struct slice location_extend(const Flotilla__Remote__Location *l, const struct l
                              int64_t restarted_ms);
 /* Returns the packed Location of `meta`, which must have one, with its objects given up by the restart that
  * `meta` records. */
-struct slice location_abandon(const struct archive_meta *meta);
+struct slice location_write_off(const struct archive_meta *meta);
 
 /* Returns true if any topic, or a running copy of one, has remote.storage.enable=true. It visits all topics.
  */

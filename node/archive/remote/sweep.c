@@ -7,8 +7,8 @@
  *
  * The names of one Raft group are adjacent. Those that could be garbage are collected as candidates, both
  * remote logs are walked to strike out what they reach, and the rest is deleted. */
-#include "node/archive/remote/sweep.h"
 #include "node/archive/catalog/history.h"
+#include "node/archive/remote/sweep.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/remote/walk.h"
@@ -313,7 +313,7 @@ void remote_sweep_destroy(struct remote_sweep *s)
         return;
     remote_walk_close(&s->walk);
     history_close(&s->history);
-    bucket_cancel(&s->request);
+    bucket_req_stop(&s->request);
     catalog_clear(&s->catalog);
     for (unsigned i = 0; i < WITNESSES; i++)
         witness_close(&s->witnesses[i]);

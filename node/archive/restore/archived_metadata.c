@@ -18,7 +18,7 @@ struct archived_metadata {
     void (*cb)(struct archived_metadata_req *req, int status);
 };
 
-void archived_metadata_cancel(struct archived_metadata_req *req)
+void archived_metadata_stop(struct archived_metadata_req *req)
 {
     struct archived_metadata *load = req->load;
     if (load == NULL)
@@ -33,7 +33,7 @@ static void finish(struct archived_metadata *load, int status)
 {
     struct archived_metadata_req *req = load->req;
     void (*cb)(struct archived_metadata_req * req, int status) = load->cb;
-    archived_metadata_cancel(req);
+    archived_metadata_stop(req);
     cb(req, status);
 }
 

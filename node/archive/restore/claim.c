@@ -75,8 +75,8 @@ void claim_start(struct claim *c)
         bucket_probe(c->bucket, &c->request, on_probed);
 }
 
-void claim_cancel(struct claim *c)
+void claim_stop(struct claim *c)
 {
-    bucket_cancel(&c->request);
+    bucket_req_stop(&c->request);
     history_close(&c->history);
 }

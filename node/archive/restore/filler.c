@@ -5,9 +5,9 @@
  *               +------ a log must start over --------------------+
  *
  * A seal takes the same steps, which find nothing to do after a fill. copy.h has the rules for one log. */
-#include "node/archive/restore/filler.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/copy.h"
+#include "node/archive/restore/filler.h"
 #include "node/base/assert.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/format.h"
@@ -541,7 +541,7 @@ static void destroy(struct filler *f)
     void *data = f->closed_data;
     while (!list_empty(&f->logs))
         drop(f, log_of(list_first(&f->logs)));
-    env_task_cancel(f->options.env, &f->task);
+    env_task_stop(f->options.env, &f->task);
     id_map_close(&f->logs_by_id);
     slice_unref(&f->state);
     free(f->job_ids);
@@ -562,7 +562,7 @@ static void advance_closing(struct filler *f)
 static void advance(struct env_task *task)
 {
     struct filler *f = container_of(task, struct filler, task);
-    journal_wait_cancel(&f->journal_wait);
+    journal_wait_stop(&f->journal_wait);
     if (f->closed != NULL) {
         advance_closing(f);
     } else if (f->cb == NULL || f->pending > 0 || f->reader != NULL) {

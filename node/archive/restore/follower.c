@@ -165,8 +165,8 @@ static void release_next(void *data)
 static void release(struct follower *f)
 {
     history_close(&f->history);
-    archived_metadata_cancel(&f->load);
-    claim_cancel(&f->claim);
+    archived_metadata_stop(&f->load);
+    claim_stop(&f->claim);
     f->is_running = false;
     f->is_blocked = true;
     release_next(f);
@@ -333,7 +333,7 @@ static void on_claimed(struct claim *claim, int status, const char *message)
 
 static void start_claim(struct follower *f)
 {
-    claim_cancel(&f->claim);
+    claim_stop(&f->claim);
     f->claim = (struct claim){.restore = f->restore,
                               .bucket = f->bucket,
                               .job = f->job,

@@ -102,7 +102,7 @@ struct claim {
 
 /* May call `cb` before it returns. */
 void claim_start(struct claim *c);
-void claim_cancel(struct claim *c);
+void claim_stop(struct claim *c);
 
 /* ---- follower.c ---- */
 

@@ -50,6 +50,6 @@ void archived_metadata_load(struct archived_metadata_req *req, struct env *env, 
                             const struct catalog *catalog,
                             void (*cb)(struct archived_metadata_req *req, int status));
 /* Prevents the callback. Has no effect on a zeroed or completed request. */
-void archived_metadata_cancel(struct archived_metadata_req *req);
+void archived_metadata_stop(struct archived_metadata_req *req);
 
 #endif

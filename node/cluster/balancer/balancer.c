@@ -45,7 +45,7 @@ static void discard_queue(struct balancer *b)
 static void discard_plan(struct balancer *b)
 {
     if (b->planning != NULL)
-        planning_cancel(b->planning);
+        planning_stop(b->planning);
     b->planning = NULL;
     free(b->planned_disk_used_bytes);
     b->planned_disk_used_bytes = NULL;

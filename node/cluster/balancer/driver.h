@@ -26,7 +26,7 @@ struct planning {
     struct survey *survey;
     bool is_working;
     struct env_work work;
-    void (*cb)(void *data, struct planning *planning); /* NULL after planning_cancel. */
+    void (*cb)(void *data, struct planning *planning); /* NULL after planning_stop. */
     void *data;
 };
 
@@ -34,7 +34,7 @@ struct planning {
  * a worker thread. Calls `cb` later, and then frees the planning. */
 struct planning *planning_start(struct cluster *c, enum planning_kind kind, uint64_t timeout_ms,
                                 void (*cb)(void *data, struct planning *planning), void *data);
-void planning_cancel(struct planning *p);
+void planning_stop(struct planning *p);
 /* Returns the current and the retired nodes, sorted by id. The caller frees the array. */
 struct balance_node *planning_describe_nodes(struct cluster *c, unsigned *count);
 

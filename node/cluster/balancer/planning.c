@@ -190,7 +190,7 @@ struct planning *planning_start(struct cluster *c, enum planning_kind kind, uint
     return p;
 }
 
-void planning_cancel(struct planning *p)
+void planning_stop(struct planning *p)
 {
     p->cb = NULL;
     if (!p->is_working)

@@ -381,7 +381,7 @@ void reports_close(struct balancer *b)
 {
     while (!list_empty(&b->reports)) {
         struct pending_report *pending = LIST_ITEM(list_first(&b->reports), struct pending_report, node);
-        planning_cancel(pending->planning);
+        planning_stop(pending->planning);
         reject(end_pending(pending), ERR_LEADER_NOT_AVAILABLE, "the controller is stopping; try again");
     }
 }

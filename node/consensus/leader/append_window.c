@@ -1,5 +1,5 @@
-#include "node/consensus/leader/append_window.h"
 #include "node/base/assert.h"
+#include "node/consensus/leader/append_window.h"
 #include "node/env/limits.h"
 #include "proto/util/memory.h"
 
@@ -26,7 +26,7 @@ bool append_ticket_is_waiting(const struct append_ticket *ticket)
     return !list_empty(&ticket->node);
 }
 
-void append_ticket_cancel(struct append_ticket *ticket)
+void append_ticket_stop(struct append_ticket *ticket)
 {
     list_remove(&ticket->node);
 }
@@ -38,7 +38,7 @@ static void on_open(struct env_timer *timer)
         env_timer_start(w->env, timer, APPEND_WINDOW_NS, on_open);
     while (!list_empty(&w->waiting)) {
         struct append_ticket *ticket = LIST_ITEM(list_first(&w->waiting), struct append_ticket, node);
-        append_ticket_cancel(ticket);
+        append_ticket_stop(ticket);
         w->due(ticket);
     }
 }
@@ -68,6 +68,6 @@ bool append_window_delays(struct append_window *w, struct append_ticket *ticket,
     }
     if (may_wait)
         env_timer_start(w->env, &w->timer, APPEND_WINDOW_NS, on_open);
-    append_ticket_cancel(ticket);
+    append_ticket_stop(ticket);
     return false;
 }

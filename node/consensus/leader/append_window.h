@@ -43,6 +43,6 @@ void append_ticket_init(struct append_ticket *ticket);
  * wait, and the caller appends all of the group's proposals. */
 bool append_window_delays(struct append_window *w, struct append_ticket *ticket, size_t size);
 bool append_ticket_is_waiting(const struct append_ticket *ticket);
-void append_ticket_cancel(struct append_ticket *ticket); /* Has no effect unless the ticket is waiting. */
+void append_ticket_stop(struct append_ticket *ticket); /* Has no effect unless the ticket is waiting. */
 
 #endif

@@ -135,7 +135,7 @@ int raft_group_change_member(struct raft_group *g, enum member_change change, ui
     return 0;
 }
 
-void change_cancel(struct raft_group *g)
+void change_stop(struct raft_group *g)
 {
     g->change.state = CHANGE_NONE;
     env_timer_stop(raft_group_env(g), &g->change.timer);
@@ -143,7 +143,7 @@ void change_cancel(struct raft_group *g)
 
 static void finish(struct raft_group *g)
 {
-    change_cancel(g);
+    change_stop(g);
     members_report(g);
 }
 

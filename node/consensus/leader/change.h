@@ -32,7 +32,7 @@ struct change {
 /* Runs libraft at most once, and returns true if it changed anything. */
 bool change_advance(struct raft_group *g);
 /* Ends the change because this node no longer leads. An appended entry may still be committed. */
-void change_cancel(struct raft_group *g);
+void change_stop(struct raft_group *g);
 /* Notifies the owner if a response has made a learner ready for its promotion. */
 void change_note_response(struct raft_group *g, struct follower *f);
 

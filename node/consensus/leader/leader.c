@@ -51,7 +51,7 @@ static void step_down(struct raft_group *g)
 {
     struct leader former = g->leader;
     clear_term(&g->leader); /* Cleared first, because the callbacks below may check it. */
-    change_cancel(g);
+    change_stop(g);
     proposals_fail(g);
     read_index_fail(g);
     if (former.is_ready)

@@ -1,6 +1,6 @@
 /* Admission, batching and completion of a leader's proposals. */
-#include "node/consensus/leader/proposals.h"
 #include "node/consensus/image.h"
+#include "node/consensus/leader/proposals.h"
 #include "node/consensus/libraft/prefetch.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -45,7 +45,7 @@ static void fail_batched(struct raft_group *g)
     struct list failed;
     list_move(&g->proposals.batched, &failed);
     g->proposals.batched_count = 0;
-    append_ticket_cancel(&g->proposals.ticket);
+    append_ticket_stop(&g->proposals.ticket);
     while (!list_empty(&failed)) {
         struct proposal *p = first_of(&failed);
         slice_unref(&p->batch);
@@ -80,7 +80,7 @@ static void on_iteration_end(struct env_task *task)
         g->callbacks->before_append(g->data);
     while (g->proposals.batched_count > 0 && may_append(g))
         append_batched(g);
-    append_ticket_cancel(&g->proposals.ticket);
+    append_ticket_stop(&g->proposals.ticket);
     raft_group_advance(g);
 }
 

@@ -13,7 +13,7 @@ static void finish(struct raft_group *g, int status)
         cb(g->transfer.data, status);
 }
 
-void transfer_cancel(struct raft_group *g, int status)
+void transfer_abort(struct raft_group *g, int status)
 {
     if (g->transfer.state != TRANSFER_NONE)
         finish(g, status);

@@ -28,6 +28,6 @@ struct transfer {
 
 void transfer_advance(struct raft_group *g);
 /* Completes the running transfer, if there is one, with `status`. */
-void transfer_cancel(struct raft_group *g, int status);
+void transfer_abort(struct raft_group *g, int status);
 
 #endif

@@ -187,7 +187,7 @@ void snapshot_destroy(struct raft_snapshot *snapshot);
 int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
-void snapshot_cancel(struct libraft *lr);
+void snapshot_abort(struct libraft *lr);
 /* Takes a snapshot of an instance whose entries are all applied and durable, which libraft does only when it
  * applies an entry. It removes no entry. Returns false if no snapshot is possible now. */
 bool snapshot_take_idle(struct libraft *lr);

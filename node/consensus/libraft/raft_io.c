@@ -307,7 +307,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
     while (libraft_complete_sends(lr))
         ;
     close_appends(lr);
-    snapshot_cancel(lr);
+    snapshot_abort(lr);
     while (libraft_complete_sends(lr))
         ;
     lr->inflight = 0;

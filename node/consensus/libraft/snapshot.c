@@ -231,7 +231,7 @@ bool libraft_awaits_journal(const struct libraft *lr, uint64_t sequence)
     return lr->put.req && sequence < lr->put.sequence;
 }
 
-void snapshot_cancel(struct libraft *lr)
+void snapshot_abort(struct libraft *lr)
 {
     if (lr->put.req) {
         struct raft_io_snapshot_put *req = lr->put.req;

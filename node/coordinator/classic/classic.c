@@ -308,7 +308,7 @@ int16_t classic_check_commit(struct classic *c, const char *group, const char *m
     return g->state == CLASSIC_COMPLETING ? KAFKA_ERR_REBALANCE_IN_PROGRESS : KAFKA_ERR_NONE;
 }
 
-void classic_cancel_request(struct classic *c, const char *group, void *request, uint64_t now_ms)
+void classic_stop_wait(struct classic *c, const char *group, void *request, uint64_t now_ms)
 {
     struct classic_group *g = classic_group_find(c, group);
     if (g == NULL)

@@ -82,7 +82,7 @@ int16_t classic_check_commit(struct classic *c, const char *group, const char *m
                              const char *instance_id, int32_t generation, uint64_t now_ms);
 /* Cancels a waiting JoinGroup or SyncGroup request whose connection has closed. The member stays in the
  * group. */
-void classic_cancel_request(struct classic *c, const char *group, void *request, uint64_t now_ms);
+void classic_stop_wait(struct classic *c, const char *group, void *request, uint64_t now_ms);
 
 /* Handles expired deadlines. Returns the time of the next one, or UINT64_MAX if there is none. */
 uint64_t classic_run(struct classic *c, uint64_t now_ms);

@@ -177,7 +177,7 @@ void classic_coordinator_destroy(struct classic_coordinator *c)
 {
     env_timer_stop(c->env, &c->timer);
     classic_destroy(c->classic);
-    env_task_cancel(c->env, &c->task);
+    env_task_stop(c->env, &c->task);
     while (!list_empty(&c->pending_writes)) {
         struct pending_write *f = LIST_ITEM(list_first(&c->pending_writes), struct pending_write, node);
         list_remove(&f->node);
@@ -255,10 +255,10 @@ int16_t classic_coordinator_check_commit(struct classic_coordinator *c, const ch
 }
 
 /* Cancels the request. The member's session timeout starts running again. */
-void classic_coordinator_cancel_request(struct classic_coordinator *c, const char *group, void *request)
+void classic_coordinator_stop_wait(struct classic_coordinator *c, const char *group, void *request)
 {
-    engine_classic_cancel(engine_of(c), group, request);
-    classic_cancel_request(c->classic, group, request, now_ms(c->env));
+    engine_classic_stop_wait(engine_of(c), group, request);
+    classic_stop_wait(c->classic, group, request, now_ms(c->env));
     run_soon(c);
 }
 

@@ -31,7 +31,7 @@ int16_t classic_coordinator_leave(struct classic_coordinator *c, const char *gro
                                   const char *instance_id);
 int16_t classic_coordinator_check_commit(struct classic_coordinator *c, const char *group,
                                          const char *member_id, const char *instance_id, int32_t generation);
-void classic_coordinator_cancel_request(struct classic_coordinator *c, const char *group, void *request);
+void classic_coordinator_stop_wait(struct classic_coordinator *c, const char *group, void *request);
 /* Removes an empty group from memory when it is deleted. */
 void classic_coordinator_delete_group(struct classic_coordinator *c, const char *group);
 void classic_coordinator_unload_group(struct classic_coordinator *c, const char *group);

@@ -211,7 +211,7 @@ void classic_join_complete(const struct engine *e, const struct event *event, in
     e->effects.joined(e->data, event->request, &response);
 }
 
-static void cancel_join(struct list *events, const void *request)
+static void stop_join_wait(struct list *events, const void *request)
 {
     LIST_FOR_EACH (node, events) {
         struct event *event = LIST_ITEM(node, struct event, node);
@@ -220,13 +220,13 @@ static void cancel_join(struct list *events, const void *request)
     }
 }
 
-void engine_classic_cancel(struct engine *e, const char *group, const void *request)
+void engine_classic_stop_wait(struct engine *e, const char *group, const void *request)
 {
     struct engine_group *g = engine_group_find(e, group);
     if (g != NULL)
-        cancel_join(&g->events, request);
+        stop_join_wait(&g->events, request);
     if (g != NULL && g->transition != NULL)
-        cancel_join(&g->transition->events, request);
+        stop_join_wait(&g->transition->events, request);
 }
 
 /* ---- the other requests ---- */

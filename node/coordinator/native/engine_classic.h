@@ -25,7 +25,7 @@
 void engine_classic_join(struct engine *e, const struct classic_join *join, const char *new_id,
                          struct engine_time time);
 /* Drops the reference to a join's request. The join still takes effect. */
-void engine_classic_cancel(struct engine *e, const char *group, const void *request);
+void engine_classic_stop_wait(struct engine *e, const char *group, const void *request);
 /* Calls the `synced` effect before it returns. */
 void engine_classic_sync(struct engine *e, const struct classic_sync *sync, struct engine_time time);
 int16_t engine_classic_heartbeat(struct engine *e, const char *group, const char *member_id,

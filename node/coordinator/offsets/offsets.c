@@ -28,7 +28,7 @@ static void destroy(void *data)
 {
     struct group_state *state = data;
     coordinator_stop(state);
-    restored_cancel(state);
+    restored_stop(state);
     outbox_close(&state->outbox);
     while (!list_empty(&state->commits)) /* These commits complete after the state is freed. */
         list_remove(list_first(&state->commits));
@@ -186,7 +186,7 @@ static void leading(void *data, bool leads, uint64_t term)
     if (state->service == NULL)
         return;
     if (!leads) {
-        restored_cancel(state);
+        restored_stop(state);
         coordinator_stop(state);
     } else if (restored_check(state)) {
         coordinator_start(state, term);

@@ -1,7 +1,7 @@
 /* A transfer belongs to the loop, then to the thread, and then to the loop again, which frees it. A canceled
  * transfer takes the same path. */
-#include "node/env/http/curl_client.h"
 #include "node/base/assert.h"
+#include "node/env/http/curl_client.h"
 #include "node/env/http/forbidden_address.h"
 #include "node/env/http/public_address.h"
 #include "proto/util/memory.h"
@@ -317,7 +317,7 @@ static struct http_transfer *submit(struct http_client *client, const struct htt
     return t;
 }
 
-static void cancel(struct http_client *client, struct http_transfer *t)
+static void stop(struct http_client *client, struct http_transfer *t)
 {
     atomic_store(&t->is_canceled, true);
     curl_multi_wakeup(container_of(client, struct curl_client, base)->multi);
@@ -326,7 +326,7 @@ static void cancel(struct http_client *client, struct http_transfer *t)
 struct http_client *curl_client_create(struct env *env, bool is_trusted)
 {
     struct curl_client *c = memory_zalloc(sizeof(*c));
-    c->base = (struct http_client){submit, cancel};
+    c->base = (struct http_client){submit, stop};
     c->env = env;
     c->is_trusted = is_trusted;
     pthread_mutex_init(&c->mutex, NULL);

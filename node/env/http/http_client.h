@@ -38,19 +38,19 @@ struct http_outbound {
 
 struct http_transfer; /* Defined by the implementation. */
 
-/* Copies the request and starts it. The result is valid until `done` or env_http_cancel. Users may choose the
+/* Copies the request and starts it. The result is valid until `done` or env_http_stop. Users may choose the
  * URL, so the client uses no proxy and never connects to a cloud's metadata service. */
 struct http_transfer *env_http_send(struct env *env, const struct http_outbound *request);
-void env_http_cancel(struct env *env, struct http_transfer *transfer);
+void env_http_stop(struct env *env, struct http_transfer *transfer);
 /* The same for a URL that the operator has chosen. It may have any address, and https obeys the proxy
  * variables. These requests have their own connections, because a reused one is not checked again. */
 struct http_transfer *env_trusted_http_send(struct env *env, const struct http_outbound *request);
-void env_trusted_http_cancel(struct env *env, struct http_transfer *transfer);
+void env_trusted_http_stop(struct env *env, struct http_transfer *transfer);
 
 /* The first member of an implementation. */
 struct http_client {
     struct http_transfer *(*send)(struct http_client *client, const struct http_outbound *request);
-    void (*cancel)(struct http_client *client, struct http_transfer *transfer);
+    void (*stop)(struct http_client *client, struct http_transfer *transfer);
 };
 
 #endif

@@ -682,8 +682,8 @@ static void stream_close(struct env_stream *stream, void (*cb)(void *data), void
     s->close_cb = cb;
     s->close_data = data;
     env_timer_stop(s->env, &s->handshake_deadline);
-    env_task_cancel(s->env, &s->read_task);
-    env_task_cancel(s->env, &s->write_task);
+    env_task_stop(s->env, &s->read_task);
+    env_task_stop(s->env, &s->write_task);
     list_remove(&s->handshake_node);
     send_final_output(s);
     env_stream_close(s->inner, on_inner_closed, s);

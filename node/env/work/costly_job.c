@@ -48,7 +48,7 @@ void costly_job_start(struct env *env, struct costly_job *job, uint32_t owner, u
     start_waiting(env, job->is_long);
 }
 
-bool costly_job_cancel(struct costly_job *job)
+bool costly_job_try_stop(struct costly_job *job)
 {
     bool is_waiting = job->turn.slot.position != 0;
     turn_queue_remove(&job->env->costly_jobs[job->is_long].waiting, &job->turn);

@@ -21,7 +21,7 @@ struct costly_job {
 void costly_job_start(struct env *env, struct costly_job *job, uint32_t owner, uint64_t cost,
                       void (*work)(struct costly_job *job), void (*done)(struct costly_job *job));
 /* Returns true if the job had not begun. Its callbacks then never run. */
-bool costly_job_cancel(struct costly_job *job);
+bool costly_job_try_stop(struct costly_job *job);
 
 /* Returns the total cost of the jobs that have not begun. */
 uint64_t costly_jobs_backlog(const struct env *env);

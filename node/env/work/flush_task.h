@@ -6,7 +6,7 @@
 
 /* Works like env_defer, but runs the task after the ordinary deferred tasks and after those that they defer,
  * so that one write or sync covers the output of all of them. A long chain of tasks delays it by at most
- * four of its steps. env_task_cancel cancels it. */
+ * four of its steps. env_task_stop cancels it. */
 void env_defer_flush(struct env *env, struct env_task *task, void (*cb)(struct env_task *task));
 
 #endif

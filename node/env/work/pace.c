@@ -1,6 +1,6 @@
 /* Implements the turns of pace.h. */
-#include "node/env/work/pace.h"
 #include "node/env/env_ops.h"
+#include "node/env/work/pace.h"
 #include "proto/util/memory.h"
 #include <sys/param.h>
 
@@ -88,7 +88,7 @@ bool pace_spend(struct env *env, struct pace *pace, uint64_t cost, void (*cb)(st
     return true;
 }
 
-void pace_cancel(struct env *env, struct pace *pace)
+void pace_stop(struct env *env, struct pace *pace)
 {
     struct pacer *p = &env->pacer;
     turn_queue_remove(&p->waiting, &pace->turn);

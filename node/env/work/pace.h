@@ -33,7 +33,7 @@ static inline bool pace_is_waiting(const struct pace *pace)
     return pace->turn.slot.position != 0;
 }
 /* Ends the wait, if there is one, without a callback. */
-void pace_cancel(struct env *env, struct pace *pace);
+void pace_stop(struct env *env, struct pace *pace);
 /* Returns the highest cost that one iteration has had. For tests. */
 uint64_t pace_peak_cost(const struct env *env);
 

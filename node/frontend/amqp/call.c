@@ -38,7 +38,7 @@ void amqp_call_end(struct amqp_call *call)
     destroy(call);
 }
 
-void amqp_call_abandon(struct amqp_call *call)
+void amqp_call_detach(struct amqp_call *call)
 {
     call->channel->call = NULL;
     call->channel = NULL;

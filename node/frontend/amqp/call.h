@@ -36,7 +36,7 @@ struct amqp_call {
 /* Starts the channel's call. `payload` is a valid method, which is copied, or is empty. */
 void amqp_call_begin(struct amqp_channel *ch, struct amqp_text payload, amqp_call_step first);
 /* Separates the call from its channel, which is being freed. */
-void amqp_call_abandon(struct amqp_call *call);
+void amqp_call_detach(struct amqp_call *call);
 
 /* ---- for handlers ---- */
 

@@ -91,7 +91,7 @@ static void clear_error(struct amqp_channel *ch)
 void amqp_channel_destroy(struct amqp_channel *ch)
 {
     if (ch->call != NULL)
-        amqp_call_abandon(ch->call);
+        amqp_call_detach(ch->call);
     while (!list_empty(&ch->backlog))
         request_finish(LIST_ITEM(list_first(&ch->backlog), struct request, node));
     release_resources(ch);
@@ -103,7 +103,7 @@ void amqp_channel_destroy(struct amqp_channel *ch)
     clear_error(ch);
     set_state(ch, AMQP_CHANNEL_IS_CLOSED);
     fair_hold_close(&ch->memory);
-    env_task_cancel(env_of(ch), &ch->task);
+    env_task_stop(env_of(ch), &ch->task);
     env_timer_stop(env_of(ch), &ch->yield);
     amqp_connection_remove_channel(ch->connection, ch->number);
     free(ch);

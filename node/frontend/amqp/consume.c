@@ -246,7 +246,7 @@ void amqp_handle_cancel(struct amqp_call *call)
     if (amqp_reply_consumer_has_tag(ch, call->method.consumer_tag))
         amqp_reply_consumer_close(ch);
     if (source != NULL && source->receiver != NULL)
-        receiver_cancel(source->receiver, amqp_channel_wait(ch, NULL), amqp_channel_on_wait);
+        receiver_end_deliveries(source->receiver, amqp_channel_wait(ch, NULL), amqp_channel_on_wait);
     if (source != NULL)
         amqp_source_retire(source);
     amqp_call_continue(call, respond_canceled);

@@ -1,6 +1,6 @@
 /* The connection_protocol callbacks of AMQP 1.0: Proton's input and output, memory, and heartbeats. */
-#include "node/frontend/amqp1/connection.h"
 #include "node/base/assert.h"
+#include "node/frontend/amqp1/connection.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -437,10 +437,10 @@ static void detach(struct connection *base)
 {
     struct amqp1_connection *c = amqp1_connection_of(base);
     env_timer_stop(base->server->env, &c->heartbeat);
-    env_task_cancel(base->server->env, &c->task);
+    env_task_stop(base->server->env, &c->task);
     if (c->opening != NULL)
         c->opening->cancel(c->opening);
-    destination_req_cancel(&c->req);
+    destination_req_stop(&c->req);
     amqp1_transactions_destroy(c);
     amqp1_links_destroy(c);
     amqp1_sessions_destroy(c);

@@ -300,7 +300,7 @@ void amqp1_transaction_doom(struct amqp1_connection *c, uint64_t id, const char 
 /* Returns ERR_UNKNOWN_TRANSACTION if it is not open, and otherwise the result of queue_transaction_settle. */
 int amqp1_transaction_settle(struct amqp1_delivery *d, uint64_t id, enum message_outcome outcome);
 /* Rolls back the transactions that the link has declared, except for those that are committing. */
-void amqp1_transactions_abandon(struct amqp1_link *l);
+void amqp1_transactions_abort(struct amqp1_link *l);
 void amqp1_transactions_destroy(struct amqp1_connection *c);
 
 #endif

@@ -169,12 +169,12 @@ void amqp1_link_stop(struct amqp1_link *l)
         l->is_stopped = true;
         if (l->has_req)
             amqp1_transaction_doom(l->connection, l->transaction_id, "a link failed during a message");
-        destination_req_cancel(&l->req);
+        destination_req_stop(&l->req);
         end_request(l);
         if (l->kind == AMQP1_OUTGOING)
             amqp1_outgoing_stop(l);
         else if (l->kind == AMQP1_CONTROL)
-            amqp1_transactions_abandon(l);
+            amqp1_transactions_abort(l);
         amqp1_unbuffer(l);
     }
     amqp1_link_wake(l);
@@ -240,7 +240,7 @@ static void free_endpoint(struct amqp1_link *l)
 static void destroy(struct amqp1_link *l)
 {
     struct amqp1_connection *c = l->connection;
-    destination_req_cancel(&l->req);
+    destination_req_stop(&l->req);
     if (l->kind == AMQP1_OUTGOING)
         amqp1_outgoing_destroy(l);
     amqp1_unbuffer(l);

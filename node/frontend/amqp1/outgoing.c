@@ -817,7 +817,7 @@ bool amqp1_outgoing_advance(struct amqp1_link *l)
     if (k->planned > 0) {
         if (!k->is_canceled) {
             l->waits += 2;
-            receiver_cancel(k->receiver, &k->cancel_req, on_waited);
+            receiver_end_deliveries(k->receiver, &k->cancel_req, on_waited);
             receiver_flush(k->receiver, &k->close_req, on_waited);
         }
         k->is_canceled = true;

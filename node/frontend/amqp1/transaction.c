@@ -233,7 +233,7 @@ void amqp1_transaction_control(struct amqp1_link *l, pn_delivery_t *d, struct am
         amqp1_incoming_reject(l, d, "amqp:decode-error", "the coordinator expects declare or discharge");
 }
 
-void amqp1_transactions_abandon(struct amqp1_link *l)
+void amqp1_transactions_abort(struct amqp1_link *l)
 {
     struct list *all = &l->connection->transactions;
     for (struct list *node = all->next; node != all;) {

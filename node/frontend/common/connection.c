@@ -1,8 +1,8 @@
 /* The life cycle of a client connection, and its input: parsing, backpressure, and fair scheduling among
  * connections. */
-#include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/env/activity.h"
+#include "node/frontend/common/connection.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -155,10 +155,10 @@ void connection_close(struct connection *c)
     c->state = CONNECTION_CLOSED;
     env_timer_stop(s->env, &c->timer);
     env_timer_stop(s->env, &c->quota_timer);
-    env_task_cancel(s->env, &c->flush);
-    env_task_cancel(s->env, &c->resume);
-    pace_cancel(s->env, &c->pace);
-    name_wait_cancel(&c->names);
+    env_task_stop(s->env, &c->flush);
+    env_task_stop(s->env, &c->resume);
+    pace_stop(s->env, &c->pace);
+    name_wait_stop(&c->names);
     list_remove(&c->input_node);
     large_frames_note_closed(c);
     login_close(&c->login);
@@ -608,7 +608,7 @@ static void on_gate_passed(struct name_wait *wait, int status)
 static void pass_gate(struct connection *c)
 {
     enum name_need need = c->protocol->needs_routing ? NAMES_PREFERRED : NAMES_PREFERRED_BRIEFLY;
-    name_wait_cancel(&c->names);
+    name_wait_stop(&c->names);
     c->has_stale_names = names_await(c->server->service, &c->names, need, on_gate_passed) != 0;
     if (name_wait_is_pending(&c->names) && c->protocol->input_delayed != NULL)
         c->protocol->input_delayed(c);

@@ -252,7 +252,7 @@ void server_close(struct server *s)
     env_timer_stop(s->env, &s->slow_sender_timer);
     env_timer_stop(s->env, &s->large_frames.poll);
     env_timer_stop(s->env, &s->read_queue.check);
-    env_task_cancel(s->env, &s->read_queue.grant);
+    env_task_stop(s->env, &s->read_queue.grant);
     server_metrics_remove(s);
     prelogin_table_close(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)

@@ -264,7 +264,7 @@ static void detach(struct connection *base)
     kafka_request_detach_all(c);
     share_sessions_end(&c->share_sessions);
     unacked_table_close(&c->unacked);
-    env_task_cancel(base->server->env, &c->later);
+    env_task_stop(base->server->env, &c->later);
 }
 
 const struct connection_protocol kafka_protocol = {

@@ -53,7 +53,7 @@ static void on_gate_passed(struct name_wait *wait, int status)
 
 static void cancel_at_gate(struct request *r)
 {
-    name_wait_cancel(&take_wait(r)->names);
+    name_wait_stop(&take_wait(r)->names);
     kafka_reject(r, error_text(ERR_CANCELED));
 }
 

@@ -119,7 +119,7 @@ static void advance(struct batch *b)
     }
     if (is_busy)
         return;
-    env_task_cancel(env, &b->task);
+    env_task_stop(env, &b->task);
     fair_hold_close(&b->memory);
     if (is_complete)
         b->finish(b);

@@ -271,9 +271,9 @@ static bool on_deliver(void *data, const struct delivery *d)
     return true;
 }
 
-static void abandon(struct api_call *call)
+static void on_canceled(struct api_call *call)
 {
-    lease_abandon(&((struct getting *)call->state)->req);
+    lease_receive_stop(&((struct getting *)call->state)->req);
     settle_all(call);
 }
 
@@ -295,7 +295,7 @@ static void receive(struct api_call *call, uint64_t queue_id)
     if (rv != 0)
         on_received(call, rv);
     else
-        api_on_cancel(call, abandon);
+        api_on_cancel(call, on_canceled);
 }
 
 static void on_received(void *data, int status)

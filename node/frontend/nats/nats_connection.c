@@ -71,11 +71,11 @@ static void detach(struct connection *base)
     c->jetstream = NULL;
     if (c->waits & NATS_WAIT_METADATA)
         discovery_stop(&c->metadata_wait);
-    subject_wait_cancel(&c->interest_wait);
-    subject_wait_cancel(&c->space_wait);
+    subject_wait_stop(&c->interest_wait);
+    subject_wait_stop(&c->space_wait);
     env_timer_stop(env, &c->delay);
     env_timer_stop(env, &c->ping);
-    env_task_cancel(env, &c->close_slow);
+    env_task_stop(env, &c->close_slow);
     list_remove(&c->informed_node);
 }
 

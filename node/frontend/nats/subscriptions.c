@@ -31,7 +31,7 @@ static struct nats_subscription *find(const struct nats_connection *c, const cha
 static void destroy(struct nats_connection *c, struct nats_subscription *s)
 {
     subject_unsubscribe(s->subscription);
-    subject_wait_cancel(&s->withdrawal);
+    subject_wait_stop(&s->withdrawal);
     list_remove(&s->withdrawn_node);
     HASH_DEL(c->subscriptions, s);
     fair_hold_close(&s->memory);

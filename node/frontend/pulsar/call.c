@@ -26,7 +26,7 @@ void pulsar_call_detach(struct pulsar_connection *c)
     c->call = NULL;
     call->connection = NULL;
     env_timer_stop(c->base.server->env, &call->poll);
-    name_wait_cancel(&call->names);
+    name_wait_stop(&call->names);
     if (!call->is_busy)
         free_call(call);
 }

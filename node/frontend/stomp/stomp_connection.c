@@ -165,7 +165,7 @@ static void detach(struct connection *base)
     struct stomp_connection *c = stomp_connection_of(base);
     env_timer_stop(base->server->env, &c->send_timer);
     env_timer_stop(base->server->env, &c->receive_timer);
-    env_task_cancel(base->server->env, &c->release);
+    env_task_stop(base->server->env, &c->release);
     release_destinations(c);
     if (c->publisher != NULL)
         publisher_destroy(c->publisher);

@@ -431,8 +431,8 @@ bool stomp_handle_unsubscribe(struct stomp_connection *c, const struct stomp_fra
     } else if (s != NULL && s->receiver != NULL && s->unacked_count > 0 && c->transaction_count > 0) {
         s->is_retired = true;
         s->last_transaction = c->transactions_begun;
-        receiver_cancel(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, next)),
-                        stomp_on_receiver_done);
+        receiver_end_deliveries(s->receiver, stomp_receipt_wait(stomp_await_earlier(c, next)),
+                                stomp_on_receiver_done);
     } else if (s != NULL) {
         destroy(s, stomp_await_earlier(c, next));
         stomp_update_flow(&c->base);

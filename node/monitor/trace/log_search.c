@@ -382,11 +382,11 @@ int log_search_start(struct service *service, uint64_t log_id, const struct trac
     return 0;
 }
 
-void log_search_abandon(struct log_search *s)
+void log_search_stop(struct log_search *s)
 {
     bool is_idle =
-        partition_read_cancel(&s->source) || env_timer_running(&s->timer) || s->filter.partition != NULL;
-    remote_call_cancel(&s->filter);
+        partition_read_try_stop(&s->source) || env_timer_running(&s->timer) || s->filter.partition != NULL;
+    remote_call_stop(&s->filter);
     env_timer_stop(s->service->env, &s->timer);
     s->service = NULL;
     if (is_idle)

@@ -27,6 +27,6 @@ struct log_search_callbacks {
 int log_search_start(struct service *s, uint64_t log_id, const struct trace_id *id,
                      const struct log_search_callbacks *callbacks, void *data, struct log_search **search);
 /* Prevents further callbacks and uses of the service. It must not be called from `found`. */
-void log_search_abandon(struct log_search *search);
+void log_search_stop(struct log_search *search);
 
 #endif

@@ -50,7 +50,7 @@ static void finish(struct node_search *n)
     struct service *s = n->session.service;
     for (unsigned i = 0; i < LANES; i++)
         if (n->lanes[i].search != NULL)
-            log_search_abandon(n->lanes[i].search);
+            log_search_stop(n->lanes[i].search);
     env_timer_stop(s->env, &n->step);
     env_timer_stop(s->env, &n->deadline);
     list_remove(&n->node);

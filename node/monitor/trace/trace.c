@@ -198,7 +198,7 @@ static void finish(struct trace *t)
     list_remove(&t->node);
     t->is_canceled = true; /* A response can close its connection, which cancels the trace. */
     t->cb(t->data, &result);
-    env_task_cancel(s->env, &t->next);
+    env_task_stop(s->env, &t->next);
     findings_close(&t->findings);
     free(t);
 }

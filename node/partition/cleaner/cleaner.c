@@ -264,7 +264,7 @@ void cleaner_stop(struct cleaner *c)
 {
     c->is_stopped = true;
     env_timer_stop(c->env, &c->timer);
-    env_task_cancel(c->env, &c->next_task);
+    env_task_stop(c->env, &c->next_task);
     cleaner_leader_stop(&c->leader);
 }
 

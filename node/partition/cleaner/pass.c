@@ -242,7 +242,7 @@ static void on_task(struct env_task *task)
 }
 
 /* Stops any wait. The next step then finds the pass canceled. */
-static void cancel(struct pass *pass)
+static void abort_pass(struct pass *pass)
 {
     if (pass->is_canceled)
         return;
@@ -250,7 +250,7 @@ static void cancel(struct pass *pass)
     if (pass->phase == PASS_REWRITING)
         log_rewrite_cancel(&pass->rewrite);
     else if (pass->phase == PASS_JOURNALING)
-        journal_wait_cancel(&pass->journal_wait);
+        journal_wait_stop(&pass->journal_wait);
     else if (pass->phase == PASS_THROTTLED)
         throttle_release(partition_throttle(pass->partition), &pass->permit, 0);
     if (pass->phase == PASS_JOURNALING || pass->phase == PASS_THROTTLED)
@@ -270,7 +270,7 @@ void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
     *pass = (struct pass){.data = pass->data, .partition = p, .progress = log_cleaning(log), .cb = cb};
     partition_ref(p);
     p->cleaner.pass = pass;
-    p->cleaner.cancel = cancel;
+    p->cleaner.abort_pass = abort_pass;
     if ((pass->reclaims = !compaction_is_due(p))) {
         filter_init(&pass->filter, &(struct filter_options){.map_limit_bytes = SMALL_MAP_BYTES});
         reclaim_start(pass);
@@ -298,7 +298,7 @@ void pass_close(struct pass *pass)
     throttle_release(partition_throttle(p), &pass->permit, 0);
     filter_close(&pass->filter);
     p->cleaner.pass = NULL;
-    p->cleaner.cancel = NULL;
+    p->cleaner.abort_pass = NULL;
     *pass = (struct pass){.data = pass->data};
     partition_unref(p);
 }

@@ -14,9 +14,9 @@ struct cleaner_report {
 struct cleaner_replica {
     struct compaction state;
 
-    /* While a pass runs, `cancel(pass)` ends it early. Otherwise both are NULL. */
+    /* While a pass runs, `abort_pass(pass)` ends it early. Otherwise both are NULL. */
     struct pass *pass;
-    void (*cancel)(struct pass *pass);
+    void (*abort_pass)(struct pass *pass);
     int status;        /* Result of the last pass that was not canceled. */
     unsigned failures; /* Number of passes that have failed in a row. */
     uint64_t retry_ns; /* No pass starts before this time. */
@@ -28,10 +28,10 @@ struct cleaner_replica {
     uint32_t held_by;            /* A follower that had not reached the target in that check, or 0. */
 };
 
-static inline void cleaner_replica_cancel(struct cleaner_replica *r)
+static inline void cleaner_replica_abort(struct cleaner_replica *r)
 {
     if (r->pass != NULL)
-        r->cancel(r->pass);
+        r->abort_pass(r->pass);
 }
 
 #endif

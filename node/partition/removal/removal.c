@@ -157,7 +157,7 @@ static void end_term(struct partition *p)
     r->mark.size = 0;
     r->is_mark_staged = r->replaces_silent = false;
     r->staged_erased_end = r->checked_first_offset = 0;
-    env_task_cancel(p->broker->env, &r->propose);
+    env_task_stop(p->broker->env, &r->propose);
     env_timer_stop(p->broker->env, &r->retry);
     finish_waits(p, &r->waits, ERR_NOT_LEADER);
 }

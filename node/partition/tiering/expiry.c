@@ -10,7 +10,7 @@
 
 void expiry_reset(struct expiry *e)
 {
-    remote_cancel(&e->req);
+    remote_req_stop(&e->req);
     *e = (struct expiry){0};
 }
 

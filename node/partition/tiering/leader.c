@@ -32,7 +32,7 @@ static bool is_busy(const struct tiering_work *w)
 
 void leader_reset(struct tiering_work *w)
 {
-    remote_cancel(&w->trim);
+    remote_req_stop(&w->trim);
     expiry_reset(&w->expiry);
     w->is_trimming = false;
     w->due_offset = w->headroom_offset = w->next_trim_offset = 0;

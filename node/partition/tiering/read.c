@@ -80,7 +80,7 @@ static void load_destroy(struct remote_load *load)
         slice_unref(&load->bytes);
     }
     b->loads.count--;
-    remote_call_cancel(&load->call);
+    remote_call_stop(&load->call);
     env_timer_stop(b->env, &load->timer);
     list_remove(&load->node);
     free(load->aborts);
@@ -100,7 +100,7 @@ static void wake(struct remote_load *load)
     }
     while (!list_empty(&woken)) {
         struct bucket_wait *w = LIST_ITEM(list_first(&woken), struct bucket_wait, node);
-        bucket_wait_cancel(w);
+        bucket_wait_stop(w);
         w->cb(w);
     }
 }
@@ -217,7 +217,7 @@ int bucket_wait_last_error(const struct bucket_wait *w)
     return w->load != NULL ? w->load->error : 0;
 }
 
-void bucket_wait_cancel(struct bucket_wait *w)
+void bucket_wait_stop(struct bucket_wait *w)
 {
     struct remote_load *load = w->load;
     if (!w->is_pending)
@@ -311,7 +311,7 @@ static void on_read_woken(struct bucket_wait *w)
 static void on_read_timeout(struct env_timer *timer)
 {
     struct partition_read *read = container_of(timer, struct partition_read, timeout);
-    bucket_wait_cancel(&read->wait);
+    bucket_wait_stop(&read->wait);
     complete(read, ERR_REMOTE_UNAVAILABLE);
 }
 
@@ -362,12 +362,12 @@ int partition_read(struct partition *p, struct partition_read *read, int64_t off
                                                              limit_offset, max_bytes, on_log_read);
 }
 
-bool partition_read_cancel(struct partition_read *read)
+bool partition_read_try_stop(struct partition_read *read)
 {
     read->is_canceled = true;
     if (!read->wait.is_pending)
         return false;
-    bucket_wait_cancel(&read->wait);
+    bucket_wait_stop(&read->wait);
     env_timer_stop(partition_env(read->partition), &read->timeout);
     return true;
 }

@@ -36,7 +36,7 @@ int partition_await_bucket(struct partition *p, struct bucket_wait *w, int64_t o
                            void (*cb)(struct bucket_wait *w));
 /* Returns the error of the previous attempt to load the awaited records, or 0. */
 int bucket_wait_last_error(const struct bucket_wait *w);
-void bucket_wait_cancel(struct bucket_wait *w); /* Has no effect on an idle wait. */
+void bucket_wait_stop(struct bucket_wait *w); /* Has no effect on an idle wait. */
 
 /* ---- reading ---- */
 
@@ -71,7 +71,7 @@ struct partition_read {
 int partition_read(struct partition *p, struct partition_read *read, int64_t offset, int64_t limit_offset,
                    size_t max_bytes, void (*cb)(struct partition_read *read, int status));
 /* Returns true if the read has ended without its callback. Otherwise a pending callback still runs. */
-bool partition_read_cancel(struct partition_read *read);
+bool partition_read_try_stop(struct partition_read *read);
 /* Calls `each` for the aborted transactions that overlap the result. Returns 0, or an error if the log has
  * lost them since the read: ERR_OFFSET_OUT_OF_RANGE by retention, or ERR_REMOTE_UNAVAILABLE by eviction.
  * The latter cannot happen before the read's callback has returned. */

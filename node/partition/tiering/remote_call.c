@@ -19,23 +19,23 @@ void remote_call_end(struct remote_req *req, int status)
     call->cb(call, status);
 }
 
-void remote_call_cancel(struct remote_call *call)
+void remote_call_stop(struct remote_call *call)
 {
     if (call->partition == NULL)
         return;
-    remote_cancel(&call->req);
+    remote_req_stop(&call->req);
     make_idle(call);
 }
 
-static void abandon(struct remote_call *call, int status)
+static void abort_call(struct remote_call *call, int status)
 {
-    remote_call_cancel(call);
+    remote_call_stop(call);
     call->cb(call, status);
 }
 
 static void on_timeout(struct env_timer *timer)
 {
-    abandon(container_of(timer, struct remote_call, timeout), ERR_REMOTE_UNAVAILABLE);
+    abort_call(container_of(timer, struct remote_call, timeout), ERR_REMOTE_UNAVAILABLE);
 }
 
 struct remote_source remote_call_begin(struct partition *p, struct remote_call *call, uint32_t wait_ms,
@@ -53,5 +53,5 @@ struct remote_source remote_call_begin(struct partition *p, struct remote_call *
 void remote_calls_close(struct partition *p)
 {
     while (!list_empty(&p->remote_calls))
-        abandon(LIST_ITEM(list_first(&p->remote_calls), struct remote_call, node), ERR_CANCELED);
+        abort_call(LIST_ITEM(list_first(&p->remote_calls), struct remote_call, node), ERR_CANCELED);
 }

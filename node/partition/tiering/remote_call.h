@@ -24,7 +24,7 @@ struct remote_source remote_call_begin(struct partition *p, struct remote_call *
                                        void (*cb)(struct remote_call *call, int status));
 void remote_call_end(struct remote_req *req, int status);
 /* Prevents the callback. Has no effect on an idle call. */
-void remote_call_cancel(struct remote_call *call);
+void remote_call_stop(struct remote_call *call);
 /* Ends the calls of a closing replica. */
 void remote_calls_close(struct partition *p);
 

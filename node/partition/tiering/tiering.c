@@ -186,7 +186,7 @@ static void follow_term(struct tiering_work *w)
         return;
     w->term = term;
     w->claimed_sequence = 0;
-    upload_cancel(w);
+    upload_stop(w);
     leader_reset(w);
 }
 
@@ -290,7 +290,7 @@ void tiering_note_change(struct partition *p)
     if (p->phase != PARTITION_CLOSING)
         return;
     forget_damage(p);
-    env_task_cancel(p->broker->env, &w->step);
+    env_task_stop(p->broker->env, &w->step);
     env_timer_stop(p->broker->env, &w->tick);
     env_timer_stop(p->broker->env, &w->poll);
     for (unsigned i = 0; i < TIERING_METRICS && w->has_metrics; i++)

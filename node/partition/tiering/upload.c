@@ -99,14 +99,14 @@ static void finish(struct upload *u, const char *failure)
     destroy(u);
 }
 
-void upload_cancel(struct tiering_work *w)
+void upload_stop(struct tiering_work *w)
 {
     struct upload *u = w->upload;
     if (u == NULL)
         return;
     w->upload = NULL;
     u->owner = NULL;
-    remote_put_cancel(&u->put);
+    remote_put_stop(&u->put);
     if (u->phase != UPLOAD_BUILDING)
         destroy(u);
 }

@@ -252,7 +252,7 @@ void verification_note_role(struct partition *p)
         for (struct transaction_join_req *req; (req = pop_join(v)) != NULL;)
             env_defer(env, &req->task, on_join_task);
         if (v->has_response) {
-            env_task_cancel(env, &v->task);
+            env_task_stop(env, &v->task);
             destroy(v);
         }
     }

@@ -1,8 +1,8 @@
 /* Implements the filters of queues and scans. */
-#include "node/queue/leader/filter.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/costly_job.h"
+#include "node/queue/leader/filter.h"
 #include "node/selector/selector.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
@@ -62,7 +62,7 @@ void filter_destroy(struct filter *f)
     if (f == NULL)
         return;
     struct evaluator *e = f->evaluator;
-    if (e != NULL && e->is_running && !costly_job_cancel(&e->job)) {
+    if (e != NULL && e->is_running && !costly_job_try_stop(&e->job)) {
         e->leader = NULL;
         return;
     }

@@ -262,7 +262,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
     struct env *env = l->log->env;
     uint64_t now_ns = env_now_ns(env), due_before_ns = l->timer_due_ns;
     if (only == NULL)
-        env_task_cancel(env, &l->task);
+        env_task_stop(env, &l->task);
     struct activity activity = {"queues of", .name = l->log->name};
     activity_begin(env, &activity);
     l->is_planning = true;
@@ -391,9 +391,9 @@ void leader_destroy(struct leader *l)
     offset_set_clear(&l->removed);
     offset_set_clear(&l->purged);
     offset_set_clear(&l->unchecked);
-    env_task_cancel(l->log->env, &l->task);
+    env_task_stop(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
-    pace_cancel(l->log->env, &l->pace);
+    pace_stop(l->log->env, &l->pace);
     free(l);
 }
 

@@ -1,4 +1,3 @@
-#include "node/queue/leader/served_queue.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
@@ -19,6 +18,7 @@
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
+#include "node/queue/leader/served_queue.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/log/time_search.h"
@@ -182,7 +182,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     limits_destroy(q->limits);
     latest_reset(q);
     filter_destroy(q->filter);
-    pace_cancel(q->leader->log->env, &q->pace);
+    pace_stop(q->leader->log->env, &q->pace);
     free(q);
 }
 

@@ -467,12 +467,12 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     schedule(m);
 }
 
-static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+static void op_stop_read(struct queue_log *log, struct queue_read *read)
 {
     (void)log;
     struct pending_read *pending = read->private_;
     if (pending->file_read != NULL)
-        spill_read_cancel(pending->file_read);
+        spill_read_stop(pending->file_read);
     list_remove(&pending->node);
     free(pending);
     read->private_ = NULL;
@@ -482,7 +482,7 @@ static void op_cancel_read(struct queue_log *log, struct queue_read *read)
 static void complete_read(struct pending_read *pending, int status, struct slice *slices, unsigned count)
 {
     struct queue_read *read = pending->read;
-    op_cancel_read(&pending->log->log, read);
+    op_stop_read(&pending->log->log, read);
     read->cb(read, status, slices, count);
     for (unsigned i = 0; i < count; i++)
         slice_unref(&slices[i]);
@@ -588,7 +588,7 @@ static void commit(struct memory_log *m)
 
 static void release(struct memory_log *m)
 {
-    env_task_cancel(m->log.env, &m->task);
+    env_task_stop(m->log.env, &m->task);
     free_batches_below(m, INT64_MAX);
     while (!list_empty(&m->proposed))
         entry_destroy(m, entry_of(list_first(&m->proposed)));
@@ -648,7 +648,7 @@ static const struct queue_log_ops ops = {
     .propose_tied = op_propose_tied,
     .append = op_append,
     .read = op_read,
-    .cancel_read = op_cancel_read,
+    .stop_read = op_stop_read,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,

@@ -190,16 +190,16 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     read_start(r, !is_background);
 }
 
-static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+static void op_stop_read(struct queue_log *log, struct queue_read *read)
 {
     struct pending_read *r = read->private_;
     if (r == NULL)
         return;
     read->private_ = NULL;
     r->read = NULL;
-    if (r->is_reading && !partition_read_cancel(&r->source))
+    if (r->is_reading && !partition_read_try_stop(&r->source))
         return;
-    env_task_cancel(log->env, &r->task);
+    env_task_stop(log->env, &r->task);
     read_finish(r, ERR_CANCELED);
 }
 
@@ -222,7 +222,7 @@ static void op_search(struct queue_log *log, struct queue_search *search, int64_
     partition_list_offset(partition_of(log), req, time_ms, on_searched);
 }
 
-static void op_cancel_search(struct queue_log *log, struct queue_search *search)
+static void op_stop_search(struct queue_log *log, struct queue_search *search)
 {
     (void)log;
     ((struct list_offset_req *)search->private_)->data = NULL;
@@ -252,10 +252,10 @@ static int op_list_latest(struct queue_log *log, struct queue_listing *listing)
     return status;
 }
 
-static void op_cancel_listing(struct queue_log *log, struct queue_listing *listing)
+static void op_stop_listing(struct queue_log *log, struct queue_listing *listing)
 {
     (void)log;
-    stream_call_cancel(listing->private_);
+    stream_call_stop(listing->private_);
     free(listing->private_);
 }
 
@@ -383,11 +383,11 @@ static const struct queue_log_ops ops = {
     .append = op_append,
     .join = op_join,
     .read = op_read,
-    .cancel_read = op_cancel_read,
+    .stop_read = op_stop_read,
     .search = op_search,
-    .cancel_search = op_cancel_search,
+    .stop_search = op_stop_search,
     .list_latest = op_list_latest,
-    .cancel_listing = op_cancel_listing,
+    .stop_listing = op_stop_listing,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,

@@ -120,7 +120,7 @@ struct queue_log_ops {
     void (*read)(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
                  bool is_background);
     /* Prevents the callback of a pending read. The request may be freed immediately. */
-    void (*cancel_read)(struct queue_log *log, struct queue_read *read);
+    void (*stop_read)(struct queue_log *log, struct queue_read *read);
 
     int64_t (*start_offset)(const struct queue_log *log);
     /* Returns the offset below which all records are committed and all transactions are decided. */
@@ -144,13 +144,13 @@ struct queue_log_ops {
     /* Returns true if only the bucket has the record. It is NULL in a log that has no remote storage. */
     bool (*is_remote)(const struct queue_log *log, int64_t offset);
     /* Finds the first stable record with a timestamp at or after `time_ms`, or else the stable offset. Only
-     * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */
+     * the leader of a log that is not private may call it. The rules of `read` and `stop_read` apply. */
     void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);
-    void (*cancel_search)(struct queue_log *log, struct queue_search *search);
+    void (*stop_search)(struct queue_log *log, struct queue_search *search);
     /* Lists the offsets from `first` on that are the last below `end` of a matching subject. The results are
      * those of stream_call_start. Only the leader may call it. */
     int (*list_latest)(struct queue_log *log, struct queue_listing *listing);
-    void (*cancel_listing)(struct queue_log *log, struct queue_listing *listing);
+    void (*stop_listing)(struct queue_log *log, struct queue_listing *listing);
     /* These three work like partition_remove, partition_skip_removed and partition_count_removed, and include
      * the uncommitted removals. A read can still return a removed record. */
     void (*remove)(struct queue_log *log, int64_t first, int64_t end);

@@ -146,7 +146,7 @@ struct spill_read *spill_file_read(struct spill_file *file,
     return r;
 }
 
-void spill_read_cancel(struct spill_read *read)
+void spill_read_stop(struct spill_read *read)
 {
     read->done = NULL;
 }

@@ -22,6 +22,6 @@ void spill_file_destroy(struct spill_file *file);
  * during the call; or ERR_CORRUPT or the error of a file operation. */
 struct spill_read *spill_file_read(struct spill_file *file,
                                    void (*done)(void *data, int status, struct slice bytes), void *data);
-void spill_read_cancel(struct spill_read *read); /* Only before its callback. */
+void spill_read_stop(struct spill_read *read); /* Only before its callback. */
 
 #endif

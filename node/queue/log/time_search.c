@@ -47,7 +47,7 @@ struct time_search *time_search_create(struct queue_log *log, void (*ended)(void
 void time_search_destroy(struct time_search *s)
 {
     if (s->pending_ms >= 0)
-        s->log->ops->cancel_search(s->log, &s->search);
+        s->log->ops->stop_search(s->log, &s->search);
     env_timer_stop(s->log->env, &s->retry);
     free(s);
 }

@@ -614,7 +614,7 @@ void move_route_stop(struct mover *m)
         HASH_DEL(m->sweeps, sweep);
         free(sweep);
     }
-    pace_cancel(m->log->env, &m->pace);
+    pace_stop(m->log->env, &m->pace);
     routing_close(&m->routing);
     m->routing = (struct routing){0};
     bytes_close(&m->legs);

@@ -57,7 +57,7 @@ static bool awaits_advisory(const struct move *move)
 }
 
 /* Abandons the target's first legs while their messages no longer exist. */
-static void abandon_lost(struct mover *m, struct move_target *target)
+static void abort_lost(struct mover *m, struct move_target *target)
 {
     for (struct leg *leg;
          (leg = first_leg(target)) != NULL && mover_has_capacity(m) && compose(m, leg) < 0;) {
@@ -124,7 +124,7 @@ static size_t serve(struct mover *m, struct move_target *target)
     if (is_new_leader)
         p->attempts = 0;
 
-    abandon_lost(m, target);
+    abort_lost(m, target);
     struct batch_builder builder;
     batch_builder_init(&builder);
     build_batch(m, target, &builder);

@@ -117,7 +117,7 @@ void mover_stop(struct mover *m)
     env_timer_stop(m->log->env, &m->timer);
     move_route_stop(m);
     move_table_clear(&m->ahead);
-    env_task_cancel(m->log->env, &m->release_letter);
+    env_task_stop(m->log->env, &m->release_letter);
     letter_close(&m->letter);
     bytes_close(&m->advised.text);
     bytes_close(&m->awaited_logs);

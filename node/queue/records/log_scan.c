@@ -183,7 +183,7 @@ void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)
 void log_scan_stop(struct log_scan *scan)
 {
     if (scan->is_reading)
-        scan->log->ops->cancel_read(scan->log, &scan->read);
+        scan->log->ops->stop_read(scan->log, &scan->read);
     if (scan->job != NULL)
         scan->job->scan = NULL;
     env_timer_stop(scan->log->env, &scan->retry);

@@ -489,7 +489,7 @@ static void clear(struct record_cache *cache)
 {
     for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++) {
         if (s->is_pending)
-            cache->log->ops->cancel_read(cache->log, &s->read);
+            cache->log->ops->stop_read(cache->log, &s->read);
         *s = (struct stream){0};
     }
     evict_ending_in(cache, (struct offset_span){INT64_MIN, INT64_MAX});
@@ -517,7 +517,7 @@ void record_cache_show_uncommitted(struct record_cache *cache)
 void record_cache_destroy(struct record_cache *cache)
 {
     clear(cache);
-    env_task_cancel(cache->log->env, &cache->evict);
+    env_task_stop(cache->log->env, &cache->evict);
     env_timer_stop(cache->log->env, &cache->retry);
     run_reader_close(&cache->reader);
     free(cache);

@@ -421,7 +421,7 @@ void side_index_destroy(struct side_index *index)
     if (index->job != NULL)
         index->job->index = NULL;
     log_scan_stop(&index->scan);
-    env_task_cancel(index->log->env, &index->task);
+    env_task_stop(index->log->env, &index->task);
     env_timer_stop(index->log->env, &index->write_retry);
     side_due_invalidate(index);
     for (size_t i = 0; i < index->run_count; i++)

@@ -286,7 +286,7 @@ int stream_call_start(struct partition *p, struct stream_call *call, const struc
     return stream_index_call(container_of(gate, struct stream_index, gate), call, request, cb);
 }
 
-void stream_call_cancel(struct stream_call *call)
+void stream_call_stop(struct stream_call *call)
 {
     struct operation *op = call->private_;
     if (op == NULL)

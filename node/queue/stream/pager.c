@@ -523,5 +523,5 @@ void page_cache_init(struct page_cache *c, struct env *env, size_t limit_bytes)
 void page_cache_close(struct page_cache *c)
 {
     ASSERT(c->clean_bytes + c->dirty_bytes + c->writing_bytes == 0);
-    env_task_cancel(c->env, &c->task);
+    env_task_stop(c->env, &c->task);
 }

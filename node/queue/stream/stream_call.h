@@ -94,6 +94,6 @@ struct stream_call {
 int stream_call_start(struct partition *p, struct stream_call *call, const struct stream_request *request,
                       void (*cb)(struct stream_call *call, int status, const struct stream_result *result));
 /* Prevents the callback of a pending call. A purge stops where it is. */
-void stream_call_cancel(struct stream_call *call);
+void stream_call_stop(struct stream_call *call);
 
 #endif

@@ -474,9 +474,9 @@ void stream_index_destroy(struct stream_index *x)
     ASSERT(list_empty(&x->finishing));
     admission_close(x);
     partition_unobserve(&x->observer);
-    env_task_cancel(env, &x->task);
+    env_task_stop(env, &x->task);
     env_timer_stop(env, &x->timer);
-    pace_cancel(env, &x->pace);
+    pace_stop(env, &x->pace);
     free(x);
 }
 

@@ -568,7 +568,7 @@ void admin_restart_backup(const struct session *session, struct admin_req *req, 
         wanted.location = 0;
         struct slice packed = slice_none();
         if (accepts_loss && wanted.remote.len > 0) {
-            packed = location_abandon(&wanted);
+            packed = location_write_off(&wanted);
             wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
         }
         cluster_set_archive(s->cluster, &req->op, &wanted, admin_timeout_ms(req->timeout_ms), on_done);

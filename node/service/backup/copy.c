@@ -91,7 +91,7 @@ void admin_start_copy(const struct session *session, struct copy_req *req, copy_
 void admin_abandon_copy(struct copy_req *req)
 {
     if (req->is_planning)
-        copy_plan_cancel(req->service->copy_runner, ERR_CANCELED);
+        copy_plan_abort(req->service->copy_runner, ERR_CANCELED);
 }
 
 static void on_canceled(struct cluster_op *op)
@@ -100,7 +100,7 @@ static void on_canceled(struct cluster_op *op)
            op->status == ERR_CONFLICT ? "the copy is complete; delete it like any other" : op->message);
 }
 
-void admin_cancel_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb)
 {
     if (!begin(session, req, cb))
         return;

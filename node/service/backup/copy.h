@@ -31,7 +31,7 @@ struct copy_req {
 
 /* Both need the right to alter the cluster. A cluster runs one job at a time. */
 void admin_start_copy(const struct session *session, struct copy_req *req, copy_cb cb);
-void admin_cancel_copy(const struct session *session, struct copy_req *req, copy_cb cb);
+void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb);
 /* Completes a request that is still reading the archive with ERR_CANCELED. Has no effect on any other. */
 void admin_abandon_copy(struct copy_req *req);
 /* Finds the most recent job, which is valid until the next loop iteration. Returns 0, ERR_NOT_FOUND, or the

@@ -41,7 +41,7 @@ typedef void (*listing_cb)(void *data, int status, const struct listing_result *
  * this call. */
 int listing_start(const struct session *session, const struct listing_query *query, struct listing **listing,
                   char message[INSPECTOR_MESSAGE_SIZE], listing_cb cb, void *data);
-void listing_cancel(struct listing *l);
+void listing_stop(struct listing *l);
 
 /* ---- verifying (node/archive/verify.h). The job continues without its client, until the node stops. ---- */
 
@@ -78,7 +78,7 @@ int verification_start(const struct session *session, const char *url, struct ve
 int verification_describe(const struct session *session, struct verification_view *view,
                           char message[INSPECTOR_MESSAGE_SIZE]);
 /* Succeeds also if no job runs. Needs `alter` on the cluster. */
-int verification_cancel(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE]);
+int verification_abort(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE]);
 /* Returns the live node with the lowest id, so that all clients that name no node see the same job. */
 uint32_t verification_default_node(const struct service *s);
 

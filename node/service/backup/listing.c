@@ -22,7 +22,7 @@ struct listing {
     uint64_t probe;
 };
 
-void listing_cancel(struct listing *l)
+void listing_stop(struct listing *l)
 {
     history_close(&l->history);
     archive_header_free(l->newest);
@@ -38,7 +38,7 @@ static void finish(struct listing *l, int status)
     l->result.newest = l->newest;
     /* Clients would take these two errors for a failure of the node, and for a lack of their own rights. */
     l->cb(l->data, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status, &l->result);
-    listing_cancel(l);
+    listing_stop(l);
 }
 
 static void read_cut(struct listing *l, uint64_t number, void (*cb)(struct history_req *req, int status))

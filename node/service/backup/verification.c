@@ -122,7 +122,7 @@ int verification_describe(const struct session *session, struct verification_vie
     return status != 0 ? status : describe(session->service->inspector->verification, view, message);
 }
 
-int verification_cancel(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE])
+int verification_abort(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE])
 {
     int status = inspector_authorize(session, ACL_ALTER, message);
     if (status == 0 && session->service->inspector->verification != NULL)

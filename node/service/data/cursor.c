@@ -32,7 +32,7 @@ static void stop_watching(struct cursor *c)
     if (c->partition == NULL)
         return;
     partition_unwatch(&c->watcher);
-    bucket_wait_cancel(&c->bucket_wait);
+    bucket_wait_stop(&c->bucket_wait);
     access_remove_observer(&c->observer);
     c->partition = NULL;
 }

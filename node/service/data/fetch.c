@@ -18,12 +18,12 @@ static void stop_watching(struct fetch_op *f)
 {
     env_timer_stop(f->service->env, &f->delayed_pass);
     env_timer_stop(f->service->env, &f->follower_check);
-    env_task_cancel(f->service->env, &f->pass);
+    env_task_stop(f->service->env, &f->pass);
     for (unsigned i = 0; i < f->call->partition_count; i++) {
         if (f->items[i].watched != NULL)
             partition_unwatch(&f->items[i].watcher);
         f->items[i].watched = NULL;
-        bucket_wait_cancel(&f->items[i].bucket_wait);
+        bucket_wait_stop(&f->items[i].bucket_wait);
     }
 }
 

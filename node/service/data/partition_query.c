@@ -78,7 +78,7 @@ static void release(struct pending_query *p)
     env_timer_stop(s->env, &p->retry);
     env_timer_stop(s->env, &p->deadline);
     if (p->execution != NULL) {
-        query_execution_cancel(p->execution);
+        query_execution_stop(p->execution);
         s->partition_queries->execution_count -= !p->request.waits;
     }
     list_remove(&p->node);
@@ -494,7 +494,7 @@ void partition_queries_stop(struct service *s)
         finish(LIST_ITEM(list_first(&all->pending), struct pending_query, node), ERR_SHUTTING_DOWN);
     while (!list_empty(&all->served)) {
         struct served_query *q = LIST_ITEM(list_first(&all->served), struct served_query, node);
-        query_execution_cancel(q->execution);
+        query_execution_stop(q->execution);
         respond(q, ERR_SHUTTING_DOWN, NULL);
     }
     relay_stop(&all->relay);

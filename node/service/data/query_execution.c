@@ -275,7 +275,7 @@ struct query_execution *query_execute(const struct session *session, const Floti
     return e;
 }
 
-void query_execution_cancel(struct query_execution *e)
+void query_execution_stop(struct query_execution *e)
 {
     e->cb = NULL;
     if (e->stage == LOOKING_UP)
@@ -284,6 +284,6 @@ void query_execution_cancel(struct query_execution *e)
         service_search_cancel(&e->search);
     else if (e->stage == FETCHING)
         service_fetch_cancel(&e->fetch);
-    else if (stream_execution_cancel(e->stream))
+    else if (stream_execution_try_stop(e->stream))
         finish(e, ERR_CANCELED);
 }

@@ -14,6 +14,6 @@ typedef void (*query_execution_cb)(void *data, int status, const Flotilla__Query
  * once unless the execution is canceled, and never from inside this call. */
 struct query_execution *query_execute(const struct session *session, const Flotilla__Query__Request *request,
                                       query_execution_cb cb, void *data);
-void query_execution_cancel(struct query_execution *e);
+void query_execution_stop(struct query_execution *e);
 
 #endif

@@ -211,16 +211,16 @@ struct stream_execution *stream_execute(const struct session *session, const str
     return e;
 }
 
-bool stream_execution_cancel(struct stream_execution *e)
+bool stream_execution_try_stop(struct stream_execution *e)
 {
     if (e->stage == DECODING) {
         e->action = STREAM_STATE; /* The service may be gone before the job ends, so nothing is charged. */
         return false;
     }
     if (e->stage == CALLING)
-        stream_call_cancel(&e->call);
+        stream_call_stop(&e->call);
     else
-        env_task_cancel(e->session->service->env, &e->failure);
+        env_task_stop(e->session->service->env, &e->failure);
     release(e, ERR_OUTCOME_UNKNOWN);
     return true;
 }

@@ -14,6 +14,6 @@ struct stream_execution *stream_execute(const struct session *session, const str
                                         const Flotilla__Query__StreamRequest *request, query_execution_cb cb,
                                         void *data);
 /* Returns true if that has prevented the callback. Otherwise a worker is busy, and the callback follows. */
-bool stream_execution_cancel(struct stream_execution *e);
+bool stream_execution_try_stop(struct stream_execution *e);
 
 #endif

@@ -1,15 +1,15 @@
 /* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
-#include "node/service/groups/classic_members.h"
 #include "node/cluster/role.h"
+#include "node/service/groups/classic_members.h"
 #include "node/service/groups/group_share.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
 #include <string.h>
 
-static void abandon(struct group_req *req, struct coordinator *coordinator)
+static void stop_wait(struct group_req *req, struct coordinator *coordinator)
 {
-    classic_coordinator_cancel_request(coordinator_classic(coordinator), req->group, req);
+    classic_coordinator_stop_wait(coordinator_classic(coordinator), req->group, req);
 }
 
 /* ---- join ---- */
@@ -49,7 +49,7 @@ void group_classic_join(const struct session *session, struct classic_join_req *
                                        .defers_start = true,
                                        .creates_group = true,
                                        .run = run_join,
-                                       .abandon = abandon};
+                                       .stop_wait = stop_wait};
     req->host[0] = '/'; /* Kafka's tools show hosts as "/10.0.0.7". */
     session_peer_host(session, req->host + 1);
     req->join.group = req->base.group;
@@ -84,7 +84,7 @@ static void run_sync(struct group_req *base, struct partition *partition, struct
 void group_classic_sync(const struct session *session, struct classic_sync_req *req, group_cb cb)
 {
     static const struct group_op op = {
-        .operation = ACL_READ, .defers_start = true, .run = run_sync, .abandon = abandon};
+        .operation = ACL_READ, .defers_start = true, .run = run_sync, .stop_wait = stop_wait};
     req->sync.group = req->base.group;
     req->sync.request = &req->base;
     group_req_start(session, &req->base, &op, cb);

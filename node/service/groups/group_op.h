@@ -31,7 +31,7 @@ struct group_op {
     void (*responded)(struct group_req *req, int status, const char *message, int64_t epoch);
     /* Makes the coordinator drop its reference to a request that waits there. NULL if the call never waits at
      * the coordinator. */
-    void (*abandon)(struct group_req *req, struct coordinator *coordinator);
+    void (*stop_wait)(struct group_req *req, struct coordinator *coordinator);
 };
 
 /* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.

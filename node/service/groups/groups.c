@@ -47,7 +47,7 @@ int group_find_coordinator(const struct session *session, const char *group, uin
 static void run_callback(struct group_req *req, int status)
 {
     req->state = GROUP_REQ_IDLE;
-    env_task_cancel(req->service->env, &req->task);
+    env_task_stop(req->service->env, &req->task);
     if (req->waits_at_coordinator)
         access_remove_observer(&req->observer);
     req->waits_at_coordinator = false;
@@ -67,7 +67,7 @@ static void finish_later(struct group_req *req, int status)
 {
     req->state = GROUP_REQ_FINISHING;
     req->status = status;
-    env_task_cancel(req->service->env, &req->task);
+    env_task_stop(req->service->env, &req->task);
     env_defer(req->service->env, &req->task, on_finish_task);
 }
 
@@ -98,12 +98,12 @@ bool group_req_found_loading_coordinator(const struct group_req *req)
 }
 
 /* Completes a call that waits at the coordinator, and makes the coordinator drop its reference. */
-static void abandon(struct group_req *req, int status)
+static void stop_wait(struct group_req *req, int status)
 {
     struct partition *partition = group_req_partition(req);
     finish_later(req, status);
     if (partition != NULL)
-        req->op->abandon(req, coordinator_of(partition));
+        req->op->stop_wait(req, coordinator_of(partition));
 }
 
 /* ---- rights ---- */
@@ -130,7 +130,7 @@ static void on_access_changed(struct access_observer *observer)
     struct group_req *req = container_of(observer, struct group_req, observer);
     int denial = req->state == GROUP_REQ_ROUTED ? group_req_authorize(req) : 0;
     if (denial != 0)
-        abandon(req, denial);
+        stop_wait(req, denial);
 }
 
 /* ---- submission ---- */
@@ -195,7 +195,7 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     req->creator = req->op->creates_group ? creators_tag(req->session) : 0;
-    req->waits_at_coordinator = req->op->abandon != NULL;
+    req->waits_at_coordinator = req->op->stop_wait != NULL;
     if (req->waits_at_coordinator) {
         req->observer.changed = on_access_changed;
         access_add_observer(req->service, &req->observer);
@@ -290,7 +290,7 @@ void group_req_cancel(struct group_req *req)
         return;
     (void)partition_call_cancel(&req->call);
     if (req->waits_at_coordinator)
-        abandon(req, ERR_CANCELED);
+        stop_wait(req, ERR_CANCELED);
 }
 
 void group_req_end_wait(struct group_req *req)

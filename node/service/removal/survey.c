@@ -274,7 +274,7 @@ void survey_start(struct survey *s, enum survey_round round)
 
 void survey_stop(struct survey *s)
 {
-    env_task_cancel(s->router->env, &s->task);
+    env_task_stop(s->router->env, &s->task);
     for (size_t i = 0; i < s->probe_count; i++)
         log_client_close(&s->probes[i].client);
     free(s->probes);

@@ -123,7 +123,7 @@ static void copy_view(void *data, const struct transaction_view *view)
 static void matcher_destroy(struct transaction_matcher *m)
 {
     const struct transaction_view *views = (const void *)m->views.data;
-    pace_cancel(m->env, &m->pace);
+    pace_stop(m->env, &m->pace);
     for (size_t i = 0; i < m->count; i++)
         free((char *)views[i].transactional_id);
     bytes_close(&m->views);
@@ -177,7 +177,7 @@ void transaction_search_run(struct transaction_search *search)
     match_ids(&search->matcher->pace);
 }
 
-void transaction_search_cancel(struct transaction_search *search)
+void transaction_search_stop(struct transaction_search *search)
 {
     matcher_destroy(search->matcher);
 }

@@ -67,8 +67,7 @@ void transaction_req_cancel(struct transaction_req *req)
     if (env_timer_running(&op->topic_poll)) {
         env_timer_stop(op->service->env, &op->topic_poll);
         transaction_op_fail(op, ERR_CANCELED, NULL);
-    } else if (op->is_routed && !partition_call_cancel(&op->call) &&
-               transaction_coordinator_withdraw(&op->request)) {
+    } else if (op->is_routed && !partition_call_cancel(&op->call) && coordinator_req_try_stop(&op->request)) {
         router_finish_later(&op->call, ERR_CANCELED);
     }
 }

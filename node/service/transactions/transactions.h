@@ -108,7 +108,7 @@ int transaction_search_open(const struct session *session, struct transaction_se
                             const char *pattern);
 /* Runs an open search, and closes it. The callbacks may run inside this call. */
 void transaction_search_run(struct transaction_search *search);
-void transaction_search_cancel(struct transaction_search *search); /* Closes it without a callback. */
+void transaction_search_stop(struct transaction_search *search); /* Closes it without a callback. */
 /* Returns the name of the partition's topic and stores its index. Returns NULL if the topic was deleted or
  * the session may not describe it. The name is valid until the end of the loop iteration. */
 const char *transaction_partition_name(const struct session *session, uint64_t raft_group_id,

@@ -312,7 +312,7 @@ static void hook_close(struct hook *h)
 {
     while (!list_empty(&h->attempts)) {
         struct attempt *a = LIST_ITEM(list_first(&h->attempts), struct attempt, node);
-        env_http_cancel(h->owner->service->env, a->transfer);
+        env_http_stop(h->owner->service->env, a->transfer);
         attempt_destroy(a);
     }
     receiver_close(h->receiver, NULL, NULL);
@@ -372,7 +372,7 @@ static void hook_retire(struct hook *h)
         hook_close(h);
     } else if (!h->is_retiring) {
         h->is_retiring = true;
-        receiver_cancel(h->receiver, memory_zalloc(sizeof(struct receiver_req)), on_canceled);
+        receiver_end_deliveries(h->receiver, memory_zalloc(sizeof(struct receiver_req)), on_canceled);
     }
 }
 

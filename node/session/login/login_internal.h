@@ -95,7 +95,7 @@ bool mechanism_has_outdated_verifier(const struct login_exchange *x);
 /* Cancels the check in progress, if any, and frees the mechanism's state. */
 void mechanism_close(struct login_exchange *x);
 /* Detaches the running password job and the conversions, which then free themselves. */
-void mechanism_abandon_job(struct logins *logins);
+void mechanism_stop_jobs(struct logins *logins);
 
 /* ---- login_signature.c ---- */
 

@@ -51,7 +51,7 @@ void logins_open(struct service *s)
 void logins_close(struct service *s)
 {
     struct logins *logins = s->logins;
-    mechanism_abandon_job(logins);
+    mechanism_stop_jobs(logins);
     metrics_remove(&logins->password_hashes_metric);
     for (unsigned method = 0; method < LOGIN_METHODS; method++)
         for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++)

@@ -327,7 +327,7 @@ static void plain_step(struct login_exchange *x)
     start_next_job(x->service->logins);
 }
 
-void mechanism_abandon_job(struct logins *logins)
+void mechanism_stop_jobs(struct logins *logins)
 {
     ASSERT(list_empty(&logins->password_queue));
     if (logins->job != NULL)
@@ -401,7 +401,7 @@ void mechanism_close(struct login_exchange *x)
     if (job != NULL && job->exchange == x)
         job->exchange = NULL;
     list_remove(&x->password_node);
-    oauth_check_cancel(&x->oauth);
+    oauth_check_stop(&x->oauth);
     signature_close(x);
     scram_server_close(&x->scram);
 }

@@ -1,7 +1,7 @@
 /* Implements the journal's flushes and compaction. */
-#include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
 #include "node/env/limits.h"
+#include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/journal/stagger.h"
 #include "node/storage/transient.h"
@@ -186,7 +186,7 @@ static void journal_finish_close(struct journal *j)
     void *data = j->closed_data;
 
     env_timer_stop(j->options.env, &j->timer);
-    env_task_cancel(j->options.env, &j->task);
+    env_task_stop(j->options.env, &j->task);
     journal_free(j);
     if (closed != NULL)
         closed(data);
@@ -436,7 +436,7 @@ void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequenc
     list_push_front(before, &wait->node);
 }
 
-void journal_wait_cancel(struct journal_wait *wait)
+void journal_wait_stop(struct journal_wait *wait)
 {
     if (wait->node.next != NULL)
         list_remove(&wait->node);

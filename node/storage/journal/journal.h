@@ -185,6 +185,6 @@ struct journal_wait {
 };
 void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequence,
                   void (*cb)(struct journal_wait *wait, int status));
-void journal_wait_cancel(struct journal_wait *wait);
+void journal_wait_stop(struct journal_wait *wait);
 
 #endif

@@ -1,7 +1,7 @@
 /* Schedules the flushes of all logs on a node. */
-#include "node/storage/log/flusher.h"
 #include "node/base/assert.h"
 #include "node/env/cores/core_count.h"
+#include "node/storage/log/flusher.h"
 #include "proto/util/memory.h"
 #include <limits.h>
 #include <stdlib.h>
@@ -56,7 +56,7 @@ void flusher_destroy(struct flusher *f)
     ASSERT(f->running == 0 && f->backlog == 0 && f->files == 0);
     for (unsigned i = 0; i < FLUSHER_LANES; i++)
         ASSERT(f->lanes[i].running == 0 && list_empty(&f->lanes[i].waiting));
-    env_task_cancel(f->env, &f->task);
+    env_task_stop(f->env, &f->task);
     free(f);
 }
 

@@ -139,7 +139,7 @@ void log_fail(struct log *log, int status, const char *action)
         log->options.name, action, error_name(status));
     env_timer_stop(log->options.env, &log->retry_timer);
     log->retry_waits = false;
-    journal_wait_cancel(&log->journal_wait);
+    journal_wait_stop(&log->journal_wait);
     log->journal_waits = false;
     if (!list_empty(&log->waiting))
         log_wake_waiting_later(log);
@@ -219,12 +219,12 @@ static void log_close_start(struct log *log)
     env_timer_stop(env, &log->retry_timer);
     env_timer_stop(env, &log->durable_index_timer);
     env_timer_stop(env, &log->expiry.timer);
-    env_task_cancel(env, &log->reject_task);
-    env_task_cancel(env, &log->abandon_task);
-    env_task_cancel(env, &log->wake_task);
+    env_task_stop(env, &log->reject_task);
+    env_task_stop(env, &log->abandon_task);
+    env_task_stop(env, &log->wake_task);
     /* A read that was just canceled may have deferred this task again. */
-    env_task_cancel(env, &log->close_task);
-    journal_wait_cancel(&log->journal_wait);
+    env_task_stop(env, &log->close_task);
+    journal_wait_stop(&log->journal_wait);
     log_clear_cursors(log);
     log_flush_close(log);
     log_wal_close(log);
@@ -253,7 +253,7 @@ static void log_close_check(struct env_task *task)
         return;
     /* Do not wait for disk space, or the close might never complete. */
     if (!list_empty(&log->operations) && log_waits_for_space(log))
-        log_abandon_operations(log, ERR_NO_SPACE);
+        log_abort_operations(log, ERR_NO_SPACE);
     if (list_empty(&log->operations) && list_empty(&log->rejected) && log->reads == 0)
         log_close_start(log);
     else if (log->journal_waits)

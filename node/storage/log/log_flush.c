@@ -14,7 +14,7 @@ void log_push_operation(struct log *log, struct operation *op)
 
 /* ---- waiting for the journal ---- */
 
-static void log_abandon(struct env_task *task);
+static void abort_queued(struct env_task *task);
 
 static void log_journal_reached(struct journal_wait *wait, int status)
 {
@@ -27,7 +27,7 @@ static void log_journal_reached(struct journal_wait *wait, int status)
     }
     /* This may run inside log_append, which must not call back. */
     log->journal_status = status;
-    env_defer(log->options.env, &log->abandon_task, log_abandon);
+    env_defer(log->options.env, &log->abandon_task, abort_queued);
 }
 
 static uint64_t log_journal_needed(const struct log *log, const struct operation *op)
@@ -350,7 +350,7 @@ static void log_take_done(struct log *log, unsigned n, struct list *done)
     }
 }
 
-static void log_abandon_all(struct log *log, struct list *operations, int status)
+static void abort_all(struct log *log, struct list *operations, int status)
 {
     struct list all;
 
@@ -360,7 +360,7 @@ static void log_abandon_all(struct log *log, struct list *operations, int status
     complete_all(&all, status);
 }
 
-void log_abandon_operations(struct log *log, int status)
+void log_abort_operations(struct log *log, int status)
 {
     if (log->status == 0)
         /* The abandoned operations would leave a gap, so no later operation may run. */
@@ -368,7 +368,7 @@ void log_abandon_operations(struct log *log, int status)
     flusher_withdraw(log->options.flusher, &log->flusher_client);
     /* Earlier operations complete first, and then call this function again. */
     if (list_empty(&log->wal.logging) && log->flush_kind != FLUSH_DIRECT)
-        log_abandon_all(log, &log->operations, status);
+        abort_all(log, &log->operations, status);
 }
 
 void log_flush_close(struct log *log)
@@ -378,16 +378,16 @@ void log_flush_close(struct log *log)
     flusher_withdraw_background(&log->checkpoint_client);
     flusher_release_file(log->options.flusher, &log->file);
     log_close_file(&log->file);
-    log_abandon_all(log, &log->wal.logged, log->status);
+    abort_all(log, &log->wal.logged, log->status);
 }
 
-static void log_abandon(struct env_task *task)
+static void abort_queued(struct env_task *task)
 {
     struct log *log = container_of(task, struct log, abandon_task);
 
     log->journal_waits = false;
     log_fail(log, log->journal_status, "journal");
-    log_abandon_operations(log, log->status);
+    log_abort_operations(log, log->status);
     log_close_progress(log);
 }
 
@@ -469,7 +469,7 @@ static void log_flush_done(struct env_work *job)
     log_wake_waiting(log);
     complete_all(&done, failed);
     if (log->status != 0)
-        log_abandon_operations(log, log->status);
+        log_abort_operations(log, log->status);
     log_schedule(log);
     log_close_progress(log);
 }

@@ -152,7 +152,7 @@ bool log_journal_ready(const struct log *log, const struct operation *op);
 /* Returns log_journal_ready. If that is false, log_schedule runs again when it has become true. */
 bool log_await_journal(struct log *log, const struct operation *op);
 void log_flush_close(struct log *log); /* Leaves the flusher, and drops the entries that are not written. */
-void log_abandon_operations(struct log *log, int status); /* Fails the queued operations in order. */
+void log_abort_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
 void log_record_durable_index(struct log *log);   /* Records the current durable index in the journal. */
 void log_schedule_durable_index(struct log *log); /* Schedules log_record_durable_index. */

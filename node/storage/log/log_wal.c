@@ -157,7 +157,7 @@ static void on_synced(struct wal_client *client, int status)
         req->cb(req, 0);
     }
     if (log->status != 0)
-        log_abandon_operations(log, log->status);
+        log_abort_operations(log, log->status);
     log_schedule(log);
     log_close_progress(log);
 }
@@ -214,7 +214,7 @@ void log_wal_init(struct log *log)
 void log_wal_close(struct log *log)
 {
     if (log->wal.client.pinned_frame != 0)
-        wal_abandon(log->options.wal, &log->wal.client, log->options.raft_group_id);
+        wal_adopt_pin(log->options.wal, &log->wal.client, log->options.raft_group_id);
     else
         log_wal_fence(log);
 }

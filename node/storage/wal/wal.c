@@ -53,7 +53,7 @@ static void destroy(struct wal *w)
 {
     while (!list_empty(&w->orphans))
         wal_drop_orphan(w, LIST_ITEM(list_first(&w->orphans), struct wal_orphan, node));
-    env_task_cancel(w->options.env, &w->task);
+    env_task_stop(w->options.env, &w->task);
     env_timer_stop(w->options.env, &w->timer);
     wal_writer_close(w);
     wal_files_close(w);

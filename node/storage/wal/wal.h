@@ -111,7 +111,7 @@ void wal_fence(struct wal *w, uint64_t raft_group_id);
 uint64_t wal_fence_sequence(const struct wal *w);
 /* Takes over the pin of a log that closes without a checkpoint, because it has failed. The records stay until
  * wal_restore or the next wal_open has copied them, or until the journal has deleted the group. */
-void wal_abandon(struct wal *w, struct wal_client *client, uint64_t raft_group_id);
+void wal_adopt_pin(struct wal *w, struct wal_client *client, uint64_t raft_group_id);
 
 struct wal_restore_req {
     char message[256];                                   /* Result: the reason for an error. */

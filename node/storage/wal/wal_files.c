@@ -41,7 +41,7 @@ void wal_files_init(struct wal *w)
 
 void wal_files_close(struct wal *w)
 {
-    journal_wait_cancel(&w->files.wait);
+    journal_wait_stop(&w->files.wait);
     wal_file_close(w->options.env, &w->files.next);
     free(w->files.first_frames);
 }

@@ -140,7 +140,7 @@ void wal_add_orphan(struct wal *w, uint64_t raft_group_id, uint64_t frame)
     list_push(&w->orphans, &orphan->node);
 }
 
-void wal_abandon(struct wal *w, struct wal_client *client, uint64_t raft_group_id)
+void wal_adopt_pin(struct wal *w, struct wal_client *client, uint64_t raft_group_id)
 {
     wal_add_orphan(w, raft_group_id, client->pinned_frame);
     wal_move_pin(w, client, 0);

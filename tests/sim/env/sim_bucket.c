@@ -1,12 +1,12 @@
 /* A transfer is one event that fires twice: at the server, whatever has become of the process, and then in
  * the process. A request that outlasts the client's patience continues as a copy without a callback. */
-#include "tests/sim/env/sim_bucket.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim_internal.h"
+#include "tests/sim/env/sim_bucket.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -403,7 +403,7 @@ static struct http_transfer *send_request(struct http_client *client, const stru
     return t;
 }
 
-static void cancel(struct http_client *client, struct http_transfer *t)
+static void stop(struct http_client *client, struct http_transfer *t)
 {
     if (!container_of(client, struct sim_process, bucket_client)->dead)
         t->done = NULL;
@@ -413,7 +413,7 @@ static void cancel(struct http_client *client, struct http_transfer *t)
 
 void sim_bucket_connect(struct sim_process *p)
 {
-    p->bucket_client = (struct http_client){send_request, cancel};
+    p->bucket_client = (struct http_client){send_request, stop};
     p->env.trusted_http = &p->bucket_client;
 }
 

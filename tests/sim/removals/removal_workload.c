@@ -280,7 +280,7 @@ static void step_poller(struct trial *t, struct client *c)
         return;
     if (is_over(t)) {
         if (c->is_polling)
-            lease_abandon(&c->receive);
+            lease_receive_stop(&c->receive);
         c->node = NULL;
     } else if (!c->is_polling) {
         start_poll(t, c, t->usage == BY_LONG_POLLS && c->is_served ? TRIAL_MAX_MS : 0);

@@ -1,7 +1,7 @@
-#include "tests/sim/webhooks/endpoint.h"
 #include "node/env/env_ops.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/webhooks/endpoint.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,7 +45,7 @@ static struct http_transfer *submit(struct http_client *client, const struct htt
     return t;
 }
 
-static void cancel(struct http_client *client, struct http_transfer *t)
+static void stop(struct http_client *client, struct http_transfer *t)
 {
     env_timer_stop(container_of(client, struct endpoint_client, base)->env, &t->timer);
     free(t);
@@ -54,7 +54,7 @@ static void cancel(struct http_client *client, struct http_transfer *t)
 void sim_endpoint_connect(struct sim_endpoint *e, struct sim_node *n)
 {
     struct endpoint_client *c = memory_alloc(sizeof(*c));
-    *c = (struct endpoint_client){{submit, cancel}, e, n->cluster->sim, n->node->env};
+    *c = (struct endpoint_client){{submit, stop}, e, n->cluster->sim, n->node->env};
     c->env->http = &c->base;
 }
 

@@ -380,14 +380,14 @@ static struct http_transfer *post(struct http_client *http, const struct http_ou
     return (struct http_transfer *)http;
 }
 
-static void cancel(struct http_client *http, struct http_transfer *transfer)
+static void stop(struct http_client *http, struct http_transfer *transfer)
 {
     (void)http, (void)transfer;
 }
 
 static void test_webhook_fires_only_on_active_primary(void **state)
 {
-    static struct http_client silent_server = {post, cancel};
+    static struct http_client silent_server = {post, stop};
     (void)state;
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(cluster, i)->http = &silent_server;

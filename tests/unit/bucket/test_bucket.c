@@ -225,7 +225,7 @@ static void test_requests_can_be_canceled_at_any_time(void **state)
         bucket_get(bucket, prepare(&q[3]), "data/large", 0, BUCKET_WHOLE, on_done);
         sim_run_for(sim, delay_ns);
         for (size_t i = 0; i < 4; i++) {
-            bucket_cancel(&q[i].req);
+            bucket_req_stop(&q[i].req);
             statuses[i] = q[i].status;
         }
         bucket_close(bucket);

@@ -1,8 +1,8 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
-#include "tests/unit/cluster/fake_consensus.h"
 #include "node/consensus/image.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "proto/util/memory.h"
+#include "tests/unit/cluster/fake_consensus.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -255,7 +255,7 @@ static void end_transfer(struct raft_group *g, int status)
         void (*cb)(void *data, int status) = g->transferred;
         g->transferred = NULL;
         g->world->transfers_in_flight--;
-        env_task_cancel(&g->world->env.env, &g->transfer_task);
+        env_task_stop(&g->world->env.env, &g->transfer_task);
         cb(g->transfer_data, status);
     }
 }
@@ -263,7 +263,7 @@ static void end_transfer(struct raft_group *g, int status)
 void fake_group_destroy(struct raft_group *g)
 {
     end_transfer(g, ERR_CANCELED);
-    env_task_cancel(&g->world->env.env, &g->task);
+    env_task_stop(&g->world->env.env, &g->task);
     free(g);
 }
 

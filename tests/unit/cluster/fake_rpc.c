@@ -125,7 +125,7 @@ struct rpc_call {
 static void forward_free(struct fake_forward *f)
 {
     list_remove(&f->node);
-    env_task_cancel(&f->world->env.env, &f->task);
+    env_task_stop(&f->world->env.env, &f->task);
     env_timer_stop(&f->world->env.env, &f->timer);
     bytes_close(&f->bytes);
     free(f);

@@ -63,7 +63,7 @@ uint64_t journal_durable(const struct journal *j)
     return 0;
 }
 
-void journal_wait_cancel(struct journal_wait *wait)
+void journal_wait_stop(struct journal_wait *wait)
 {
     (void)wait;
 }

@@ -161,7 +161,7 @@ static void test_member_stays_in_group_after_losing_connection(void **state)
     two_members(w);
     struct call *three = join(w, "");
     struct call *one = join(w, "c-1");
-    classic_cancel_request(w->classic, "g", one, w->now_ms);
+    classic_stop_wait(w->classic, "g", one, w->now_ms);
     struct call *two = join(w, "c-2");
     assert_true(two->completed && three->completed);
     assert_false(one->completed);
@@ -184,7 +184,7 @@ static void test_session_timeout_restarts_when_connection_is_lost_during_join(vo
         pass(w, SESSION_MS - 1000);
         assert_int_equal(heartbeat(w, "c-2", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
     }
-    classic_cancel_request(w->classic, "g", one, w->now_ms);
+    classic_stop_wait(w->classic, "g", one, w->now_ms);
     pass(w, 1000);
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }

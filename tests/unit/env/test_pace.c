@@ -72,9 +72,9 @@ static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void *
     struct env *env = *state;
     for (unsigned i = 0; i < 8; i++)
         costly_job_start(env, &jobs[i], 0, i < 7 ? 1000 * MS : MS, do_nothing, count_job);
-    assert_false(costly_job_cancel(&jobs[0]));
-    assert_true(costly_job_cancel(&jobs[1]));
-    assert_false(costly_job_cancel(&jobs[7]));
+    assert_false(costly_job_try_stop(&jobs[0]));
+    assert_true(costly_job_try_stop(&jobs[1]));
+    assert_false(costly_job_try_stop(&jobs[7]));
     RUN_UNTIL(env, finished == 7);
 }
 
@@ -109,7 +109,7 @@ static unsigned items_until_done(struct env *env, uint32_t owner)
     start(&other, env, 10 * ITEMS);
     RUN_UNTIL(env, other.items == 0);
     for (unsigned i = 0; i < GREEDY; i++)
-        pace_cancel(env, &greedy[i].pace);
+        pace_stop(env, &greedy[i].pace);
     return done_items - before;
 }
 
@@ -145,7 +145,7 @@ static void test_pace_completes_a_costly_step_that_follows_a_repeated_one(void *
     RUN_UNTIL(env, greedy[0].items == 0);
     assert_in_range(greedy[1].items, 5000, 10000);
     for (unsigned i = 1; i < 3; i++)
-        pace_cancel(env, &greedy[i].pace);
+        pace_stop(env, &greedy[i].pace);
 }
 
 int main(void)

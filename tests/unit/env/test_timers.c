@@ -212,11 +212,11 @@ static void test_task_deferred_twice_runs_once(void **state)
     struct env *env = *state;
     struct probe p = {.env = env};
     struct probe canceled = {.env = env};
-    env_task_cancel(env, &canceled.task);
+    env_task_stop(env, &canceled.task);
     env_defer(env, &p.task, on_task);
     env_defer(env, &p.task, on_task);
     env_defer(env, &canceled.task, on_task);
-    env_task_cancel(env, &canceled.task);
+    env_task_stop(env, &canceled.task);
     assert_int_equal(p.fired, 0);
     env_run_once(env, false);
     assert_int_equal(p.fired, 1);
@@ -240,7 +240,7 @@ static void test_task_that_defers_itself_does_not_starve_timers(void **state)
     env_defer(env, &p.task, on_defer_again);
     env_timer_start(env, &timer.timer, 1 * MS, on_timer);
     RUN_UNTIL(env, timer.fired == 1 && p.fired > 1);
-    env_task_cancel(env, &p.task);
+    env_task_stop(env, &p.task);
 }
 
 static void on_defer_next_probe(struct env_task *task)
@@ -269,7 +269,7 @@ static void test_task_that_defers_itself_does_not_starve_a_flush_task(void **sta
     env_defer_flush(env, &flush.task, on_task);
     env_run_deferred(env);
     assert_true(flush.fired == 1 && order[4] == 1);
-    env_task_cancel(env, &endless.task);
+    env_task_stop(env, &endless.task);
 }
 
 static void on_defer_from_timer(struct env_timer *timer)

@@ -69,8 +69,8 @@ static void on_close(struct env_task *task)
     if (g->read_index != NULL)
         g->read_index->cb(g->read_index, ERR_CANCELED);
     assert(g->read_count == 0 && g->find_count == 0 && g->range == NULL);
-    env_task_cancel(&g->env->env, &g->read_task);
-    env_task_cancel(&g->env->env, &g->find_task);
+    env_task_stop(&g->env->env, &g->read_task);
+    env_task_stop(&g->env->env, &g->find_task);
     for (unsigned i = 0; i < g->count; i++)
         slice_unref(&g->batches[i].bytes);
     void (*closed)(void *data) = g->closed;

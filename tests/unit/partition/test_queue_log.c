@@ -394,7 +394,7 @@ static void test_canceled_read_in_any_state_does_not_call_back(void **state)
     assert_true(throttle_acquire(&w->f.throttle, &debt, THROTTLE_NORMAL, 1 << 30, NULL));
     start_read(w, &reads[2], 0, true); /* Throttled. */
     for (unsigned i = 0; i < 3; i++)
-        w->log->ops->cancel_read(w->log, &reads[i].read);
+        w->log->ops->stop_read(w->log, &reads[i].read);
     throttle_release(&w->f.throttle, &debt, 0);
     fake_env_advance(&w->f.env, 2000);
     fixture_run(&w->f);

@@ -59,7 +59,7 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     env_timer_start(log->env, &r->timer, 100000, on_read);
 }
 
-static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+static void op_stop_read(struct queue_log *log, struct queue_read *read)
 {
     env_timer_stop(log->env, &((struct array_read *)read->private_)->timer);
     free(read->private_);
@@ -83,7 +83,7 @@ static int64_t op_time_ms(const struct queue_log *log)
 void array_log_init(struct array_log *a, uint64_t seed)
 {
     static const struct queue_log_ops ops = {.read = op_read,
-                                             .cancel_read = op_cancel_read,
+                                             .stop_read = op_stop_read,
                                              .start_offset = op_start_offset,
                                              .stable_offset = op_stable_offset,
                                              .time_ms = op_time_ms};

@@ -296,7 +296,7 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
     env_timer_start(log->env, &job->timer, READ_NS, on_read);
 }
 
-static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+static void op_stop_read(struct queue_log *log, struct queue_read *read)
 {
     env_timer_stop(log->env, &((struct rig_read *)read->private_)->timer);
     free(read->private_);
@@ -332,7 +332,7 @@ static void op_search(struct queue_log *log, struct queue_search *search, int64_
     env_timer_start(log->env, &job->timer, READ_NS, on_searched);
 }
 
-static void op_cancel_search(struct queue_log *log, struct queue_search *search)
+static void op_stop_search(struct queue_log *log, struct queue_search *search)
 {
     env_timer_stop(log->env, &((struct rig_search *)search->private_)->timer);
     free(search->private_);
@@ -374,7 +374,7 @@ static const struct queue_log_ops ops = {
     .propose_tied = op_propose_tied,
     .append = op_append,
     .read = op_read,
-    .cancel_read = op_cancel_read,
+    .stop_read = op_stop_read,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .compacted_end = op_compacted_end,
@@ -382,7 +382,7 @@ static const struct queue_log_ops ops = {
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
     .search = op_search,
-    .cancel_search = op_cancel_search,
+    .stop_search = op_stop_search,
 };
 
 /* ---- the host ---- */
@@ -493,7 +493,7 @@ void rig_delete(struct rig *r, uint64_t queue_id)
 
 static void depose(struct rig *r)
 {
-    env_task_cancel(r->env, &r->plan_task);
+    env_task_stop(r->env, &r->plan_task);
     if (r->leader != NULL)
         REPORT(r->leader, leading, false, r->term);
     complete_rejected(r);

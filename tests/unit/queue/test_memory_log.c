@@ -289,7 +289,7 @@ static void test_backlog_beyond_the_budget_is_read_from_files(void **state)
     assert_int_equal(read_at(&f, 2), ERR_OFFSET_OUT_OF_RANGE);
     assert_in_range(f.budget.spilled_bytes, 30000, 50000);
     submit_read(&f, &canceled, 50);
-    f.log->ops->cancel_read(f.log, &canceled.read);
+    f.log->ops->stop_read(f.log, &canceled.read);
     submit_read(&f, &r, 50);
     stop(&f);
     assert_true(canceled.status == PENDING && r.status == ERR_UNKNOWN_QUEUE);

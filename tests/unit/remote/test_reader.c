@@ -173,7 +173,7 @@ static void test_requests_can_be_canceled_and_the_store_destroyed_at_any_time(vo
         if (round % 7 == 0)
             remote_store_set_inherited(f.store, (const char *[]){"file:///old"}, (size_t)round % 2);
         for (struct remote_req *req = reqs; req < reqs + 8; req++) {
-            remote_cancel(req);
+            remote_req_stop(req);
             req->data = NULL;
         }
         if (round % 5 == 0)

@@ -344,7 +344,7 @@ static void test_write_can_be_canceled_at_any_time(void **state)
         remote_put(f.store, &req, GROUP, written.object, slice_copy("content", 7), on_put);
         sim_run_for(f.sim, sim_random(f.sim, 1u << sim_random(f.sim, 26)));
         const int status = r.status;
-        remote_put_cancel(&req);
+        remote_put_stop(&req);
         reopen(MIB);
         sim_run_for(f.sim, NS_PER_S);
         assert_int_equal(r.status, status);

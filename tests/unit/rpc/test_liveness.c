@@ -67,7 +67,7 @@ static void test_rpc_can_close_after_running_probe_is_canceled(void **state)
     sim_host_freeze(s->node[3].host);
     start(s, &p);
     run_ms(s, 10);
-    rpc_probe_cancel(&p.probe);
+    rpc_probe_stop(&p.probe);
     node_close(s, &s->node[1]);
     assert_int_equal(p.completions, 0);
 }

@@ -178,7 +178,7 @@ static void test_close_completes_during_a_stalled_download(void **state)
     assert_int_equal(open_oauth(f), 0);
     start_login(f, &login, f->old_key);
     RUN_UNTIL(f->env, f->requests == 1);
-    oauth_check_cancel(&login.check);
+    oauth_check_stop(&login.check);
     assert_int_equal(login.status, PENDING);
 }
 
@@ -204,7 +204,7 @@ static void test_waiting_grants_are_limited_for_each_address(void **state)
         assert_int_equal(redeem(f, &flood[i], "10.0.0.1"), 0);
     assert_int_equal(redeem(f, &further, "10.0.0.1"), ERR_OVERLOADED);
     assert_int_equal(redeem(f, &other, "10.0.0.2"), 0);
-    oauth_check_cancel(&flood[1].check);
+    oauth_check_stop(&flood[1].check);
     assert_int_equal(redeem(f, &further, "10.0.0.1"), 0);
 
     RUN_UNTIL(f->env, further.status != PENDING);

@@ -167,7 +167,7 @@ static void on_listed(void *data, int status, const struct listing_result *r)
 
 static void cancel_listing(struct api_call *call)
 {
-    listing_cancel(call->state);
+    listing_stop(call->state);
     api_fail(call, ERR_CANCELED, NULL);
 }
 
@@ -282,7 +282,7 @@ static void cancel_verification(struct api_call *call)
 {
     char message[INSPECTOR_MESSAGE_SIZE];
     if (!is_forwarded(call))
-        api_finish(call, verification_cancel(call->session, message), message);
+        api_finish(call, verification_abort(call->session, message), message);
 }
 
 const struct api_operation backup_operations[] = {

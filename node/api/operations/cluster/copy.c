@@ -101,7 +101,7 @@ static struct copy_req *create_request(struct api_call *call)
     return req;
 }
 
-static void abandon(struct api_call *call)
+static void on_canceled(struct api_call *call)
 {
     admin_abandon_copy(call->state);
 }
@@ -119,13 +119,13 @@ static void start_copy(struct api_call *call)
     req->source = queue != NULL ? queue : topic;
     req->name = api_string(call, "name", "");
     req->at_ms = api_integer(call, "at_ms", INT64_MAX);
-    api_on_cancel(call, abandon);
+    api_on_cancel(call, on_canceled);
     admin_start_copy(call->session, req, on_changed);
 }
 
 static void cancel_copy(struct api_call *call)
 {
-    admin_cancel_copy(call->session, create_request(call), on_changed);
+    admin_abort_copy(call->session, create_request(call), on_changed);
 }
 
 const struct api_operation copy_operations[] = {

@@ -200,7 +200,7 @@ static void on_inspected(struct inspect_req *req, int status)
     resume(op, status);
 }
 
-void destination_req_cancel(struct destination_req *req)
+void destination_req_stop(struct destination_req *req)
 {
     if (req->op != NULL)
         req->op->req = NULL;
@@ -316,11 +316,11 @@ void destinations_close(struct destinations *all)
         list_remove(&op->node);
         op->all = NULL;
         if (op->req != NULL)
-            destination_req_cancel(op->req);
+            destination_req_stop(op->req);
         definition_req_cancel(&op->definition);
         inspect_req_cancel(&op->inspection);
         if (op->definition.op == NULL && op->inspection.op == NULL) {
-            env_task_cancel(op->env, &op->task);
+            env_task_stop(op->env, &op->task);
             free(op);
         }
     }

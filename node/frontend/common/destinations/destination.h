@@ -57,7 +57,7 @@ struct destination_req {
     struct destination_op *op; /* Private. */
 };
 typedef void (*destination_cb)(struct destination_req *req, int status);
-void destination_req_cancel(struct destination_req *req); /* Has no effect on an idle request. */
+void destination_req_stop(struct destination_req *req); /* Has no effect on an idle request. */
 
 /* Sets the client id, which names durable subscriptions. If `is_unique`, it fails with ERR_IN_USE while
  * another connection of the cluster has it. */

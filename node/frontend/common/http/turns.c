@@ -88,7 +88,7 @@ void http_turns_expire(struct http *h)
         if (!list_empty(&u->calls))
             continue;
         env_timer_stop(u->env, &u->timer);
-        pace_cancel(u->env, &u->pace);
+        pace_stop(u->env, &u->pace);
         HASH_DEL(h->users, u);
         free(u);
     }

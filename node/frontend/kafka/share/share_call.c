@@ -419,7 +419,7 @@ void share_call_cancel(struct share_call *call)
 {
     if (call->session != NULL)
         finish(call, 0);
-    env_task_cancel(env_of(call), &call->task);
+    env_task_stop(env_of(call), &call->task);
     free_results(call->results, call->result_count);
 }
 

@@ -89,7 +89,7 @@ static void respond(void *data)
 static void cancel(struct request *r)
 {
     struct listing *l = r->state;
-    transaction_search_cancel(&l->search);
+    transaction_search_stop(&l->search);
     bytes_close(&l->found);
     request_finish(r);
 }

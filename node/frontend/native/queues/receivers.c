@@ -143,7 +143,7 @@ static void destroy(struct native_receiver *n, struct receiver_req *req, receive
         return_unsent(n);
         receiver_close(n->receiver, req, cb);
     }
-    env_task_cancel(env_of(n), &n->push);
+    env_task_stop(env_of(n), &n->push);
     env_timer_stop(env_of(n), &n->liveness);
     message_list_close(&n->messages);
     ref_list_close(&n->lost);
@@ -362,7 +362,7 @@ static void settle_and_wait(struct native_receiver *n, struct request *r)
     req->data = r;
     /* Cancel first, so that the settlements do not make the queue lease further messages. */
     if (m->mode == FLOTILLA__QUEUES__SETTLE_MODE__CANCEL)
-        receiver_cancel(n->receiver, req, on_settled);
+        receiver_end_deliveries(n->receiver, req, on_settled);
     settle(n, m);
     if (m->mode == FLOTILLA__QUEUES__SETTLE_MODE__FLUSH)
         receiver_flush(n->receiver, req, on_settled);

@@ -76,7 +76,7 @@ void jetstream_client_destroy(struct jetstream_client *client)
     js_pulls_end(client);
     js_unacked_clear(client);
     js_publisher_destroy(client->publisher);
-    env_task_cancel(client->js->service->env, &client->wake_task);
+    env_task_stop(client->js->service->env, &client->wake_task);
     free(client);
 }
 

@@ -294,7 +294,7 @@ static void destroy_audiences(struct audiences *all)
     while (!list_empty(&all->all))
         remove_audience(all, LIST_ITEM(list_first(&all->all), struct audience, node));
     report_removed(all);
-    env_task_cancel(all->subjects->service->env, &all->report);
+    env_task_stop(all->subjects->service->env, &all->report);
     access_remove_observer(&all->access);
     id_map_close(&all->by_queue);
     free(all);

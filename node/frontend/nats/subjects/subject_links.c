@@ -69,7 +69,7 @@ static size_t backlog_bytes(const struct subject_link *link)
 static void flush(struct subject_link *link)
 {
     struct slice items = slice_copy(link->batch.data, link->batch.size);
-    env_task_cancel(link->links->service->env, &link->flush);
+    env_task_stop(link->links->service->env, &link->flush);
     bytes_clear(&link->batch);
     if (items.size > 2 * BATCH_BYTES) {
         bytes_close(&link->batch);
@@ -377,7 +377,7 @@ static void open_link(struct subject_links *links, uint32_t node_id)
 
 static void close_link(struct subject_link *link)
 {
-    env_task_cancel(link->links->service->env, &link->flush);
+    env_task_stop(link->links->service->env, &link->flush);
     for (const struct interest *i = link->interests.table; i != NULL; i = i->hh.next)
         audiences_note_interest(subjects_of(link->links->service), i, true);
     interest_set_clear(&link->interests);
@@ -450,7 +450,7 @@ void subject_links_destroy(struct subject_links *links)
     while (!list_empty(&links->all))
         close_link(LIST_ITEM(list_first(&links->all), struct subject_link, node));
     env_timer_stop(env, &links->wait_timeout);
-    env_task_cancel(env, &links->check_waits);
+    env_task_stop(env, &links->check_waits);
     for (size_t i = 0; i < sizeof links->metrics / sizeof links->metrics[0]; i++)
         metrics_remove(&links->metrics[i]);
     free(links);

@@ -513,7 +513,7 @@ bool subject_wait_for_space(struct service *s, struct subject_wait *wait)
     return subject_links_wait_for_space(subjects_of(s)->links, wait);
 }
 
-void subject_wait_cancel(struct subject_wait *wait)
+void subject_wait_stop(struct subject_wait *wait)
 {
     if (wait->node.next != NULL)
         list_remove(&wait->node);

@@ -78,7 +78,7 @@ bool subject_respond(struct service *s, const char *inbox, const struct subject_
 void subject_show(const struct session *session, const char *address, const struct subject_message *request);
 bool subject_has_subscribers(const struct service *s, const char *subject);
 
-/* The caller keeps this in place until the callback or subject_wait_cancel. The callback never runs from
+/* The caller keeps this in place until the callback or subject_wait_stop. The callback never runs from
  * inside a call to this module. */
 struct subject_wait {
     void *data;
@@ -94,6 +94,6 @@ struct subject_wait {
 bool subject_wait_for_interest(struct service *s, struct subject_wait *wait);
 bool subject_wait_for_space(struct service *s, struct subject_wait *wait);
 /* Has no effect on a wait that is zeroed or has ended. */
-void subject_wait_cancel(struct subject_wait *wait);
+void subject_wait_stop(struct subject_wait *wait);
 
 #endif

@@ -259,7 +259,7 @@ int topic_consumer_call(struct topic_consumer *c, const struct topic_call *publi
     return 0;
 }
 
-void topic_calls_cancel(struct topic_consumer *c)
+void topic_calls_abort(struct topic_consumer *c)
 {
     for (struct list *node = list_first(&c->calls), *next; node != &c->calls; node = next) {
         next = node->next;
@@ -268,7 +268,7 @@ void topic_calls_cancel(struct topic_consumer *c)
             inspect_req_cancel(&call->inspection);
         } else if (call->query.pending != NULL || call->is_deferred) {
             partition_query_cancel(&call->query);
-            env_task_cancel(env_of(call), &call->task);
+            env_task_stop(env_of(call), &call->task);
             complete(call, ERR_CANCELED, NULL);
         }
     }

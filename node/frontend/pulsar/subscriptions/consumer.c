@@ -371,7 +371,7 @@ void topic_consumer_close(struct topic_consumer *c)
 {
     c->is_closed = true;
     topic_consumer_finish(c, NULL, NULL);
-    topic_calls_cancel(c);
+    topic_calls_abort(c);
     bookmark_release(c, true);
     inspect_req_cancel(&c->resubscription);
     topic_consumer_unref(c);

@@ -52,7 +52,7 @@ void topic_consumer_unref(struct topic_consumer *c);
 /* Closes the receiver or the reader. `req` and `cb` are those of receiver_close. */
 void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb);
 /* Makes the pending calls end soon. */
-void topic_calls_cancel(struct topic_consumer *c);
+void topic_calls_abort(struct topic_consumer *c);
 
 /* Needs `options.reader_name`, which the consumer does not keep. */
 void bookmark_init(struct topic_consumer *c);

@@ -93,7 +93,7 @@ static void finish(void *data, int status)
 static void cancel(struct sqs_call *call)
 {
     struct receive *r = call->state;
-    lease_abandon(&r->req);
+    lease_receive_stop(&r->req);
     finish(call, 0);
 }
 

@@ -98,8 +98,8 @@ static void cancel_task(struct sqs_call *call)
         return;
     }
     memcpy(id, handle, ID_DIGITS);
-    move_task_cancel(call->session, request_for(call, handle + ID_DIGITS), strtoull(id, NULL, 16),
-                     on_canceled);
+    move_task_abort(call->session, request_for(call, handle + ID_DIGITS), strtoull(id, NULL, 16),
+                    on_canceled);
 }
 
 /* ---- listing ---- */

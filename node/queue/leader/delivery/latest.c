@@ -127,7 +127,7 @@ void latest_reset(struct served_queue *q)
     if (l == NULL)
         return;
     if (l->is_loading)
-        q->leader->log->ops->cancel_listing(q->leader->log, &l->listing);
+        q->leader->log->ops->stop_listing(q->leader->log, &l->listing);
     for (size_t i = 0; i < PAGES; i++)
         free(l->pages[i].offsets);
     free(l);

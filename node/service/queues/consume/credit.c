@@ -60,7 +60,7 @@ void prefetch_pool_set_spare(struct prefetch_pool *pool, uint32_t spare)
 void prefetch_pool_destroy(struct prefetch_pool *pool)
 {
     ASSERT(list_empty(&pool->members));
-    env_task_cancel(pool->env, &pool->task);
+    env_task_stop(pool->env, &pool->task);
     free(pool);
 }
 

@@ -108,7 +108,7 @@ static void destroy_client(struct lease_client *c, int status)
         settlements_fail(c->partitions[i], status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status);
         free(c->partitions[i]);
     }
-    env_task_cancel(c->router->env, &c->flush);
+    env_task_stop(c->router->env, &c->flush);
     env_timer_stop(c->router->env, &c->idle_check);
     HASH_DEL(c->router->lease_clients, c);
     free(c->partitions);

@@ -32,7 +32,7 @@ const char *lease_error_text(const struct service *s, int status);
 
 /* ---- receiving ---- */
 
-/* The caller keeps this in place until `done` or lease_abandon. */
+/* The caller keeps this in place until `done` or lease_receive_stop. */
 struct lease_receive {
     uint64_t queue_id;     /* From queue_find (definitions.h). */
     uint32_t max_messages; /* 1 to LEASE_BATCH_MAX. The result can have fewer although more are ready. */
@@ -77,7 +77,7 @@ struct lease_receive {
 int lease_receive(const struct session *session, struct lease_receive *req);
 /* Ends a pending request without a callback. Its messages return to the queue uncounted, unless their
  * leases have already expired. */
-void lease_abandon(struct lease_receive *req);
+void lease_receive_stop(struct lease_receive *req);
 
 /* ---- settling ---- */
 

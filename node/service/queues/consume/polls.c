@@ -84,7 +84,7 @@ static void withdraw_take(struct lease_poll *poll)
 {
     if (poll->taking_from == NULL)
         return;
-    log_client_cancel(&poll->taking_from->log, &poll->request);
+    log_request_stop(&poll->taking_from->log, &poll->request);
     settlements_return(poll->taking_from, poll->take, NULL);
     poll->taking_from = NULL;
 }
@@ -116,7 +116,7 @@ static void destroy_poll(struct lease_poll *poll)
     withdraw_take(poll);
     return_messages(poll);
     fair_hold_close(&poll->slot);
-    env_task_cancel(env_of(poll), &poll->advance);
+    env_task_stop(env_of(poll), &poll->advance);
     env_timer_stop(env_of(poll), &poll->timer);
     list_remove(&poll->place);
     list_remove(&poll->node);
@@ -448,7 +448,7 @@ void polls_withdraw_watch(struct lease_partition *p)
     Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
     watch.withdraws = true;
     Flotilla__QueueFrame frame = watch_frame(p, &watch);
-    log_client_cancel(&p->log, &p->watch);
+    log_request_stop(&p->log, &p->watch);
     log_client_send(&p->log, &frame, NULL);
     p->has_watched = false;
 }
@@ -467,7 +467,7 @@ void polls_watch(struct lease_partition *p)
         polls_withdraw_watch(p);
     bool wants_visibility = p->client->visibility_polls > 0;
     if (log_request_is_pending(&p->watch) && wants_visibility && !p->watches_visibility)
-        log_client_cancel(&p->log, &p->watch);
+        log_request_stop(&p->log, &p->watch);
     if (list_empty(&p->client->waiters) || log_request_is_pending(&p->watch))
         return;
     Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
@@ -591,7 +591,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     return 0;
 }
 
-void lease_abandon(struct lease_receive *req)
+void lease_receive_stop(struct lease_receive *req)
 {
     destroy_poll(req->poll);
 }

@@ -84,7 +84,7 @@ __attribute__((format(printf, 3, 4))) static void end(struct receiver *r, int st
 static void free_receiver(struct receiver *r)
 {
     struct queue_router *router = r->owner.router;
-    env_task_cancel(router->env, &r->run);
+    env_task_stop(router->env, &r->run);
     env_timer_stop(router->env, &r->quota_delay);
     env_timer_stop(router->env, &r->leave_timeout);
     env_timer_stop(router->env, &r->last_attempt.check);
@@ -756,7 +756,7 @@ void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb
     add_request(r, req, REQUEST_FLUSH, cb);
 }
 
-void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+void receiver_end_deliveries(struct receiver *r, struct receiver_req *req, receiver_cb cb)
 {
     if (r->goal == HOLDER_STAY)
         r->goal = HOLDER_CANCEL;

@@ -61,7 +61,8 @@ struct receiver_options {
     bool is_consumer;
     bool polls_as_consumer; /* The queue counts the receiver as a consumer, although it polls. */
     bool is_exclusive;
-    /* After receiver_cancel, the next single active consumer need not wait for this one's messages. */
+    /* After receiver_end_deliveries, the next single active consumer need not wait for this one's messages.
+     */
     bool hands_over_on_cancel;
     /* Of the consumers with this flag, only one per partition is active, as with single-active-consumer. */
     bool is_failover;
@@ -175,7 +176,7 @@ void receiver_limit_polls(struct receiver *r, size_t max_bytes);
 void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 /* Ends the deliveries immediately, and calls back when the queue no longer counts the receiver as a consumer.
  * The delivered messages stay leased and can be settled. */
-void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+void receiver_end_deliveries(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 /* Ends the callbacks of the options immediately. Commits the earlier settlements, returns the other delivered
  * messages with a failure each, frees the receiver, and calls back. While the node stops, the messages return
  * without a failure. `req` and `cb` may be NULL. */

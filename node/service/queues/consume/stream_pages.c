@@ -185,7 +185,7 @@ bool page_wait_start(struct queue_router *router, struct page_wait *wait,
     return true;
 }
 
-void page_wait_cancel(struct page_wait *wait)
+void page_wait_stop(struct page_wait *wait)
 {
     struct page_read *read = wait->read;
     if (read == NULL)

@@ -25,7 +25,7 @@ struct page {
 struct page *page_ref(struct page *page);
 void page_unref(struct page *page); /* Accepts NULL. */
 
-/* A zeroed struct is idle. The caller keeps it in place until the callback or page_wait_cancel. */
+/* A zeroed struct is idle. The caller keeps it in place until the callback or page_wait_stop. */
 struct page_wait {
     /* `page` is NULL after an error: one of partition_query.h, or ERR_UNSUPPORTED if a batch cannot be
      * decoded. */
@@ -40,6 +40,6 @@ struct page_wait {
 bool page_wait_start(struct queue_router *router, struct page_wait *wait,
                      const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t partition, int64_t offset,
                      bool is_at_end);
-void page_wait_cancel(struct page_wait *wait);
+void page_wait_stop(struct page_wait *wait);
 
 #endif

@@ -60,9 +60,9 @@ static void stop(struct stream_reader *r)
 {
     r->state = READER_ENDED;
     partition_query_cancel(&r->location);
-    page_wait_cancel(&r->wait);
+    page_wait_stop(&r->wait);
     env_timer_stop(r->router->env, &r->delay);
-    pace_cancel(r->router->env, &r->pace);
+    pace_stop(r->router->env, &r->pace);
 }
 
 /* ---- reading ---- */
@@ -257,7 +257,7 @@ static void advance(struct stream_reader *r)
 
 static void destroy(struct stream_reader *r)
 {
-    env_task_cancel(r->router->env, &r->run);
+    env_task_stop(r->router->env, &r->run);
     drop_page(r);
     free((void *)r->options.name);
     free((void *)r->options.topic);

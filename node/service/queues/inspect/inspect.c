@@ -92,7 +92,7 @@ static void on_complete(struct env_task *task)
 static void stop_waiting(struct inspect_op *op)
 {
     env_timer_stop(op->router->env, &op->timeout);
-    routing_wait_cancel(&op->lease_wait);
+    routing_wait_stop(&op->lease_wait);
     partition_query_cancel(&op->stream_range);
     redrive_check_destroy(op->check);
     op->check = NULL;

@@ -277,8 +277,8 @@ void move_task_start(const struct session *session, struct move_task_req *req,
     begin(&c);
 }
 
-void move_task_cancel(const struct session *session, struct move_task_req *req, uint64_t task_id,
-                      move_task_cb cb)
+void move_task_abort(const struct session *session, struct move_task_req *req, uint64_t task_id,
+                     move_task_cb cb)
 {
     req->task_id = task_id;
     begin(&(struct call){session, req, cb, .kind = CALL_CANCEL});

@@ -46,8 +46,8 @@ void move_task_start(const struct session *session, struct move_task_req *req,
                      const struct move_task_spec *spec, move_task_cb cb);
 /* Makes the task stop after its current step, and sets `stats`. It needs the right to read the queue. Fails
  * with ERR_NOT_FOUND unless the task is active. */
-void move_task_cancel(const struct session *session, struct move_task_req *req, uint64_t task_id,
-                      move_task_cb cb);
+void move_task_abort(const struct session *session, struct move_task_req *req, uint64_t task_id,
+                     move_task_cb cb);
 /* Sets `queue_id`, and `stats` if a task is active. It needs the right to describe the queue. */
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb);
 

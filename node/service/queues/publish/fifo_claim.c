@@ -208,13 +208,13 @@ struct fifo_claim *fifo_claim_start(const struct session *session, const char *v
     return c;
 }
 
-void fifo_claim_cancel(struct fifo_claim *c)
+void fifo_claim_stop(struct fifo_claim *c)
 {
     c->cb = NULL;
     c->append.is_abandoned = true;
     inspect_req_cancel(&c->scan);
     if (c->has_outcome) {
-        env_task_cancel(c->service->env, &c->appended);
+        env_task_stop(c->service->env, &c->appended);
         fail(c, ERR_CANCELED, "");
     }
 }

@@ -29,7 +29,7 @@ struct fifo_claim *fifo_claim_start(const struct session *session, const char *v
                                     const struct fifo_message *message, bool waits_for_disk, fifo_claim_cb cb,
                                     void *data);
 /* Prevents the callback. The message may still become the original. */
-void fifo_claim_cancel(struct fifo_claim *c);
+void fifo_claim_stop(struct fifo_claim *c);
 
 /* Writes the name of the topic's queue, which the first claim creates. */
 void fifo_claim_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1]);

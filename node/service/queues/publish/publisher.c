@@ -114,10 +114,10 @@ static bool is_waiting(const struct publisher *p)
            !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL;
 }
 
-static void cancel_claim(struct publisher *p)
+static void stop_claim(struct publisher *p)
 {
     if (p->claim != NULL)
-        fifo_claim_cancel(p->claim);
+        fifo_claim_stop(p->claim);
     p->claim = NULL;
 }
 
@@ -307,7 +307,7 @@ static void report_message(struct publisher *p, struct message *m)
     if (m->status == ERR_NO_ROUTE && result_of(m).status == 0)
         report_unroutable(p->router, m);
     if (!list_empty(&m->held_node)) /* It is then the first held one. */
-        cancel_claim(p);
+        stop_claim(p);
     list_remove(&m->node);
     list_remove(&m->held_node);
     p->reported++;
@@ -360,7 +360,7 @@ static void report_messages(struct publisher *p)
 static void free_publisher(struct publisher *p)
 {
     struct env *env = p->router->env;
-    env_task_cancel(env, &p->report);
+    env_task_stop(env, &p->report);
     env_timer_stop(env, &p->timeout);
     env_timer_stop(env, &p->quota_delay);
     list_remove(&p->node);
@@ -376,8 +376,8 @@ static void on_report(struct env_task *task)
     struct publisher *p = container_of(task, struct publisher, report);
     report_messages(p);
     if (list_empty(&p->held)) {
-        routing_wait_cancel(&p->lease_wait);
-        pace_cancel(p->router->env, &p->pace);
+        routing_wait_stop(&p->lease_wait);
+        pace_stop(p->router->env, &p->pace);
     }
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
@@ -789,9 +789,9 @@ void publishers_stop(struct queue_router *r)
 {
     LIST_FOR_EACH (node, &r->publishers) {
         struct publisher *p = LIST_ITEM(node, struct publisher, node);
-        routing_wait_cancel(&p->lease_wait);
-        pace_cancel(r->env, &p->pace);
-        cancel_claim(p);
+        routing_wait_stop(&p->lease_wait);
+        pace_stop(r->env, &p->pace);
+        stop_claim(p);
         place_held(p);
     }
 }

@@ -77,7 +77,7 @@ static void stop(struct sequencer *s, int status, const char *message)
         s->status = status;
         snprintf(s->message, sizeof s->message, "%s", message);
     }
-    log_client_cancel(&s->client, &s->request);
+    log_request_stop(&s->client, &s->request);
     advance_soon(s);
 }
 
@@ -372,7 +372,7 @@ static void free_sequencer(struct sequencer *s)
     struct env *env = s->client.router->env;
     while (!list_empty(&s->groups))
         free_group(s, first_group(s));
-    env_task_cancel(env, &s->advance);
+    env_task_stop(env, &s->advance);
     env_timer_stop(env, &s->poll);
     log_client_close(&s->client);
     free(s);

@@ -138,7 +138,7 @@ static void complete_batch(struct outgoing_batch *b, struct append_outcome outco
         confirm_stored_duplicates(&b->duplicates);
     outcome.is_duplicate = outcome.status == 0;
     req_array_complete(&b->duplicates, outcome);
-    log_client_cancel(&b->appender->client, &b->request);
+    log_request_stop(&b->appender->client, &b->request);
     list_remove(&b->node);
     batch_builder_close(&b->builder);
     slice_unref(&b->sealed);
@@ -224,7 +224,7 @@ static void assign_sequence(struct appender *a, struct outgoing_batch *b)
 static void stop_pipeline(struct appender *a, struct list *first)
 {
     for (struct list *node = first; node != &a->batches; node = node->next)
-        log_client_cancel(&a->client, &batch_of(node)->request);
+        log_request_stop(&a->client, &batch_of(node)->request);
     a->pipeline_until_ns = 0;
     send_soon(a);
 }
@@ -633,7 +633,7 @@ void appender_close(struct appender *a, int status)
     if (a->transactional_id == NULL)
         HASH_DEL(r->appenders, a);
     log_client_close(&a->client);
-    env_task_cancel(r->env, &a->send);
+    env_task_stop(r->env, &a->send);
     env_timer_stop(r->env, &a->sweep);
     a->is_closed = true;
     if (!a->is_allocating)

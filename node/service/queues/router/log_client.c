@@ -54,7 +54,7 @@ static void remove_request(struct queue_router *r, struct log_request *req)
     req->id = 0;
 }
 
-void log_client_cancel(struct log_client *c, struct log_request *req)
+void log_request_stop(struct log_client *c, struct log_request *req)
 {
     if (log_request_is_pending(req))
         remove_request(c->router, req);
@@ -193,7 +193,7 @@ void log_client_close(struct log_client *c)
         return;
     struct queue_router *r = c->router;
     drop_requests(c);
-    env_task_cancel(r->env, &c->check);
+    env_task_stop(r->env, &c->check);
     env_timer_stop(r->env, &c->retry);
     list_remove(&c->node);
     if (list_empty(&c->log->clients)) {

@@ -65,7 +65,7 @@ void log_client_send(struct log_client *c, Flotilla__QueueFrame *frame, const st
 void log_client_request(struct log_client *c, struct log_request *req, Flotilla__QueueFrame *frame,
                         const struct slice *payload, log_request_cb cb);
 /* Ignores the result of a request. Has no effect unless the request is pending. */
-void log_client_cancel(struct log_client *c, struct log_request *req);
+void log_request_stop(struct log_client *c, struct log_request *req);
 
 static inline bool log_request_is_pending(const struct log_request *req)
 {

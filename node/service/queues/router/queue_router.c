@@ -181,7 +181,7 @@ void queue_router_stop(struct queue_router *r)
     r->is_stopped = true;
     queue_link_set_receiver(r->link, QUEUE_LINK_ROUTER, NULL);
     access_remove_observer(&r->access_observer);
-    env_task_cancel(r->env, &r->definitions_task);
+    env_task_stop(r->env, &r->definitions_task);
     appenders_stop(r);
     commits_stop(r);
     env_timer_stop(r->env, &r->transactions.pause_check);

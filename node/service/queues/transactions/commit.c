@@ -461,7 +461,7 @@ static void return_producer(struct commit *c, bool is_clean)
 {
     struct list *waiting = &c->router->transactions.waiting;
     if (c->is_calling)
-        own_call_cancel(&c->call);
+        own_call_stop(&c->call);
     c->is_calling = false;
     list_remove(&c->waiting_node);
     if (c->producer != NULL)
@@ -647,7 +647,7 @@ static void destroy(struct commit *c)
     list_remove(&c->waiting_node);
     fair_hold_close(&c->memory);
     admit_waiting(c->router);
-    env_task_cancel(c->router->env, &c->task);
+    env_task_stop(c->router->env, &c->task);
     list_remove(&c->node);
     free(c);
 }
@@ -729,7 +729,7 @@ void commit_start(struct commit *c,
         enter(c, INITIALIZING);
 }
 
-void commit_abandon(struct commit *c)
+void commit_release(struct commit *c)
 {
     c->done = NULL;
     if (c->stage == COLLECTING)

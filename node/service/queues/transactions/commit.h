@@ -24,6 +24,6 @@ void commit_add_acknowledgement(struct commit *c, const struct holder *h, struct
 void commit_start(struct commit *c,
                   void (*done)(void *data, int status, const char *message, bool is_decided), void *data);
 /* Ends the callbacks. A commit that has started continues. */
-void commit_abandon(struct commit *c);
+void commit_release(struct commit *c);
 
 #endif

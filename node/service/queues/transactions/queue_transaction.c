@@ -325,7 +325,7 @@ static void on_task(struct env_task *task)
     }
     char message[sizeof t->message];
     memcpy(message, t->message, sizeof message);
-    commit_abandon(t->commit);
+    commit_release(t->commit);
     on_committed(t, t->status, message, false);
 }
 
@@ -382,8 +382,8 @@ void queue_transaction_destroy(struct queue_transaction *t)
     if (t->publisher != NULL)
         publisher_destroy(t->publisher);
     if (t->commit != NULL)
-        commit_abandon(t->commit);
-    env_task_cancel(t->router->env, &t->task);
+        commit_release(t->commit);
+    env_task_stop(t->router->env, &t->task);
     clear(t);
     pauses_leave(t->router, t->scope);
     free(t->vhost);

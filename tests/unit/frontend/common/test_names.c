@@ -306,7 +306,7 @@ static void test_wait_on_a_busy_node_ends_on_time(void **state)
         run_loop_for(cluster->env, 2);
     }
     bool is_late = name_wait_is_pending(&wait);
-    name_wait_cancel(&wait);
+    name_wait_stop(&wait);
     assert_false(is_late);
 }
 

@@ -517,7 +517,7 @@ static struct http_transfer *submit(struct http_client *client, const struct htt
     return t;
 }
 
-static void cancel(struct http_client *client, struct http_transfer *t)
+static void stop(struct http_client *client, struct http_transfer *t)
 {
     env_timer_stop(container_of(client, struct endpoint_client, base)->env, &t->timer);
     free(t);
@@ -780,7 +780,7 @@ static int set_up(void **state)
     local_nodes_open_simulated(&cluster, 1, LOCAL_NODES_MAX, allow_host);
     local_nodes_connect(&cluster, 0, &native);
     for (unsigned i = 0; i < cluster.count; i++) {
-        endpoint_clients[i] = (struct endpoint_client){{submit, cancel}, local_nodes_env(&cluster, i)};
+        endpoint_clients[i] = (struct endpoint_client){{submit, stop}, local_nodes_env(&cluster, i)};
         endpoint_clients[i].env->http = &endpoint_clients[i].base;
     }
     return 0;

@@ -57,7 +57,7 @@ static struct http_transfer *post(struct http_client *client, const struct http_
     return t;
 }
 
-static void cancel(struct http_client *client, struct http_transfer *t)
+static void stop(struct http_client *client, struct http_transfer *t)
 {
     env_timer_stop(((struct server_link *)client)->env, &t->timer);
     free(t);
@@ -66,7 +66,7 @@ static void cancel(struct http_client *client, struct http_transfer *t)
 static void connect_to_server(unsigned node)
 {
     static struct server_link links[NODES];
-    links[node] = (struct server_link){{post, cancel}, local_nodes_env(cluster, node)};
+    links[node] = (struct server_link){{post, stop}, local_nodes_env(cluster, node)};
     links[node].env->http = &links[node].base;
 }
 
@@ -218,7 +218,7 @@ static bool callback_passes_silent_receivers(enum sabotage sabotage)
 {
     static struct access_node n;
     access_node_open(&n, 1, configure);
-    struct server_link link = {{post, cancel}, local_nodes_env(&n.cluster, 0)};
+    struct server_link link = {{post, stop}, local_nodes_env(&n.cluster, 0)};
     link.env->http = &link.base;
     link.env->sabotage = sabotage;
     is_server_up = true;

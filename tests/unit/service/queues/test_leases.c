@@ -129,7 +129,7 @@ static void test_abandoned_and_declined_messages_return_uncounted(void **state)
         start(&req);
         sim_run_for(cluster->sim, delay_ns);
         if (completed == 0)
-            lease_abandon(&req);
+            lease_receive_stop(&req);
     }
     accepted_max = RECORDED_MAX;
     struct lease_receive small = request(10, 0);

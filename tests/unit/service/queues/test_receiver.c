@@ -176,7 +176,7 @@ static void test_cancel_returns_buffered_messages_and_keeps_delivered_ones(void 
     test_publish(p, "q", 3);
     test_publisher_confirm(p);
     struct receiver_req req = {.data = &outcome};
-    receiver_cancel(r->receiver, &req, on_receiver_done);
+    receiver_end_deliveries(r->receiver, &req, on_receiver_done);
     assert_int_equal(await_call(cluster, &outcome), 0);
     assert_true(stats().consumers == 0 && stats().in_flight == 2);
     test_consume(second, &f.at[f.leader], f.queue_id, 0);
@@ -506,7 +506,7 @@ static void cancel_active_consumer(const char *settings, bool hands_over)
     receiver_pause(r->receiver, true);
     test_publish(p, "q", 4);
     test_publisher_confirm(p);
-    receiver_cancel(r->receiver, &req, on_receiver_done);
+    receiver_end_deliveries(r->receiver, &req, on_receiver_done);
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 

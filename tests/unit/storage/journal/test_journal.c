@@ -164,7 +164,7 @@ static void test_journal_waits_complete_in_sequence_order(void **state)
     journal_wait(f->journal, &b.wait, second, on_waited);
     journal_wait(f->journal, &a.wait, first, on_waited);
     journal_wait(f->journal, &c.wait, second, on_waited);
-    journal_wait_cancel(&c.wait);
+    journal_wait_stop(&c.wait);
     assert_int_equal(counter, 0);
     RUN_UNTIL(f->env, counter == 2);
     assert_int_equal(a.order, 1);

@@ -92,7 +92,7 @@ static void wake(struct pull *p)
 static void stop_receiving(struct pull *p)
 {
     if (p->is_receiving)
-        lease_abandon(&p->receive);
+        lease_receive_stop(&p->receive);
     p->is_receiving = false;
 }
 

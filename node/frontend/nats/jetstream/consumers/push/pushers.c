@@ -183,7 +183,7 @@ void js_push_confirm(struct service *s, const char *subject)
 static void end_run(struct run *run)
 {
     if (run->is_receiving)
-        lease_abandon(&run->receive);
+        lease_receive_stop(&run->receive);
     if (run->query != NULL) {
         run->query->pusher = NULL;
         inspect_req_cancel(&run->query->req);
