@@ -38,15 +38,6 @@ bool access_policy_check(const struct access_policy *policy, char *reason, size_
  * other sources to send. A text that is not a policy denies nothing. */
 uint32_t access_policy_denied(const struct access_policy *policy, const struct access_policy_caller *caller);
 
-/* AddPermission and RemovePermission. They return the new text, which the caller frees and which is empty if
- * no statement remains, or NULL with the reason. The arrays end with NULL. An action has no prefix such as
- * "sqs:". */
-char *access_policy_add_permission(const struct access_policy *policy, const char *arn, const char *label,
-                                   const char *const *accounts, const char *const *actions, char *reason,
-                                   size_t reason_size);
-char *access_policy_remove_permission(const struct access_policy *policy, const char *label, char *reason,
-                                      size_t reason_size);
-
 /* A queue's RedriveAllowPolicy. The first returns false, with the reason, if it is malformed. The second
  * returns true if the queue `source` may send its dead letters there; `text` may be NULL. */
 bool redrive_policy_check(const char *text, char *reason, size_t reason_size);

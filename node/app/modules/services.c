@@ -5,7 +5,6 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/copy/runner.h"
 #include "node/archive/restore/restore.h"
-#include "node/frontend/nats/subjects/subjects.h"
 #include "node/monitor/clients.h"
 #include "node/monitor/metrics/scrape.h"
 #include "node/monitor/monitor.h"
@@ -324,7 +323,6 @@ static const struct module modules[] = {
     {.start_service = storage_quotas_start, .stop_service = storage_quotas_stop},
     {.start_service = clients_start, .stop_service = clients_stop},
     {.start_service = partition_queries_start, .stop_service = partition_queries_stop},
-    {.start_service = subjects_open, .stop_service = subjects_close},
     {.start_service = inspector_start, .stop_service = inspector_stop},
     {.start_service = tracer_start, .stop_service = tracer_stop},
     {.start = start_copy_runner, .stop_async = stop_copy_runner, .free = free_copy_runner},

@@ -1,5 +1,18 @@
 #include "node/frontend/common/server.h"
 #include "node/frontend/nats/jetstream/republish.h"
+#include "node/frontend/nats/subjects/subjects.h"
+
+static void start(struct server *s, void *state)
+{
+    (void)state;
+    subjects_open(s->service);
+}
+
+static void stop(struct server *s, void *state)
+{
+    (void)state;
+    subjects_close(s->service);
+}
 
 static bool republish(struct server *s, const struct stored_message *stored)
 {
@@ -9,5 +22,7 @@ static bool republish(struct server *s, const struct stored_message *stored)
 const struct frontend nats_descriptor = {
     .protocol = {.name = "nats"},
 
+    .start = start,
+    .stop = stop,
     .republish = republish,
 };

@@ -1,15 +1,17 @@
 #include "node/frontend/common/server.h"
 #include "node/frontend/sqs/server.h"
+#include "node/frontend/sqs/sns/notifier.h"
 
 static void start(struct server *s, void *state)
 {
+    sns_notifier_start(s->service);
     sqs_server_start(state, s->service);
 }
 
 static void stop(struct server *s, void *state)
 {
-    (void)s;
     sqs_server_stop(state);
+    sns_notifier_stop(s->service);
 }
 
 const struct frontend sqs_descriptor = {

@@ -1,6 +1,6 @@
 /* Authorizes operations on queues and exchanges; see queue_access.h. */
 #include "node/cluster/cluster.h"
-#include "node/service/queues/definitions/notifications.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/protection.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/service.h"

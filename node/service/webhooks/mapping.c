@@ -1,4 +1,4 @@
-#include "node/frontend/sqs/sns/documents.h"
+#include "node/service/extensions.h"
 #include "node/service/webhooks/mapping.h"
 #include "proto/security/webhook_signature.h"
 #include <ctype.h>
@@ -39,10 +39,15 @@ static void put_value(struct bytes *out, const void *value, size_t size)
     put_text(out, "\n");
 }
 
-static void put_line(struct bytes *out, const char *name, const char *value)
+void webhook_put_header(struct bytes *out, const char *name, const void *value, size_t size)
 {
     put_text(out, name);
-    put_value(out, value, strlen(value));
+    put_value(out, value, size);
+}
+
+static void put_line(struct bytes *out, const char *name, const char *value)
+{
+    webhook_put_header(out, name, value, strlen(value));
 }
 
 static void put_number(struct bytes *out, const char *name, size_t value)
@@ -102,37 +107,6 @@ static void copy_headers(const struct record *record, struct bytes *out)
         put_number(out, "flotilla-omitted-headers", c.omitted);
 }
 
-static void put_sns_headers(const struct webhook_message *m, struct bytes *out)
-{
-    enum { VALUE_MAX = 256 };
-    const struct subscription *s = m->subscription;
-    const struct record_header *type = message_header(m->record, HEADER_SNS_TYPE);
-    const struct record_header *id = message_header(m->record, HEADER_MESSAGE_ID);
-    bool is_confirmation = webhook_is_confirmation(m->record);
-    char arn[SNS_ARN_SIZE];
-    put_line(out, HEADER_CONTENT_TYPE, m->content_type);
-    put_line(out, "x-amz-sns-message-type", is_confirmation ? SNS_CONFIRMATION : SNS_NOTIFICATION);
-    put_text(out, "x-amz-sns-message-id");
-    if (id != NULL && id->value_size > 0 && id->value_size <= VALUE_MAX)
-        put_value(out, id->value, id->value_size);
-    else
-        put_value(out, m->id, strlen(m->id));
-    put_line(out, "x-amz-sns-topic-arn",
-             sns_format_arn(s->arguments[SUBSCRIPTION_REGION], s->topic, NULL, arn));
-    if (!is_confirmation)
-        put_line(out, "x-amz-sns-subscription-arn",
-                 sns_format_arn(s->arguments[SUBSCRIPTION_REGION], s->topic, s->id, arn));
-    if (type == NULL)
-        put_line(out, "x-amz-sns-rawdelivery", "true");
-}
-
-bool webhook_is_confirmation(const struct record *record)
-{
-    const struct record_header *type = message_header(record, HEADER_SNS_TYPE);
-    return type != NULL && type->value_size == strlen(SNS_CONFIRMATION) &&
-           memcmp(type->value, SNS_CONFIRMATION, type->value_size) == 0;
-}
-
 void webhook_write_headers(const struct webhook_message *m, struct bytes *out)
 {
     char timestamp[24];
@@ -147,10 +121,12 @@ void webhook_write_headers(const struct webhook_message *m, struct bytes *out)
     put_line(out, "flotilla-cluster", m->cluster_id);
     put_line(out, "flotilla-queue", m->queue);
     put_number(out, "flotilla-attempt", m->attempt);
-    if (m->subscription != NULL)
-        put_sns_headers(m, out);
-    else
+    if (m->subscription != NULL) {
+        put_line(out, HEADER_CONTENT_TYPE, m->content_type);
+        m->notifier->write_http_headers(m->record, m->subscription, m->id, out);
+    } else {
         copy_headers(m->record, out);
+    }
     bytes_put_u8(out, 0);
 }
 

@@ -14,6 +14,7 @@ enum {
     WEBHOOK_RETRY_AFTER_MAX_S = 3600,
 };
 
+struct notifier;
 struct subscription;
 
 struct webhook_message {
@@ -24,16 +25,17 @@ struct webhook_message {
     uint32_t attempt;
     const struct record *record;
     const char *cluster_id; /* Lets the cluster's own listeners reject the request. */
-    /* If not NULL, the request has SNS's headers and this type instead of the record's headers. */
+    /* If not NULL, the request has the notifier's headers and this type instead of the record's. */
     const struct subscription *subscription;
+    const struct notifier *notifier;
     const char *content_type;
 };
 /* Appends the text for http_outbound.headers, with a terminating zero. Whatever the record contains, it
  * cannot add a line, or set a header that controls the request. */
 void webhook_write_headers(const struct webhook_message *message, struct bytes *out);
 
-/* Returns true if the record asks an endpoint to confirm its SNS subscription. */
-bool webhook_is_confirmation(const struct record *record);
+/* Appends one line, and escapes the value. */
+void webhook_put_header(struct bytes *out, const char *name, const void *value, size_t size);
 
 /* The arguments of receiver_settle. */
 struct webhook_settlement {

@@ -256,9 +256,16 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
     message.subscription = sns_topic != NULL ? metadata_subscription(m, q->vhost, sns_topic, q->name) : NULL;
     if (message.subscription != NULL) {
         policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, sns_topic), message.subscription);
+        message.notifier = h->owner->service->extensions.notifier;
+        if (message.notifier == NULL) {
+            struct webhook_settlement wait = {OUTCOME_RELEASE, KEY_WAIT_MS,
+                                              "the queue belongs to a subscription, but " NOTIFIER_MISSING};
+            settle(h, d->ref, &wait, retry);
+            return;
+        }
         message.content_type = policy.content_type;
         retry = (struct retry_rule){true, delivery_policy_delay_ms(&policy, d->ref.delivery),
-                                    webhook_is_confirmation(&d->record)};
+                                    message.notifier->is_confirmation(&d->record)};
     }
     post(h, d->ref, t->url, message, retry);
 }

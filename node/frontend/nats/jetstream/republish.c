@@ -37,8 +37,6 @@ static void send_copy(struct service *s, const char *destination, const struct s
 bool js_republish(void *data, const struct stored_message *stored)
 {
     struct service *s = data;
-    if (s->extensions.subjects == NULL) /* The node is stopping, and may have closed its metadata. */
-        return false;
     struct session session;
     session_init_internal(&session, s);
     const struct topic_meta *topic = view_visible_topic(&session, stored->topic, strlen(stored->topic));

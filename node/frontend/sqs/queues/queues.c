@@ -1,4 +1,5 @@
 /* The actions that create, read, change and delete one queue. */
+#include "node/frontend/sqs/permissions.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/translation.h"

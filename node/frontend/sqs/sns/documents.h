@@ -3,11 +3,10 @@
 #ifndef FRONTEND_SQS_SNS_DOCUMENTS_H
 #define FRONTEND_SQS_SNS_DOCUMENTS_H
 
-#include "node/cluster/metadata/queues/subscription.h"
+#include "node/service/queues/definitions/notifications.h"
 
 #define HEADER_SNS_SUBJECT  "flotilla-sns-subject"
 #define HEADER_SNS_SEQUENCE "flotilla-sns-sequence"
-#define HEADER_SNS_TYPE     "flotilla-sns-type" /* The body is a document of this type. */
 #define SNS_NOTIFICATION    "Notification"
 #define SNS_CONFIRMATION    "SubscriptionConfirmation"
 

@@ -6,6 +6,7 @@
 #include "node/frontend/sqs/messages/text.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/documents.h"
+#include "node/frontend/sqs/sns/notifier.h"
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/service/queues/publish/publisher.h"
 #include "proto/error.h"

@@ -1,8 +1,8 @@
 /* The actions on one topic. Its attributes and tags are the labels of its exchange. */
 #include "node/frontend/sqs/names.h"
+#include "node/frontend/sqs/permissions.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/sns.h"
-#include "node/security/access_policy.h"
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "proto/error.h"
 #include <stdlib.h>

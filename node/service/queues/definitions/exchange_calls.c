@@ -80,6 +80,8 @@ static int evaluate_declare(struct definition_op *op)
     if (e->alternate != NULL && strlen(e->alternate) > QUEUE_NAME_MAX)
         return op_fail(op, ERR_INVALID_ARGUMENT, "the name of the alternate exchange has more than %d bytes",
                        QUEUE_NAME_MAX);
+    if (e->type == EXCHANGE_SNS && op->service->extensions.notifier == NULL)
+        return op_fail(op, ERR_UNSUPPORTED, "exchange '%s': " NOTIFIER_MISSING, op->name);
     if (e->alternate != NULL && e->type == EXCHANGE_SNS)
         return op_fail(op, ERR_INVALID_ARGUMENT,
                        "exchange '%s': the type x-sns cannot have an alternate exchange; subscribe a queue "

@@ -2,7 +2,7 @@
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
-#include "node/service/queues/publish/fifo_claim.h"
+#include "node/service/queues/result_address.h"
 #include "node/service/removal/removal.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
@@ -180,10 +180,17 @@ int op_delete_subscription_queue(struct definition_op *op, const char *name)
 
 /* ---- the queue in which a FIFO topic keeps its originals ---- */
 
+void fifo_topic_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1])
+{
+    char id[SUBSCRIPTION_ID_SIZE];
+    subscription_id(topic, "", id);
+    snprintf(name, QUEUE_NAME_MAX + 1, INTERNAL_QUEUE_PREFIX "sns.%.200s.%.18s", topic, id);
+}
+
 static bool start_deleting_originals(struct definition_op *op, void (*cb)(struct cluster_op *change))
 {
     char name[QUEUE_NAME_MAX + 1];
-    fifo_claim_name_queue(op->name, name);
+    fifo_topic_name_queue(op->name, name);
     const struct queue_meta *q = metadata_queue(op_metadata(op), op->vhost, name);
     if (q == NULL)
         return false;

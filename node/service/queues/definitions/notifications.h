@@ -11,10 +11,6 @@
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/definitions/definitions.h"
 
-#define SNS_LABEL_TOPIC           SNS_LABEL("Topic")
-#define SNS_LABEL_POLICY          SNS_LABEL("Policy")
-#define SNS_LABEL_DELIVERY_POLICY SNS_LABEL("DeliveryPolicy")
-
 enum { SNS_DEDUP_WINDOW_MS = 5 * 60 * 1000 };
 enum { SNS_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating zero. */
 
@@ -56,6 +52,8 @@ void subscription_confirm(const struct session *session, struct definition_req *
 
 /* Writes the name of the queue for the topic's subscription of a URL. */
 void subscription_name_queue(const char *topic, const char *url, char name[QUEUE_NAME_MAX + 1]);
+/* Writes the name of the queue for a FIFO topic's originals (publish/fifo_claim.h). */
+void fifo_topic_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1]);
 
 /* ---- this node's view, as in definitions.h ---- */
 
@@ -66,9 +64,5 @@ void view_each_subscription(const struct session *session, const struct exchange
                             void (*each)(void *data, const struct subscription *s), void *data);
 /* Returns true if a FIFO topic has a subscription for the queue, which need not exist. It checks no right. */
 bool view_has_fifo_subscription(const struct session *session, const char *queue);
-
-/* Returns a number for a message of a FIFO topic. It follows the cluster's clock, and increases on each node.
- */
-uint64_t sns_next_sequence(const struct service *s);
 
 #endif

@@ -1,14 +1,11 @@
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
-#include "node/frontend/sqs/sns/documents.h"
-#include "node/selector/attributes.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,24 +20,15 @@ enum {
  * its copy, or 0, in big-endian order. */
 enum { RECIPIENT_KEY_SIZE = SUBSCRIPTION_ID_SIZE - 1, RECIPIENT_SIZE = RECIPIENT_KEY_SIZE + 8 };
 
-enum result { ROUTED, FILTERED, REDRIVEN, DROPPED, RESULTS };
-
 struct fan_out {
     struct service *service;
-    uint64_t totals[RESULTS];
-    struct metric metrics[RESULTS];
     struct log_limit drop_log;
-    uint64_t last_sequence;
 
     /* Of the last placement. */
-    size_t counts[RESULTS];
+    size_t counts[NOTIFICATION_RESULTS];
     const struct subscription *dropped;
     struct bytes recipients;
-    struct bytes envelope;
-    size_t message_part_size; /* 0 until a subscription needs the envelope. */
-    char id[SUBSCRIPTION_ID_SIZE];
-    struct bytes headers; /* An array of struct record_header. */
-    struct record wrapped;
+    bool is_measured;
     struct bytes scoped_id, scoped_headers;
     struct record scoped;
 };
@@ -54,68 +42,7 @@ struct placing {
     size_t error_size;
 };
 
-/* ---- envelopes ---- */
-
-/* Subscribers parse the id as a UUID, so a message of another protocol may need a new one. */
-static void choose_id(struct fan_out *f, const struct record *message)
-{
-    const struct record_header *h = message_header(message, HEADER_MESSAGE_ID);
-    unsigned char random[16];
-    char hex[2 * sizeof random + 1];
-    memset(f->id, 0, sizeof f->id);
-    if (h != NULL && h->value_size == sizeof f->id - 1)
-        memcpy(f->id, h->value, h->value_size);
-    if (strspn(f->id, "0123456789abcdefABCDEF-") == sizeof f->id - 1)
-        return;
-    env_random_bytes(f->service->env, random, sizeof random);
-    subscription_id("", sodium_bin2hex(hex, sizeof hex, random, sizeof random), f->id);
-}
-
-static void write_envelope(struct fan_out *f, const struct record *message, const struct subscription *s)
-{
-    f->envelope.size = f->message_part_size;
-    if (f->message_part_size == 0) {
-        choose_id(f, message);
-        sns_write_message_part(message, f->id, &f->envelope);
-        f->message_part_size = f->envelope.size;
-    }
-    sns_write_subscription_part(s, &f->envelope);
-}
-
-static void add_header(struct fan_out *f, const char *name, const char *value)
-{
-    const struct record_header h = {name, strlen(name), (const unsigned char *)value, strlen(value)};
-    bytes_append(&f->headers, &h, sizeof h);
-}
-
-/* The attributes move into the envelope, and the headers that describe them go with them. */
-static bool stays_outside(const struct record_header *h)
-{
-    return message_header_is_reserved(h) && !message_header_has_name(h, HEADER_DATA_TYPE) &&
-           !message_header_has_name(h, HEADER_TYPES) && !message_header_has_name(h, HEADER_SNS_TYPE);
-}
-
-const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
-                                  const struct subscription *s)
-{
-    const struct record_header *id = message_header(message, HEADER_MESSAGE_ID);
-    write_envelope(f, message, s);
-    bytes_clear(&f->headers);
-    if (id != NULL) /* It may serve to detect duplicates. */
-        bytes_append(&f->headers, id, sizeof *id);
-    else
-        add_header(f, HEADER_MESSAGE_ID, f->id);
-    add_header(f, HEADER_SNS_TYPE, SNS_NOTIFICATION);
-    for (size_t i = 0; i < message->header_count; i++)
-        if (stays_outside(&message->headers[i]))
-            bytes_append(&f->headers, &message->headers[i], sizeof message->headers[i]);
-    f->wrapped = *message;
-    f->wrapped.value = f->envelope.data;
-    f->wrapped.value_size = f->envelope.size;
-    f->wrapped.headers = (const struct record_header *)f->headers.data;
-    f->wrapped.header_count = f->headers.size / sizeof *f->wrapped.headers;
-    return &f->wrapped;
-}
+/* ---- deduplication ids ---- */
 
 static const struct record *with_scoped_id(struct fan_out *f, const struct record *message)
 {
@@ -207,12 +134,14 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
                  s->topic);
         return has_contract ? ERR_INVALID_ARGUMENT : ERR_TOO_LARGE;
     }
-    if (p->f->message_part_size == 0)
+    if (!p->f->is_measured)
         placement->routing_cost +=
             ENVELOPE_BYTE_COST * size + ENVELOPE_HEADER_COST * placement->record.header_count;
-    write_envelope(p->f, &placement->record, s);
-    size_t growth = p->f->envelope.size - body_size + ADDED_HEADER_BYTES;
-    placement->record.value_size = p->f->envelope.size;
+    struct notifier *n = p->f->service->extensions.notifier;
+    size_t wrapped_size = n->measure(n, &placement->record, s, !p->f->is_measured);
+    p->f->is_measured = true;
+    size_t growth = wrapped_size - body_size + ADDED_HEADER_BYTES;
+    placement->record.value_size = wrapped_size;
     placement->size = size + growth;
     int status = add_copy(p, s, q);
     placement->record.value_size = body_size;
@@ -235,7 +164,9 @@ static int add_queue(struct placing *p, const struct subscription *s, const stru
 static void note_recipient(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     struct fan_out *f = p->f;
-    f->counts[q == NULL ? DROPPED : strcmp(q->name, s->queue) == 0 ? ROUTED : REDRIVEN]++;
+    f->counts[q == NULL                        ? NOTIFICATION_DROPPED
+              : strcmp(q->name, s->queue) == 0 ? NOTIFICATION_ROUTED
+                                               : NOTIFICATION_REDRIVEN]++;
     f->dropped = q == NULL ? s : f->dropped;
     if (p->placement->needs_claim) {
         bytes_append(&f->recipients, s->id, RECIPIENT_KEY_SIZE);
@@ -311,9 +242,13 @@ int fan_out_place(struct fan_out *f, const struct session *session, const struct
 {
     struct placing p = {f, placement, add, data, error, error_size};
     size_t count = routing->subscription_count;
+    if (f->service->extensions.notifier == NULL) {
+        snprintf(error, error_size, "the message is for a subscription, but " NOTIFIER_MISSING);
+        return ERR_UNSUPPORTED;
+    }
     memset(f->counts, 0, sizeof f->counts);
-    f->counts[FILTERED] = routing->filtered_count;
-    f->message_part_size = 0;
+    f->counts[NOTIFICATION_FILTERED] = routing->filtered_count;
+    f->is_measured = false;
     bytes_clear(&f->recipients);
     if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
         count--;
@@ -330,41 +265,25 @@ int fan_out_place(struct fan_out *f, const struct session *session, const struct
 void fan_out_count(struct fan_out *f)
 {
     char queue[2 * QUEUE_NAME_MAX];
-    for (size_t i = 0; i < RESULTS; i++)
-        f->totals[i] += f->counts[i];
-    if (f->counts[DROPPED] > 0)
+    for (size_t i = 0; i < NOTIFICATION_RESULTS; i++)
+        f->service->extensions.notifier->totals[i] += f->counts[i];
+    if (f->counts[NOTIFICATION_DROPPED] > 0)
         LOG_LIMITED(&f->drop_log, env_now_ms(f->service->env), f->dropped->id, f->service->logger, LOG_WARN,
                     "dropped a subscription's message, because its queue is missing or a Policy denies it",
                     "topic=%s queue=%s", f->dropped->topic,
                     logger_quote(queue, sizeof queue, f->dropped->queue));
 }
 
-uint64_t fan_out_next_sequence(struct fan_out *f)
-{
-    uint64_t now = (uint64_t)cluster_time_ms(f->service->cluster) * 1000000;
-    f->last_sequence = now > f->last_sequence ? now : f->last_sequence + 1;
-    return f->last_sequence;
-}
-
 struct fan_out *fan_out_create(struct service *s)
 {
-    static const char *const labels[RESULTS] = {"result=\"routed\"", "result=\"filtered\"",
-                                                "result=\"redriven\"", "result=\"dropped\""};
     struct fan_out *f = memory_zalloc(sizeof *f);
     f->service = s;
-    for (size_t i = 0; i < RESULTS; i++)
-        metrics_add_counter(s->metrics, &f->metrics[i], "flotilla_sns_notifications_total",
-                            "Messages of SNS topics, once for each subscription.", labels[i], &f->totals[i]);
     return f;
 }
 
 void fan_out_destroy(struct fan_out *f)
 {
-    for (size_t i = 0; i < RESULTS; i++)
-        metrics_remove(&f->metrics[i]);
     bytes_close(&f->recipients);
-    bytes_close(&f->envelope);
-    bytes_close(&f->headers);
     bytes_close(&f->scoped_id);
     bytes_close(&f->scoped_headers);
     free(f);

@@ -1,13 +1,13 @@
-/* The part of placement (router/placement.h) that serves the subscriptions of SNS topics. It chooses each
- * one's queue or dead-letter queue, and wraps the message in SNS's envelope unless the subscription is raw.
- * Internal to the service. */
+/* The part of placement (router/placement.h) that serves notification exchanges. It chooses each
+ * subscription's queue or dead-letter queue, and wraps the message in the notifier's envelope unless the
+ * subscription is raw. Internal to the service. */
 #ifndef SERVICE_QUEUES_PUBLISH_FAN_OUT_H
 #define SERVICE_QUEUES_PUBLISH_FAN_OUT_H
 
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/publish/placement.h"
 
-/* It holds the memory that placement reuses, and the metrics. */
+/* It holds the memory that placement reuses. */
 struct fan_out *fan_out_create(struct service *s);
 void fan_out_destroy(struct fan_out *f);
 
@@ -25,13 +25,8 @@ int fan_out_place(struct fan_out *f, const struct session *session, const struct
                   const struct bytes *claimed, struct placement *placement, fan_out_add add, void *data,
                   char *error, size_t error_size);
 
-/* These two refer to the last fan_out_place. */
-
-/* Reports that its message is being stored. */
+/* Reports that the message of the last fan_out_place is being stored. */
 void fan_out_count(struct fan_out *f);
-/* Returns the message in the subscription's envelope, which is valid until the next call. */
-const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
-                                  const struct subscription *s);
 
 /* Returns the message with its topic and its time before its deduplication id, which is valid until the next
  * call. A standard queue must drop only the copies of one original. */
@@ -40,7 +35,5 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
  * queue, where their copies must not count as duplicates of each other. */
 const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
                                          const struct subscription *s);
-
-uint64_t fan_out_next_sequence(struct fan_out *f); /* See sns_next_sequence. */
 
 #endif

@@ -1,11 +1,10 @@
 /* The queue's record has the deduplication id as its only header, so that the message's own headers cannot
  * delay or expire it. Its value is a batch of two records: the recipients, and the message. */
-#include "node/cluster/metadata/queues/subscription.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/publish/fifo_claim.h"
-#include "node/service/queues/result_address.h"
 #include "node/service/queues/router/appender.h"
 #include "node/session/creators.h"
 #include "proto/util/memory.h"
@@ -30,13 +29,6 @@ struct fifo_claim {
     struct session reader;
     struct inspect_req scan;
 };
-
-void fifo_claim_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1])
-{
-    char id[SUBSCRIPTION_ID_SIZE];
-    subscription_id(topic, "", id);
-    snprintf(name, QUEUE_NAME_MAX + 1, INTERNAL_QUEUE_PREFIX "sns.%.200s.%.18s", topic, id);
-}
 
 static void finish(struct fifo_claim *c, const struct fifo_outcome *outcome)
 {
@@ -199,7 +191,7 @@ struct fifo_claim *fifo_claim_start(const struct session *session, const char *v
     *c = (struct fifo_claim){session->service, cb, data,
                              .append = {on_appended, ignore_blocked, .waits_for_disk = waits_for_disk}};
     session_init_internal(&c->reader, c->service);
-    fifo_claim_name_queue(topic, name);
+    fifo_topic_name_queue(topic, name);
     const struct queue_meta *q = metadata_queue(cluster_metadata(c->service->cluster), vhost, name);
     if (q != NULL)
         append(c, q, message);

@@ -31,7 +31,4 @@ struct fifo_claim *fifo_claim_start(const struct session *session, const char *v
 /* Prevents the callback. The message may still become the original. */
 void fifo_claim_stop(struct fifo_claim *c);
 
-/* Writes the name of the topic's queue, which the first claim creates. */
-void fifo_claim_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1]);
-
 #endif

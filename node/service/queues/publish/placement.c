@@ -2,8 +2,6 @@
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
-#include "node/frontend/sqs/sns/documents.h"
-#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/queue_access.h"
@@ -408,8 +406,9 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
 {
     const struct record *record = &placement->record;
     *size = placement->size;
+    struct notifier *n = p->router->service->extensions.notifier;
     if (target->wrapped_for != NULL)
-        record = fan_out_wrap(p->fan_out, record, target->wrapped_for);
+        record = n->wrap(n, record, target->wrapped_for);
     if (target->scopes_id)
         record = fan_out_scope_id(p->fan_out, record);
     if (target->redriven_for != NULL)
@@ -437,11 +436,6 @@ void placer_count(struct placer *p, const struct placement *placement)
 {
     if (placement->is_fanned_out)
         fan_out_count(p->fan_out);
-}
-
-uint64_t sns_next_sequence(const struct service *s)
-{
-    return fan_out_next_sequence(s->queue_router->placer->fan_out);
 }
 
 struct placer *placer_create(struct queue_router *r)

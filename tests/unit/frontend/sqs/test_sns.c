@@ -1,5 +1,6 @@
 /* Tests SNS on three simulated nodes. Each request goes to the next node. tests/compat/sqs covers the SDKs.
  */
+#include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/service/queues/definitions/delivery_policy.h"
@@ -691,6 +692,34 @@ static void test_binding_cannot_promise_what_its_queue_does_not_do(void **state)
     OK(SET("DeliveryPolicy", "{'throttlePolicy':{'maxReceivesPerSecond':100}}"));
 }
 
+static void swap_notifiers(struct notifier **others)
+{
+    for (unsigned i = 0; i < cluster.count; i++) {
+        struct notifier *own = cluster.nodes[i]->service.extensions.notifier;
+        cluster.nodes[i]->service.extensions.notifier = others[i];
+        others[i] = own;
+    }
+}
+
+/* A build without this frontend can meet a topic in its data directory. */
+static void test_node_without_notifier_rejects_topics_and_keeps_their_messages(void **state)
+{
+    struct notifier *others[3] = {0};
+    char queue[QUEUE_NAME_MAX + 1];
+    (void)state;
+    endpoint.outcome.status = 200;
+    swap_notifiers(others);
+    assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'new','type':'x-sns'}"),
+                     ERR_UNSUPPORTED);
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", "{'exchange':'hooks','value':'a'}"),
+                     ERR_UNSUPPORTED);
+    subscription_name_queue("hooks", "https://hooks.test/?key=secret", queue);
+    OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'%s','MessageBody':'m'}", queue));
+    assert_int_equal(requests_within(12), 0);
+    swap_notifiers(others);
+    assert_int_equal(requests_within(12), 1);
+}
+
 static char *export_definitions(void)
 {
     json_t *result;
@@ -820,6 +849,7 @@ int main(void)
         cmocka_unit_test(test_later_denial_stops_existing_subscriptions),
         cmocka_unit_test(test_later_denial_stops_a_webhook),
         cmocka_unit_test(test_binding_cannot_promise_what_its_queue_does_not_do),
+        cmocka_unit_test(test_node_without_notifier_rejects_topics_and_keeps_their_messages),
         cmocka_unit_test(test_deleted_topic_returns_with_its_export),
         cmocka_unit_test(test_list_continues_at_another_node),
         cmocka_unit_test(test_delays_grow_by_the_backoff_function),
