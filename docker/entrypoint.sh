@@ -1,8 +1,6 @@
 #!/usr/bin/env bash
 # Starts a node in a container. Settings come from /etc/flotilla/flotilla.yaml if it exists, from environment variables (see
-# docs/reference/configuration.md) and from flags. Two special values are derived from the container's host name:
-#   FLOTILLA_NODE_ID=ordinal       the number at the end of the name, plus one: the StatefulSet's pod flotilla-0 is node 1
-#   FLOTILLA_ADVERTISE_HOST=fqdn   the fully qualified name
+# docs/reference/configuration.md) and from flags.
 # With the argument `dev`, it runs `flotilla dev` instead, which has no TLS and no logins (docs/how-to/develop.md).
 set -euo pipefail
 ulimit -S -c 0 # A core dump would contain keys and records.
@@ -35,15 +33,6 @@ if [ "${1:-}" = dev ]; then
 fi
 if [ -z "${FLOTILLA_CONFIG:-}" ] && [ -e /etc/flotilla/flotilla.yaml ]; then
     export FLOTILLA_CONFIG=/etc/flotilla/flotilla.yaml
-fi
-if [ "${FLOTILLA_NODE_ID:-}" = ordinal ]; then
-    ordinal=${HOSTNAME##*-}
-    [[ $ordinal =~ ^[0-9]+$ ]] || { echo "flotilla-entrypoint: no number at the end of host name $HOSTNAME" >&2; exit 2; }
-    export FLOTILLA_NODE_ID=$((ordinal + 1))
-fi
-if [ "${FLOTILLA_ADVERTISE_HOST:-}" = fqdn ]; then
-    FLOTILLA_ADVERTISE_HOST=$(hostname -f)
-    export FLOTILLA_ADVERTISE_HOST
 fi
 # Further cores need further ports, which `docker run -p 9092:9092` does not publish. An existing node keeps its number.
 # The variable would override the file, so both the file and the directory must be those that the node will use.

@@ -23,14 +23,10 @@ enum { RECORD_HEADER_MIN_SIZE = 2, RECORD_MIN_SIZE = 7 };
 
 enum {
     RECORD_HEADERS_MAX = 16 * 1024, /* Limit on the headers of a record that a client produces to a topic. */
-    /* A decoded header takes up to 16 times its encoded size, so readers decode at most this many. Only
-     * records from before the limit have more, even with the headers that queues add. */
+    /* A decoded header takes up to 16 times its encoded size, so no stored record has more than this many,
+     * including those that queues add. */
     RECORD_DECODED_HEADERS_MAX = 32 * 1024,
-    RECORD_LAST_HEADERS = 1024, /* Queues append their own headers, which must stay readable. */
 };
-
-/* Stands for the headers of a record that are not decoded. Its value is their encoding, so none is lost. */
-#define RECORD_HEADER_MORE "flotilla-more-headers"
 
 struct record_fields {
     int64_t timestamp_delta;
@@ -107,26 +103,14 @@ static inline bool record_header_read(struct reader *r, struct record_header *h)
     return !r->failed;
 }
 
-/* Reads `count` headers as one RECORD_HEADER_MORE. Returns false if they are malformed. */
-static inline bool record_headers_fold(struct reader *r, size_t count, struct record_header *h)
-{
-    const unsigned char *start = r->at;
-    for (size_t i = 0; i < count; i++)
-        if (!record_header_read(r, h))
-            return false;
-    *h = (struct record_header){RECORD_HEADER_MORE, sizeof RECORD_HEADER_MORE - 1, start,
-                                (size_t)(r->at - start)};
-    return true;
-}
-
 /* Fills in the key, value and headers of `record`. The headers are stored in `*headers`, which grows as
- * needed, up to RECORD_DECODED_HEADERS_MAX. Returns false if they are malformed. */
+ * needed. Returns false if they are malformed or exceed RECORD_DECODED_HEADERS_MAX. */
 static inline bool record_decode(struct record_fields *f, struct record_header **headers, size_t *capacity,
                                  struct record *record)
 {
-    const bool folds = f->header_count > RECORD_DECODED_HEADERS_MAX;
-    const size_t count = folds ? RECORD_DECODED_HEADERS_MAX : f->header_count;
-    const size_t fold_at = folds ? count - RECORD_LAST_HEADERS - 1 : SIZE_MAX;
+    const size_t count = f->header_count;
+    if (count > RECORD_DECODED_HEADERS_MAX)
+        return false;
     if (count > *capacity) {
         *headers = realloc(*headers, count * sizeof(**headers));
         if (*headers == NULL)
@@ -134,8 +118,7 @@ static inline bool record_decode(struct record_fields *f, struct record_header *
         *capacity = count;
     }
     for (size_t i = 0; i < count; i++)
-        if (i == fold_at ? !record_headers_fold(&f->headers, f->header_count - count + 1, &(*headers)[i])
-                         : !record_header_read(&f->headers, &(*headers)[i]))
+        if (!record_header_read(&f->headers, &(*headers)[i]))
             return false;
     record->key = f->key;
     record->key_size = f->key_size;

@@ -433,7 +433,7 @@ if(RABBITMQ_FOUND)
        COMMAND bench/queues/with_perftest.sh ${BUILD} --duration 2s --queues 5 --kills 1 --delayed 100000)
 endif()
 
-test(bench/features LONG HEAVY NEEDS bench_cluster ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)
+test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)
 test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
      COMMAND bench/backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)
 test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/nats/run --build ${BUILD} --seconds 0.3)

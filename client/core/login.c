@@ -245,8 +245,8 @@ void core_login_begin(struct core_endpoint *e, const Flotilla__HelloResponse *he
         login_without_sasl(e, hello);
     else if (hello->n_mechanisms == 0)
         core_endpoint_fail(e, ERR_SECURITY_DISABLED,
-                           "the node accepts no logins, because its access-control is off or its version is "
-                           "too old: turn access control on, or connect without credentials");
+                           "the node accepts no logins, because its access-control is off: "
+                           "turn access control on, or connect without credentials");
     else if (s->mechanism == MECHANISM_OAUTHBEARER && !s->tls && !is_loopback(e->host))
         core_endpoint_fail(e, ERR_UNSUPPORTED_MECHANISM,
                            "a token is not sent to another host without TLS: turn TLS on");

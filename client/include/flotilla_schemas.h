@@ -5,8 +5,7 @@
  * flotilla_call registers, lists, checks and deletes schemas, and changes the registry's settings.
  *
  * Each call waits up to timeout_ms, and retries after node failures. The caller owns each result and frees it
- * with flotilla_result_free; it is NULL after an error. Any call may return FLOTILLA_ERR_SCHEMA_DENIED, or
- * FLOTILLA_ERR_UNSUPPORTED if the cluster is too old to have a registry. */
+ * with flotilla_result_free; it is NULL after an error. Any call may return FLOTILLA_ERR_SCHEMA_DENIED. */
 #ifndef FLOTILLA_SCHEMAS_H
 #define FLOTILLA_SCHEMAS_H
 

@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 #include <yaml.h>
 
 enum { REASON_SIZE = 320 };
@@ -36,17 +35,6 @@ static int next_event(struct file_reader *r, yaml_event_t *event)
     return fail(r, r->parser.problem_mark.line + 1, problem);
 }
 
-/* Returns true if `relative` names a node's data relative to the working directory, where earlier versions
- * put it. The node must keep that directory instead of starting empty at `resolved`. */
-static bool is_older_data_dir(const char *relative, const char *resolved)
-{
-    char journal[2 * CONFIG_PATH_SIZE];
-    snprintf(journal, sizeof(journal), "%s/journal", relative);
-    bool holds_data = access(journal, F_OK) == 0;
-    snprintf(journal, sizeof(journal), "%s/journal", resolved);
-    return holds_data && access(journal, F_OK) != 0;
-}
-
 /* Returns `value`, or the path relative to the file in `out`. Symbolic links are not resolved, because
  * Kubernetes replaces a mounted file by changing a link. */
 static const char *resolve_path(const struct file_reader *r, const char *value, char *out, size_t out_size)
@@ -55,7 +43,7 @@ static const char *resolve_path(const struct file_reader *r, const char *value, 
     if (value[0] == '\0' || value[0] == '/' || slash == NULL)
         return value;
     snprintf(out, out_size, "%.*s/%s", (int)(slash - r->path), r->path, value);
-    return strcmp(r->key, "data-dir") == 0 && is_older_data_dir(value, out) ? value : out;
+    return out;
 }
 
 static int assign(struct file_reader *r, const char *value)

@@ -1,5 +1,5 @@
-#include "node/config/identify.h"
 #include "node/base/assert.h"
+#include "node/config/identify.h"
 #include "node/env/tls.h"
 #include "node/storage/data_dir.h"
 #include "proto/bytes.h"
@@ -36,10 +36,6 @@ static void peer_list_name(const struct node_config *config, struct bytes *out)
             snprintf(line, sizeof(line), "%" PRIu32 "@%s:%u,", sorted[i].id, sorted[i].host, sorted[i].port);
         bytes_append(out, line, (size_t)n);
     }
-    if (config->peer_count == 0) {
-        int n = snprintf(line, sizeof(line), "alone:%" PRIu32, config->node_id);
-        bytes_append(out, line, (size_t)n);
-    }
 }
 
 static void set_uuid(struct node_config *config, unsigned char bytes[UUID_SIZE], unsigned version)
@@ -51,7 +47,6 @@ static void set_uuid(struct node_config *config, unsigned char bytes[UUID_SIZE],
         out += sprintf(out, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", bytes[i]);
 }
 
-/* Without peers, the result is the id that earlier versions gave to a single node. */
 static void derive_cluster_id(struct node_config *config)
 {
     struct bytes name;
@@ -126,19 +121,15 @@ static void adopt(struct node_config *config, const struct identity *source, boo
     }
 }
 
-/* Returns true if the directory's node has founded its cluster alone, and no node has joined it. Without an
- * address book, the cluster id is the only evidence. */
+/* Returns true if the directory's node has founded its cluster alone, and no node has joined it. */
 static bool has_run_alone(struct env *env, const char *directory, const struct identity *stored)
 {
     struct address_book book = {0};
-    if (address_book_read(env, directory, &book) == 0) {
-        bool is_alone = book.node_count == 1 && stored->directory_id == 0;
-        address_book_close(&book);
-        return is_alone;
-    }
-    struct node_config alone = {.node_id = stored->node_id};
-    derive_cluster_id(&alone);
-    return strcmp(stored->cluster_id, alone.cluster_id) == 0;
+    if (address_book_read(env, directory, &book) != 0)
+        return false;
+    bool is_alone = book.node_count == 1 && stored->directory_id == 0;
+    address_book_close(&book);
+    return is_alone;
 }
 
 /* Returns true if the settings name other nodes although the directory's node has none. `peers` may still

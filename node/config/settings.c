@@ -1,7 +1,7 @@
 /* The table of all settings, with lookup and assignment by name. */
-#include "node/config/settings.h"
 #include "node/base/assert.h"
 #include "node/config/memory_budget.h"
+#include "node/config/settings.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/nearest.h"
@@ -256,11 +256,6 @@ static const struct setting table[] = {
     {"quota-fetch-bytes-per-second", SETTING_SIZE, FIELD(quota_fetch_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "Bytes per second that each client id may fetch from this node or receive from subscriptions. 0 "
      "sets no limit. A quota from flotilla quota set takes precedence."},
-    {"kafka-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "",
-     "not set",
-     "The former name of quota-produce-bytes-per-second. If both are given, the later one applies."},
-    {"kafka-fetch-bytes-per-second", SETTING_SIZE, FIELD(quota_fetch_bytes_per_s), 0, 64 * GIB, "", "not set",
-     "The former name of quota-fetch-bytes-per-second. If both are given, the later one applies."},
     {"throttle-min-bytes-per-second", SETTING_SIZE, FIELD(throttle_min_bytes_per_s), CONFIG_THROTTLE_LOWEST,
      CONFIG_THROTTLE_HIGHEST, "32MiB", NULL,
      "Lowest rate to which background I/O is throttled while it delays appends or an urgent repair runs. A "
@@ -271,9 +266,6 @@ static const struct setting table[] = {
      "Highest rate of background I/O: catch-up, compaction, scrubbing, and fetches that miss the page cache. "
      "Urgent repairs run at this rate. "
      "The command flotilla cluster throttle changes both limits at run time."},
-    {"catchup-bytes-per-second", SETTING_SIZE, FIELD(throttle_max_bytes_per_s), CONFIG_THROTTLE_LOWEST,
-     CONFIG_THROTTLE_HIGHEST, "", "not set",
-     "The former name of throttle-max-bytes-per-second. If both are given, the later one applies."},
     {"producer-expiry", SETTING_DURATION, FIELD(producer_expiry_ms), MINUTE, 30 * DAY, "24h", NULL,
      "Idle time after which a partition's leader expires an idempotent producer; at most 10min while half of "
      "the memory for producers is in use."},
@@ -390,35 +382,10 @@ static const char *settings_nearest(const char *name)
     return nearest_name(name, names, SETTING_COUNT);
 }
 
-static bool is_replaced_by_memory_bytes(const char *name)
-{
-    static const char *const removed[] = {"cache-bytes",
-                                          "queue-cache-bytes",
-                                          "queue-transient-bytes",
-                                          "entry-memory-bytes",
-                                          "entry-memory-total-bytes",
-                                          "inflight-bytes",
-                                          "produce-bytes",
-                                          "clients-bytes",
-                                          "fetch-sessions-bytes",
-                                          "producer-state-bytes",
-                                          "cleaner-memory-bytes"};
-    for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++)
-        if (strcmp(name, removed[i]) == 0)
-            return true;
-    return false;
-}
-
 static int unknown_setting(const char *name, const char *origin, char *message, size_t message_size)
 {
     const char *nearest = settings_nearest(name);
-    if (is_replaced_by_memory_bytes(name))
-        snprintf(
-            message, message_size,
-            "%s: \"%s\" was replaced by memory-bytes, which limits all memory of the node; remove it, and "
-            "set memory-bytes if the default does not fit",
-            origin, name);
-    else if (nearest != NULL)
+    if (nearest != NULL)
         snprintf(message, message_size, "%s: unknown setting \"%.80s\"; did you mean \"%s\"?", origin, name,
                  nearest);
     else

@@ -119,8 +119,7 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
     else if (remote_is_entry(entry, size))
         tiering_apply_entry(p, entry, size);
     else if (chain_is_entry(entry, size))
-        producer_table_apply_chain_entry(p->producers, entry, size, p->high_watermark,
-                                         env_now_ns(p->broker->env));
+        producer_table_apply_chain_entry(p->producers, entry, p->high_watermark, env_now_ns(p->broker->env));
     else if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
     retention_note_change(p);

@@ -125,7 +125,6 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     state.producers = e.producer_pointers;
     state.n_producers = env_sabotaged(p->broker->env, SABOTAGE_PRODUCERS_FORGOTTEN) ? 0 : e.producer_count;
     state.max_expired_producer_id = producer_table_max_expired_id(p->producers);
-    state.tracks_expired_producers = true;
     state.log_start_offset = p->start_offset;
     struct compaction_encoder compaction;
     state.compaction = compaction_encode(&p->cleaner.state, &compaction);
@@ -175,19 +174,9 @@ int producer_snapshot_load(struct producer_table *t, const Flotilla__ProducerRec
     return producer_table_load(t, &r, now_ns);
 }
 
-/* Returns the highest producer id that may have expired. Snapshots of version 0.1.0 lack this field, so any
- * producer is assumed to have expired. The exception is a snapshot without producers, because that version
- * expired a producer only when it added another. */
-static int64_t max_expired_id(const Flotilla__PartitionState *state)
-{
-    if (state->tracks_expired_producers)
-        return state->max_expired_producer_id;
-    return state->n_producers > 0 ? INT64_MAX : -1;
-}
-
 static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)
 {
-    producer_table_reset(p->producers, max_expired_id(state));
+    producer_table_reset(p->producers, state->max_expired_producer_id);
     producer_table_reset(p->keys, -1);
     int status = 0;
     for (size_t i = 0; i < state->n_producers && status == 0; i++)
@@ -217,7 +206,8 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
 
 int partition_state_decode(struct partition *p, const void *data, size_t size)
 {
-    const Flotilla__PartitionState empty = FLOTILLA__PARTITION_STATE__INIT;
+    Flotilla__PartitionState empty = FLOTILLA__PARTITION_STATE__INIT;
+    empty.max_expired_producer_id = -1;
     if (size == 0)
         return restore(p, &empty);
     int status = ERR_CORRUPT;

@@ -71,7 +71,7 @@ static int check_header(struct validation *v, const struct slice *batch,
 static struct record_limits limits_of(const struct validation_options *options)
 {
     if (!options->is_from_client)
-        return (struct record_limits){SIZE_MAX, SIZE_MAX};
+        return (struct record_limits){RECORD_DECODED_HEADERS_MAX, SIZE_MAX};
     return (struct record_limits){RECORD_HEADERS_MAX, MAX(options->config.max_message_bytes,
                                                           MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX)};
 }

@@ -423,7 +423,7 @@ static struct expression *parse_pattern(struct parser *p)
                                          : fail(p, "a pattern in single quotes");
 }
 
-/* MATCHES is not a reserved word, because existing filters may name such a header. */
+/* MATCHES is not a reserved word, because a JMS selector may name such a header. */
 static struct expression *parse_matches(struct parser *p, const struct expression *left)
 {
     bool is_list = accept(p, "(");

@@ -1,6 +1,6 @@
 /* Encodes and decodes segment names, index files and the clean shutdown marker. */
-#include "node/storage/format.h"
 #include "node/base/assert.h"
+#include "node/storage/format.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -82,10 +82,7 @@ int format_index_header_decode(const void *data, size_t size, struct segment_hea
     if (size < FORMAT_INDEX_HEADER_SIZE || !crc_matches(data, FORMAT_INDEX_HEADER_SIZE))
         return ERR_CORRUPT;
     reader_init(&r, data, FORMAT_INDEX_HEADER_SIZE);
-    if (reader_u32(&r) != INDEX_MAGIC)
-        return ERR_CORRUPT;
-    header->version = reader_u32(&r);
-    if (header->version < 1 || header->version > FORMAT_INDEX_VERSION)
+    if (reader_u32(&r) != INDEX_MAGIC || reader_u32(&r) != FORMAT_INDEX_VERSION)
         return ERR_CORRUPT;
     header->base_index = reader_u64(&r);
     header->base_offset = (int64_t)reader_u64(&r);
@@ -165,7 +162,7 @@ void format_index_body_encode(struct bytes *out, const struct log_position *end,
     put_crc(out, from);
 }
 
-int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
+int format_index_body_decode(const void *data, size_t size, struct log_position *end,
                              struct segment_fingerprint *fingerprint, struct log_position *entries,
                              unsigned *n, struct segment_aborts *aborts)
 {
@@ -176,7 +173,7 @@ int format_index_body_decode(const void *data, size_t size, uint32_t version, st
     reader_init(&r, data, size - 4);
     *end = read_position(&r);
     *n = reader_u32(&r);
-    *fingerprint = version >= 2 ? read_fingerprint(&r) : (struct segment_fingerprint){.has_first = false};
+    *fingerprint = read_fingerprint(&r);
     if (*n > FORMAT_INDEX_MAX_ENTRIES)
         return ERR_CORRUPT;
     for (unsigned i = 0; i < *n; i++)

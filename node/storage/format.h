@@ -9,7 +9,7 @@
 
 enum {
     FORMAT_VERSION = 1,
-    FORMAT_INDEX_VERSION = 2,   /* Version of new index files. Version 1 is still readable. */
+    FORMAT_INDEX_VERSION = 2,
     FORMAT_PATH_MAX = 1024,     /* Maximum size of any path that this module builds, including the NUL. */
     FORMAT_DIRECTORY_MAX = 960, /* Maximum length of a directory path passed to this module. */
     FORMAT_INDEX_HEADER_SIZE = 64,
@@ -51,7 +51,6 @@ struct segment_header {
     uint64_t previous_term; /* Term of the entry before base_index; 0 if there is none. */
     int64_t created_ms;
     uint64_t raft_group_id; /* The owning Raft group, which reveals a file from another log. */
-    uint32_t version;       /* Format version of the file that the header was read from. */
 };
 
 void format_index_header_encode(struct bytes *out, const struct segment_header *header);
@@ -75,9 +74,9 @@ void format_index_body_encode(struct bytes *out, const struct log_position *end,
                               const struct segment_fingerprint *fingerprint,
                               const struct log_position *entries, unsigned n,
                               const struct segment_aborts *aborts);
-/* Decodes an index body. `version` comes from the header, and `entries` must hold FORMAT_INDEX_MAX_ENTRIES
+/* Decodes an index body. `entries` must hold FORMAT_INDEX_MAX_ENTRIES
  * elements. The aborted transactions are added to `aborts`, unless that is NULL. Returns 0 or ERR_CORRUPT. */
-int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
+int format_index_body_decode(const void *data, size_t size, struct log_position *end,
                              struct segment_fingerprint *fingerprint, struct log_position *entries,
                              unsigned *n, struct segment_aborts *aborts);
 /* Returns the largest valid size of the index of a segment of `segment_size` bytes. */

@@ -374,7 +374,7 @@ static json_t *describe_node(const struct survey *s, const Flotilla__NodeStatus 
     const char *state = status->state == STATE_JOINING   ? "joining"
                         : status->state == STATE_LEAVING ? "leaving"
                                                          : "active";
-    /* A node of an earlier version reports no cores. */
+    /* A live node has at least one core, even before its report arrives. */
     uint32_t cores = own->cores != 0 ? own->cores : node->alive || has_answered;
     return json_pack(
         "{sI ss so sI sb sb sb sb so so so* so* sI so* so* so* so* so* so}", "id", (json_int_t)node->id,

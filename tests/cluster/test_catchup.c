@@ -114,7 +114,7 @@ static void test_follower_behind_log_start_catches_up(void **state)
 static void test_catchup_completes_despite_repeated_kills(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
-    static const char *const throttled[] = {"--memory-bytes=64MiB", "--catchup-bytes-per-second=1MiB"};
+    static const char *const throttled[] = {"--memory-bytes=64MiB", "--throttle-max-bytes-per-second=1MiB"};
     (void)state;
     struct scenario_options options = {.topic = "interrupted",
                                        .partitions = 1,

@@ -70,7 +70,7 @@ expect 0 'deleted u' flotilla topic rm u
 
 expect 0 '^first$' timeout 60 flotilla consume t -G kcat -c 1
 expect 0 '^first$' timeout 60 flotilla consume t -g short -n 1
-expect 0 'level=' flotilla local logs 1 --lines 1000
+expect 0 'level=' flotilla local logs 1 --count 1000
 expect 2 'unknown option -n' flotilla group reset short --to beginning -n
 
 # A long option has at most one letter. The reserved letters have one meaning in all commands, and the others among

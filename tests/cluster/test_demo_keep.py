@@ -18,7 +18,7 @@ def paid_orders():
     return orders
 
 
-output = subprocess.run(["flotilla", "demo", "--keep", "--messages", "100"], stdout=subprocess.PIPE, text=True).stdout
+output = subprocess.run(["flotilla", "demo", "--keep", "--count", "100"], stdout=subprocess.PIPE, text=True).stdout
 stop = re.search(r"Stop it: +(.*)", output)[1].split()
 try:
     traffic = os.pidfd_open(int(re.search(r"process (\d+)", output)[1]))

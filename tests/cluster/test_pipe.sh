@@ -90,7 +90,7 @@ echo "a queue's messages are acknowledged, also if another queue rejects their o
 define pad 'queue: jobs' 'queue: short' "{transform: '\"x\" * .'}"
 drains 'read 3, written 2, filtered 0, dead 1,'
 drains 'read 0,'
-prints 'rejected' queue dead list jobs --from pad.dead
+prints 'rejected' queue dead list jobs --source pad.dead
 
 echo "a rejected output takes back the other outputs of its input"
 # The pipe sees that 3000 bytes are too many. Only the node sees it for 1990 bytes and the batch's header.

@@ -231,7 +231,7 @@ prints 'created' queue create replay --topic events --from 2001-01-01 --label a=
 exits 1 "label.a.*its value is '1'" queue create replay --label a=2
 prints 'altered' queue alter replay --label c= --reset label.a
 has replay '"start-time":"978307200000".*"created_ms":[0-9]{13},"changed_ms":[0-9]{13}.*"","label.b":"x=y","label.c":""}'
-prints 'created' queue create early --topic events --start earliest
+prints 'created' queue create early --topic events --from earliest
 prints 'already exists' queue create early --topic events --from beginning
 exits 1 "'start'" queue create early --topic events --from end
 exits 2 'start-offsets 0:3' queue create late --topic events --from 3
@@ -246,7 +246,7 @@ printf 'queues:\n  tagged: {}\n' >tagged.yaml
 prints 'label.plain' apply -f tagged.yaml
 has tagged '"label.sqs.tag.a":"1"'
 prints '^0 1 2 $' queue receive replay --count 3
-eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --offset 1
+eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --to 1
 prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay
 prints '^1 $' queue receive replay
 exits 1 'partitions 0 to 0' queue seek replay --partition 1 --to 0

@@ -21,17 +21,14 @@ mkdir -m 777 "$work/data"
 export PATH=$programs/bin:$programs/sbin:$PATH
 export FLOTILLA_LISTEN_HOST=127.0.0.2 # the health check must work with a specific listen address
 port=$("$source/tests/cluster/ports.py")
-start() { # HOSTNAME
-    HOSTNAME=$1 FLOTILLA_NODE_ID=ordinal FLOTILLA_PEERS=3@127.0.0.2:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
+start() {
+    FLOTILLA_NODE_ID=3 FLOTILLA_PEERS=3@127.0.0.2:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
         FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_AMQP_PORT=0 FLOTILLA_ADVERTISE_HOST=127.0.0.2 \
         "${unprivileged[@]}" flotilla-entrypoint >"$work/log" 2>&1 &
     node=$!
 }
-start no-number
-wait $node && fail "a host name without a number was accepted"
-grep -q 'no number' "$work/log" || fail "$(cat "$work/log")"
 FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck 2>/dev/null && fail "healthy without a node"
-start flotilla-2
+start
 deadline=$((SECONDS + 60))
 until FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck ready 2>/dev/null; do
     kill -0 $node 2>/dev/null && [ $SECONDS -lt $deadline ] || fail "not ready: $(cat "$work/log")"
@@ -45,13 +42,13 @@ node=
 
 # On the image's listen address, the node starts only with the files of `flotilla init`.
 export FLOTILLA_LISTEN_HOST=0.0.0.0 FLOTILLA_HTTP_PORT=$((port + 2))
-start flotilla-2
+start
 wait $node && fail "an open node started on all addresses"
 grep -qF 'insecure: true' "$work/log" || fail "$(cat "$work/log")"
 rm -r "$work/data/node"
 quietly "${unprivileged[@]}" flotilla init --peer-secret --peers 3@127.0.0.2:$((port + 1)) --dir "$work/data/keys"
 export FLOTILLA_CONFIG=$work/data/keys/node/flotilla.yaml
-start flotilla-2
+start
 wait_until "the secure node is ready" flotilla-healthcheck ready
 kill -TERM $node
 wait $node || fail "the secure node did not shut down cleanly: $(tail -n 3 "$work/log")"

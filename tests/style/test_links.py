@@ -80,11 +80,10 @@ def main():
     for file in files:
         path = ROOT / file
         found = list(broken_links(path)) if file.suffix == ".md" else []
-        if path.name != "CHANGELOG.md":  # It may name files that no longer exist.
-            found += missing_documents(path)
-            found += missing_decisions(path)
-            if file.suffix == ".md":
-                found += missing_sources(path, suffixes)
+        found += missing_documents(path)
+        found += missing_decisions(path)
+        if file.suffix == ".md":
+            found += missing_sources(path, suffixes)
         problems += [f"{file}: {problem}" for problem in found]
     print("\n".join(problems) or f"all references in {len(files)} files resolve")
     return 1 if problems else 0

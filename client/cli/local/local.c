@@ -199,11 +199,10 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
     n->sqs_port = (uint16_t)(n->amqp_port + SQS_PORT_OFFSET);
     n->nats_port = (uint16_t)(n->amqp_port + NATS_PORT_OFFSET);
     n->management_port = (uint16_t)(n->amqp_port + MANAGEMENT_PORT_OFFSET);
-    port_of(json, "stomp_port", &n->stomp_port);
-    port_of(json, "pulsar_port", &n->pulsar_port);
     return n->id == expected_id && has_amqp_port && port_of(json, "client_port", &n->client_port) &&
            port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
-           port_of(json, "kafka_port", &n->kafka_port);
+           port_of(json, "kafka_port", &n->kafka_port) && port_of(json, "stomp_port", &n->stomp_port) &&
+           port_of(json, "pulsar_port", &n->pulsar_port);
 }
 
 bool local_load(struct local_cluster *c, const char *directory)
@@ -234,10 +233,10 @@ bool local_load(struct local_cluster *c, const char *directory)
     }
     c->founders = (unsigned)json_integer_value(json_object_get(root, "founders"));
     c->cores = (unsigned)json_integer_value(json_object_get(root, "cores"));
-    c->cores += c->cores == 0;
     c->cores_max = (unsigned)(c->nodes[0].peer_port - c->nodes[0].client_port);
     json_decref(root);
-    if (!ok || c->founders < 1 || c->founders > c->count || c->founders > LOCAL_FOUNDERS_MAX) {
+    if (!ok || c->cores < 1 || c->founders < 1 || c->founders > c->count ||
+        c->founders > LOCAL_FOUNDERS_MAX) {
         return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
     }
     local_find_retired(c);
@@ -431,7 +430,7 @@ static bool secure_node(struct local_cluster *c, const struct local_node *n)
                                       .nodes = {plan_node(n)},
                                       .count = 1,
                                       .join = contacts,
-                                      .secrets_key_file = access(key, F_OK) == 0 ? key : NULL};
+                                      .secrets_key_file = key};
     local_security_path(c, "", directory, sizeof(directory));
     local_contacts(c, n->id, contacts);
     return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.text);

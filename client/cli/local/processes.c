@@ -232,14 +232,12 @@ bool local_has_own_secrets_key(const struct local_cluster *c)
     return strstr(c->extra, "--secrets-key-file") != NULL || getenv("FLOTILLA_SECRETS_KEY_FILE") != NULL;
 }
 
-/* The configuration of a secure cluster names its key, unless an older version has created it. The key is
- * created here, so that the cluster of an older version gets one too. */
+/* The configuration of a secure cluster names its key. Any other cluster gets one here. */
 static void secrets_key_argument(const struct local_cluster *c, struct arguments *a)
 {
     char path[4200];
     struct init_error error;
-    local_security_path(c, "node-1/" SECRETS_KEY_FILE, path, sizeof(path));
-    if (local_has_own_secrets_key(c) || (c->secure && access(path, F_OK) == 0)) {
+    if (local_has_own_secrets_key(c) || c->secure) {
         return;
     }
     snprintf(path, sizeof(path), "%s/" SECRETS_KEY_FILE, c->directory);
@@ -269,21 +267,15 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     } else {
         join_arguments(c, n, a);
     }
-    /* Another program may be too old for these settings, unless it is meant to run several cores. */
-    bool is_recent = !is_other || c->cores_max > 1;
-    if (is_recent) {
-        argument(a, "--sqs-port=%u", n->sqs_port);
-        argument(a, "--nats-port=%u", n->nats_port);
-        argument(a, "--management-port=%u", n->management_port);
-        webhook_argument(c, n, a);
-        secrets_key_argument(c, a);
-        memory_argument(c, a);
-    }
-    if (!is_other && n->stomp_port != 0) {
-        argument(a, "--stomp-port=%u", n->stomp_port);
-        argument(a, "--pulsar-port=%u", n->pulsar_port);
-    }
-    if (is_recent && strstr(c->extra, "--cores") == NULL) {
+    argument(a, "--sqs-port=%u", n->sqs_port);
+    argument(a, "--nats-port=%u", n->nats_port);
+    argument(a, "--management-port=%u", n->management_port);
+    webhook_argument(c, n, a);
+    secrets_key_argument(c, a);
+    memory_argument(c, a);
+    argument(a, "--stomp-port=%u", n->stomp_port);
+    argument(a, "--pulsar-port=%u", n->pulsar_port);
+    if (strstr(c->extra, "--cores") == NULL) {
         argument(a, "--cores=%u", c->cores);
     }
     if (c->secure) {

@@ -144,18 +144,6 @@ static void on_settled(struct core_receiver *r)
     }
 }
 
-static bool ignores_options(const struct core_receiver *r, const struct core_frame *frame)
-{
-    if (r->filter[0] == '\0' && r->key_affinity == 0 && !r->is_failover)
-        return false;
-    Flotilla__Queues__ReceiveResponse *m =
-        flotilla__queues__receive_response__unpack(NULL, frame->head.header_length, frame->header);
-    bool ignores = m == NULL || !m->knows_dispatch;
-    if (m != NULL)
-        flotilla__queues__receive_response__free_unpacked(m, NULL);
-    return ignores;
-}
-
 static void on_response(struct core *core, struct core_request *request, int status,
                         const struct core_frame *frame)
 {
@@ -167,9 +155,6 @@ static void on_response(struct core *core, struct core_request *request, int sta
     const Flotilla__Status *result = core_status_unpack(core, frame->header, frame->head.header_length);
     if (result->error != 0)
         on_closed_by_node(r, result);
-    else if (r->state == RECEIVER_OPENING && ignores_options(r, frame))
-        end(r, ERR_UNSUPPORTED,
-            "the node does not know the options filter, key.affinity and failover; upgrade it");
     else if (r->state == RECEIVER_OPENING)
         on_opened(r);
     else

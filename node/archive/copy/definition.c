@@ -112,7 +112,7 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
     if (uses_remote_storage(d, source))
         rc |= settings_put(&kept, "remote.storage.enable", "true");
     else
-        settings_remove(&kept, "remote.storage.enable");    /* An older version accepted and ignored it. */
+        settings_remove(&kept, "remote.storage.enable");
     settings_remove(&kept, "remote.log.delete.on.disable"); /* The source may have been turning it off. */
     if (config->stops_remote_copy) /* The local limits must equal the total ones, which are now -1. */
         rc |= settings_put(&kept, "local.retention.ms", "-2") |

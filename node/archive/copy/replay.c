@@ -229,8 +229,7 @@ static int apply_command(struct replay *r, const struct slice *batch)
     if (control.type == BATCH_CONTROL_EXPIRE_PRODUCERS)
         (void)producer_table_expire(chains_of(r), control.offset);
     if (control.type == BATCH_CONTROL_STATE && chain_is_entry(control.payload, control.payload_size)) {
-        producer_table_apply_chain_entry(chains_of(r), control.payload, control.payload_size,
-                                         control.next_offset, 0);
+        producer_table_apply_chain_entry(chains_of(r), control.payload, control.next_offset, 0);
         return 0;
     }
     return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
@@ -291,7 +290,6 @@ void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint
     state.has_had_markers = r->has_had_markers;
     state.evicted_offset = r->evicted_offset;
     state.max_expired_producer_id = -1;
-    state.tracks_expired_producers = true;
     /* The archived entries can be less clean than the horizon and the checkpoints claim. */
     state.compaction =
         compaction_encode(&(struct compaction){.target_offset = r->compaction.target_offset}, &compaction);

@@ -1,8 +1,8 @@
 /* Validates the settings of remote storage by Kafka's rules (KIP-405, KIP-950).
  *
  * Only the controller's plans check them, never the application of a command, so a replay does not depend on
- * them. A topic can therefore break a rule already: older versions ignored these settings, and a stream's
- * limits overwrite the topic's. A rule applies only to a change of the settings that it involves. */
+ * them. A topic can therefore break a rule already, because a stream's limits overwrite the topic's. A
+ * limit is checked only if a setting that it involves changes. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/error.h"
@@ -72,8 +72,7 @@ static bool permits_limit(const char *unit, int64_t local, int64_t total, bool s
 static bool permits_limits(const struct topic_config *before, const struct topic_config *after, char *reason,
                            size_t reason_size)
 {
-    bool is_new = !before->wants_remote_storage || before->stops_remote_copy != after->stops_remote_copy ||
-                  find_obstacle(before) != find_obstacle(after);
+    bool is_new = !before->wants_remote_storage || before->stops_remote_copy != after->stops_remote_copy;
     bool changes_ms = is_new || before->local_retention_ms != after->local_retention_ms ||
                       before->retention_ms != after->retention_ms;
     bool changes_bytes = is_new || before->local_retention_bytes != after->local_retention_bytes ||
@@ -93,7 +92,7 @@ static bool permits(const struct cluster *c, const struct topic_meta *topic,
     if (!before->wants_remote_storage && !permits_turning_on(c, topic, reason, reason_size))
         return false;
     const char *obstacle = find_obstacle(after);
-    if (obstacle != NULL && (!before->wants_remote_storage || find_obstacle(before) == NULL)) {
+    if (obstacle != NULL) {
         (void)snprintf(reason, reason_size, "remote.storage.enable=true cannot be combined with %s",
                        obstacle);
         return false;

@@ -94,10 +94,8 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
 
 uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic)
 {
-    /* The lineage of an older release has 64 random bits, and clients need a positive number. */
-    return (PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id +
-            backup_state_lineage(c->base.session.service)) %
-           INT64_MAX;
+    return PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id +
+           backup_state_lineage(c->base.session.service);
 }
 
 /* ---- the last step ---- */

@@ -28,7 +28,7 @@ const char *pulsar_topic_parse(const char *text, struct pulsar_topic *topic);
 /* Writes the full Pulsar name of our topic, without a partition. Returns false if it has none. */
 bool pulsar_topic_format(const char *name, char out[PULSAR_NAME_SIZE]);
 
-/* Lower ledgers are those of a real Pulsar, or of data format 13, whose entries were offsets. */
+/* Lower ledgers are those of a real Pulsar. */
 #define PULSAR_LEDGER_BASE UINT64_C(1000000000000)
 
 /* Returns the id of the record at `offset`. -1 gives the id that precedes all messages. */

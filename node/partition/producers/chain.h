@@ -18,7 +18,7 @@
 
 #define PRODUCER_ID_FIRST_CHAINED (INT64_C(1) << 61)
 #define CHAIN_MARK_MAX            ((INT64_C(1) << 46) - 1)
-#define CHAIN_ID_IGNORED_BITS     INT64_C(0xffff) /* Only batches up to data format 13 have them set. */
+#define CHAIN_ID_HASH_BITS        45 /* So few that the tests can use two names that collide. */
 /* A batch with one of these base offsets is a *query*, because it always conflicts. The second kind gets
  * another error while the partition accepts no records. */
 #define CHAIN_QUERY             (-2)
@@ -37,14 +37,12 @@ static inline bool producer_is_chained(int64_t id)
     return id >= PRODUCER_ID_FIRST_CHAINED && id < PRODUCER_ID_FIRST_KEY;
 }
 
-/* The state entry has this first byte, the producer id and the owner. In data format 13, it lacks the ticket.
- */
+/* The state entry has this first byte, the producer id and the owner. */
 enum { CHAIN_ENTRY_FORMAT = 0x43, CHAIN_ENTRY_TICKET_AT = 17, CHAIN_ENTRY_SIZE = 25 };
 
 static inline bool chain_is_entry(const void *entry, size_t size)
 {
-    return (size == CHAIN_ENTRY_SIZE || size == CHAIN_ENTRY_TICKET_AT) &&
-           *(const unsigned char *)entry == CHAIN_ENTRY_FORMAT;
+    return size == CHAIN_ENTRY_SIZE && *(const unsigned char *)entry == CHAIN_ENTRY_FORMAT;
 }
 
 static inline void chain_entry_encode(unsigned char entry[CHAIN_ENTRY_SIZE], int64_t producer_id,
@@ -63,8 +61,8 @@ void producer_table_begin_chain_entry(struct producer_table *t, int64_t producer
                                       struct producer_pending *pending);
 /* Applies a committed state entry, and adds its producer if necessary. `offset` is that of the next record.
  */
-void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, size_t size,
-                                      int64_t offset, uint64_t now_ns);
+void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, int64_t offset,
+                                      uint64_t now_ns);
 /* Returns the chain's committed owner, or zeros if it has none. */
 struct chain_owner producer_table_chain_owner(const struct producer_table *t, int64_t producer_id);
 /* Stores the producer's committed state. Returns false if it also has a pending batch or state entry. */

@@ -18,7 +18,6 @@ struct producer {
     struct list order;   /* Link in producer_table.open or producer_table.by_age. */
     /* Local time at which the first batch of the open transaction, or else the last batch, was applied. */
     uint64_t applied_ns;
-    int64_t key;
     UT_hash_handle hh;
 };
 _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
@@ -78,21 +77,15 @@ void producer_table_destroy(struct producer_table *t)
     free(t);
 }
 
-static int64_t key_of(int64_t id)
-{
-    return producer_is_chained(id) ? id & ~CHAIN_ID_IGNORED_BITS : id;
-}
-
 /* Tries the producer of the last batch first. Appending any batch touches that entry anyway, while the hash
  * table of one among many partitions is rarely in the CPU cache. */
 static struct producer *producer_find(const struct producer_table *t, int64_t id)
 {
     struct producer *producer =
         list_empty(&t->by_age) ? NULL : LIST_ITEM(list_last(&t->by_age), struct producer, order);
-    int64_t key = key_of(id);
-    if (producer != NULL && producer->key == key)
+    if (producer != NULL && producer->committed.id == id)
         return producer;
-    HASH_FIND(hh, t->producers, &key, sizeof key, producer);
+    HASH_FIND(hh, t->producers, &id, sizeof id, producer);
     return producer;
 }
 
@@ -105,8 +98,7 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
     producer->committed = empty_record(id);
     list_init(&producer->pending);
     list_init(&producer->order);
-    producer->key = key_of(id);
-    HASH_ADD(hh, t->producers, key, sizeof producer->key, producer);
+    HASH_ADD(hh, t->producers, committed.id, sizeof producer->committed.id, producer);
     ++*t->node_count;
     return producer;
 }
@@ -425,16 +417,15 @@ void producer_table_apply_marker(struct producer_table *t, const struct marker *
     relink(t, producer, -1, now_ns);
 }
 
-void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, size_t size,
-                                      int64_t offset, uint64_t now_ns)
+void producer_table_apply_chain_entry(struct producer_table *t, const unsigned char *entry, int64_t offset,
+                                      uint64_t now_ns)
 {
     int64_t id = (int64_t)load_be64(entry + 1);
     if (!producer_is_chained(id))
         return;
     struct producer *producer = producer_find_or_create(t, id);
     producer->committed.owner.name_check = load_be64(entry + 9);
-    producer->committed.owner.ticket =
-        size == CHAIN_ENTRY_SIZE ? load_be64(entry + CHAIN_ENTRY_TICKET_AT) : 0;
+    producer->committed.owner.ticket = load_be64(entry + CHAIN_ENTRY_TICKET_AT);
     if (list_empty(&producer->order)) {
         enter_epoch(&producer->committed, 0);
         producer->committed.last_offset = offset;
@@ -491,7 +482,8 @@ int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_n
     LIST_FOR_EACH (node, &t->by_age) {
         const struct producer *producer = LIST_ITEM(node, struct producer, order);
         uint64_t age_ns = now_ns - producer->applied_ns;
-        if (age_ns < idle_ns || (producer_is_chained(producer->key) && age_ns / NS_PER_MS < chain_idle_ms))
+        if (age_ns < idle_ns ||
+            (producer_is_chained(producer->committed.id) && age_ns / NS_PER_MS < chain_idle_ms))
             break;
         below = producer->committed.last_offset + 1;
     }

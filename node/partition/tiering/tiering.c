@@ -30,7 +30,7 @@ bool tiering_is_involved(const struct partition *p)
 }
 
 /* Without a Location, no partition has remote records. A topic can have the setting all the same, because
- * earlier versions accepted it without an archive. */
+ * the controller may not have reached the bucket yet. */
 bool tiering_may_have_records(const struct partition *p)
 {
     return !remote_log_is_empty(&p->tiering.log) ||

@@ -8,7 +8,7 @@
 
 /* The values are stored in state entries and snapshots, and must not change. */
 enum move_operation {
-    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, kind */
+    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, is_advisory */
     OP_REMOVE,        /* queue, offset */
     OP_NEEDS_ROUTE,   /* queue, offset; only in snapshots */
     OP_TARGET,        /* log, last sequence; only in snapshots */
@@ -16,9 +16,6 @@ enum move_operation {
     OP_SOURCE,        /* log, sequence */
     OP_REMOVE_SOURCE, /* log */
 };
-
-/* Earlier formats have 0 or the id of a queue in this place. */
-#define LEG_ADVISORY UINT64_MAX
 
 /* ---- the table ---- */
 
@@ -252,7 +249,7 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
-        put_number(out, legs[i].is_advisory ? LEG_ADVISORY : 0);
+        put_number(out, legs[i].is_advisory);
     }
 }
 
@@ -350,7 +347,7 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         struct leg_assignment leg;
         leg.log_id = read_log(r);
         leg.sequence = read_number(r);
-        leg.is_advisory = read_number(r) == LEG_ADVISORY;
+        leg.is_advisory = read_number(r) != 0;
         add_leg(t, move, &leg);
     }
     move->needs_route = false;

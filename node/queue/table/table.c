@@ -1,5 +1,5 @@
-#include "node/queue/table/table.h"
 #include "node/base/assert.h"
+#include "node/queue/table/table.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -307,10 +307,6 @@ static int carry(struct queue_state *q, int64_t end, uint64_t deferred, struct r
         return ERR_CORRUPT;
     if (renumbered.new_end > 0)
         q->renumbered = renumbered;
-    /* In data format 1, an open message was opened again at the offset of its copy. */
-    const struct range *left = range_set_from_record(&q->open, 0);
-    if (left != NULL && left->carried_by == 0)
-        range_set_remove(&q->open, left->first, end);
     range_set_remove(&q->skipped, 0, end);
     q->floor = end > q->floor ? end : q->floor;
     q->deferred -= deferred;

@@ -29,8 +29,8 @@ static int index_file_read(struct inspect *in, const char *path, struct index_fi
         ix->present = true;
         ix->entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*ix->entries));
         ix->final = format_index_body_decode(content.data + FORMAT_INDEX_HEADER_SIZE,
-                                             content.size - FORMAT_INDEX_HEADER_SIZE, ix->header.version,
-                                             &ix->end, &ix->fingerprint, ix->entries, &ix->n, NULL) == 0;
+                                             content.size - FORMAT_INDEX_HEADER_SIZE, &ix->end,
+                                             &ix->fingerprint, ix->entries, &ix->n, NULL) == 0;
     }
     if (status == 0 && (!ix->present || (!ix->final && content.size > FORMAT_INDEX_HEADER_SIZE)))
         inspect_problem(in, INSPECT_NOTE, path, 0, "the index is corrupt; the node will rebuild it");

@@ -1,7 +1,7 @@
 /* The read-only step of recovery, which validates the segments and finds the end of the log. */
-#include "node/storage/recovery/recovery.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
+#include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -154,8 +154,7 @@ static void candidate_read_body(struct candidate *c, const struct bytes *content
 
     c->body_trusted = format_index_body_decode(
                           content->data + FORMAT_INDEX_HEADER_SIZE, content->size - FORMAT_INDEX_HEADER_SIZE,
-                          c->segment->header.version, &c->covered, &c->segment->fingerprint, entries, &n,
-                          &c->segment->aborts) == 0 &&
+                          &c->covered, &c->segment->fingerprint, entries, &n, &c->segment->aborts) == 0 &&
                       index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
     if (!c->body_trusted)
         segment_aborts_close(&c->segment->aborts);

@@ -82,7 +82,7 @@ static bool search_end(struct end_search *s)
 }
 
 /* Returns true if the segment file does not match its index's fingerprint, so it was replaced. */
-static bool is_foreign(const struct end_search *s, const struct bytes *index, uint32_t version)
+static bool is_foreign(const struct end_search *s, const struct bytes *index)
 {
     struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
     struct segment_fingerprint fingerprint;
@@ -90,8 +90,8 @@ static bool is_foreign(const struct end_search *s, const struct bytes *index, ui
     unsigned n;
 
     bool foreign = format_index_body_decode(index->data + FORMAT_INDEX_HEADER_SIZE,
-                                            index->size - FORMAT_INDEX_HEADER_SIZE, version, &covered,
-                                            &fingerprint, entries, &n, NULL) == 0 &&
+                                            index->size - FORMAT_INDEX_HEADER_SIZE, &covered, &fingerprint,
+                                            entries, &n, NULL) == 0 &&
                    covered.position > 0 &&
                    recovery_check_fingerprint(s->recovery, s->file, &fingerprint) == RECOVERY_FOREIGN;
     free(entries);
@@ -116,7 +116,7 @@ static bool begin_search(struct end_search *s, uint64_t base_index)
     bool valid = segment_read_file(r->env, path, format_index_size_limit(INT32_MAX), &content) == 0 &&
                  format_index_header_decode(content.data, content.size, &header) == 0 &&
                  header.raft_group_id == r->raft_group_id && header.base_index == base_index &&
-                 !is_foreign(s, &content, header.version);
+                 !is_foreign(s, &content);
     bytes_close(&content);
     if (valid)
         s->at = (struct log_position){.index = header.base_index,

@@ -274,6 +274,44 @@ static void restart_nodes(void)
     local_nodes_connect(cluster, 0, &client);
 }
 
+static void on_put(struct bucket_req *req, int result)
+{
+    *(int *)req->data = result;
+}
+
+static void assert_is_in(void *bucket, const char *name, const void *bytes, size_t size)
+{
+    const struct slice *object = sim_bucket_find(bucket, name);
+    if (object == NULL || object->size != size || memcmp(object->data, bytes, size) != 0)
+        fail_msg("%s was added, changed or deleted", name);
+}
+
+static void test_archive_of_other_format_is_rejected_and_left_untouched(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    int result = PENDING;
+    struct bucket_req req = {.data = &result};
+    (void)state;
+    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    Flotilla__Archive__Header header = *catalog.header;
+    header.format = ARCHIVE_FORMAT - 1;
+    header.number += 9; /* The running backup must not overtake it. */
+    bucket_put(service(0)->bucket, &req, archive_cut_name(header.number, name),
+               catalog_pack(&catalog, &header), on_put);
+    run_until(cluster->env, is_done, &result, 60000);
+    assert_int_equal(result, 0);
+    close_cluster();
+
+    struct sim_bucket *before = sim_bucket_clone(store);
+    open_cluster(unit_seed() + 1);
+    run_ms(2 * WINDOW_MS);
+    assert_non_null(strstr(status()->failure, "format of another version"));
+    assert_int_equal(load_moment(INT64_MAX, false), ERR_UNSUPPORTED_VERSION);
+    sim_bucket_each(before, assert_is_in, store);
+    sim_bucket_each(store, assert_is_in, before);
+    sim_bucket_destroy(before);
+}
+
 static void test_damaged_earlier_cut_makes_next_controller_start_over(void **state)
 {
     char name[BUCKET_NAME_SIZE];
@@ -564,6 +602,7 @@ int main(void)
         TEST(test_partition_without_leader_makes_cuts_stale),
         TEST(test_deleted_topic_leaves_bucket_after_window),
         TEST(test_second_cluster_on_prefix_writes_nothing),
+        TEST(test_archive_of_other_format_is_rejected_and_left_untouched),
         TEST(test_store_that_ignores_conditions_is_not_used),
         TEST(test_damaged_earlier_cut_makes_next_controller_start_over),
         TEST(test_disputed_clock_dates_no_moment_ahead),

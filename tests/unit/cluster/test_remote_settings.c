@@ -42,20 +42,6 @@ static struct fixture *with_archive(void **state)
     return *state;
 }
 
-/* Stores a setting as a command of an older version would. */
-static void put_unchecked(struct fixture *f, const char *name, const char *setting, const char *value)
-{
-    RUN_UNTIL(f, everywhere(f, name));
-    for (uint32_t id = 1; id <= NODES; id++) {
-        struct topic_meta *topic = (struct topic_meta *)topic_on(f, id, name);
-        Flotilla__TopicConfigRecord record = {.name = (char *)setting, .value = (char *)value};
-        assert_int_equal(tables_put_settings(&topic->settings, &(Flotilla__TopicConfigRecord *){&record}, 1),
-                         0);
-        topic->config = topic_effective_config(topic, &topic->settings,
-                                               metadata_defaults(cluster_metadata(cluster_of(f, id))));
-    }
-}
-
 static void test_remote_storage_without_archive_is_rejected(void **state)
 {
     struct fixture *f = *state;
@@ -134,17 +120,6 @@ static void test_turning_off_on_controller_without_archive_needs_confirmation(vo
     change(f, ALTER, "t", "remote.storage.enable=false remote.log.delete.on.disable=true", NULL);
 }
 
-static void test_formerly_ignored_values_permit_other_changes(void **state)
-{
-    struct fixture *f = *state;
-    change(f, CREATE, "t", "cleanup.policy=compact local.retention.ms=-1", NULL);
-    put_unchecked(f, "t", "remote.storage.enable", "true");
-    change(f, ALTER, "t", ON "max.message.bytes=100 retention.bytes=5", NULL);
-    change(f, DEFAULTS, NULL, "log.segment.bytes=1000000", NULL);
-    change(f, ALTER, "t", "retention.ms=5", "must not exceed");
-    change(f, ALTER, "t", "remote.storage.enable", NULL);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -153,7 +128,6 @@ int main(void)
         WITH_CLUSTER(test_topic_that_must_stay_local_is_rejected_in_both_directions),
         WITH_CLUSTER(test_turning_off_needs_explicit_choice),
         WITH_CLUSTER(test_turning_off_on_controller_without_archive_needs_confirmation),
-        WITH_CLUSTER(test_formerly_ignored_values_permit_other_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

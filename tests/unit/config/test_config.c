@@ -54,15 +54,6 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
 #define PEERS         "1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9294"
 
-static void test_former_names_of_quota_settings_are_accepted(void **state)
-{
-    (void)state;
-    struct load l;
-    load_ok(&l, "--kafka-produce-bytes-per-second=1KiB", "FLOTILLA_KAFKA_FETCH_BYTES_PER_SECOND=2KiB");
-    assert_int_equal(l.config.quota_produce_bytes_per_s, 1024);
-    assert_int_equal(l.config.quota_fetch_bytes_per_s, 2048);
-}
-
 static void test_empty_configuration_uses_defaults(void **state)
 {
     (void)state;
@@ -624,25 +615,6 @@ static void test_security_paths_in_a_file_are_relative_to_that_file(void **state
     assert_string_equal(l.config.security.super_users, "admin;CN=a,O=b");
 }
 
-static void test_relative_data_dir_stays_in_working_directory_only_if_it_holds_data(void **state)
-{
-    char directory[] = "/tmp/flotilla-config-XXXXXX";
-    struct load with_data, without_data;
-    (void)state;
-    int previous = open(".", O_RDONLY | O_DIRECTORY);
-    assert_non_null(mkdtemp(directory));
-    assert_int_equal(chdir(directory), 0);
-    assert_int_equal(mkdir("relative-data", 0700), 0);
-    with_file(&without_data, "data-dir: relative-data\n", "", "");
-    close(creat("relative-data/journal", 0600));
-    with_file(&with_data, "data-dir: relative-data\n", "", "");
-    assert_int_equal(
-        unlink("relative-data/journal") | rmdir("relative-data") | fchdir(previous) | rmdir(directory), 0);
-    close(previous);
-    assert_string_equal(without_data.config.data_dir, "/tmp/relative-data");
-    assert_string_equal(with_data.config.data_dir, "relative-data");
-}
-
 static void test_security_error_names_the_configuration_file(void **state)
 {
     (void)state;
@@ -736,7 +708,6 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_empty_configuration_uses_defaults),
-        cmocka_unit_test(test_former_names_of_quota_settings_are_accepted),
         cmocka_unit_test(test_flags_of_each_type_are_parsed),
         cmocka_unit_test(test_listen_and_advertise_hosts_are_derived_from_peer_list),
         cmocka_unit_test(test_cluster_id_is_derived_from_peer_list),
@@ -758,7 +729,6 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_node_on_loopback_may_be_open),
         cmocka_unit_test(test_peer_port_binds_loopback_on_single_node_without_credentials),
         cmocka_unit_test(test_security_paths_in_a_file_are_relative_to_that_file),
-        cmocka_unit_test(test_relative_data_dir_stays_in_working_directory_only_if_it_holds_data),
         cmocka_unit_test(test_security_error_names_the_configuration_file),
         cmocka_unit_test(test_credential_variables_of_the_tool_are_ignored),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),

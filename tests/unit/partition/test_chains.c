@@ -69,14 +69,6 @@ static void test_name_check_reserves_nothing_if_election_loses_its_batch(void **
     assert_write(f, OTHER, 0, ERR_FENCED_PRODUCER, -1);
 }
 
-static void test_chain_of_earlier_format_gets_name_check_with_next_batch(void **state)
-{
-    struct fixture *f = *state;
-    assert_write(f, 0, -1, 0, 0);
-    assert_write(f, OWNER, 0, 0, 1);
-    assert_write(f, OTHER, 1, ERR_FENCED_PRODUCER, -1);
-}
-
 static int reject_batch(void *data, uint64_t group_id, enum batch_purpose effect, size_t size, char *message,
                         size_t message_size)
 {
@@ -101,17 +93,6 @@ static void test_batch_is_not_stored_under_the_ticket_of_a_rejected_one(void **s
                      1);
 }
 
-static void test_entry_of_data_format_13_gives_an_owner_without_a_ticket(void **state)
-{
-    struct fixture *f = *state;
-    unsigned char entry[CHAIN_ENTRY_SIZE];
-    chain_entry_encode(entry, PRODUCER_ID_FIRST_CHAINED + 77, (struct chain_owner){OWNER, 9});
-    assert_int_equal(partition_propose_state(f->partition, entry, CHAIN_ENTRY_TICKET_AT), 0);
-    commit_all(f);
-    struct chain_owner owner = producer_table_chain_owner(f->partition->producers, PRODUCER_ID_FIRST_CHAINED);
-    assert_true(owner.name_check == OWNER && owner.ticket == 0);
-}
-
 static void test_chain_lasts_for_a_dedup_window_above_the_producer_expiry(void **state)
 {
     struct fixture *f = *state;
@@ -134,11 +115,7 @@ int main(void)
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(test_name_check_reserves_nothing_if_election_loses_its_batch,
                                         fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_chain_of_earlier_format_gets_name_check_with_next_batch,
-                                        fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_batch_is_not_stored_under_the_ticket_of_a_rejected_one,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_entry_of_data_format_13_gives_an_owner_without_a_ticket,
                                         fixture_setup, fixture_teardown),
         cmocka_unit_test_setup_teardown(test_chain_lasts_for_a_dedup_window_above_the_producer_expiry,
                                         fixture_setup, fixture_teardown),

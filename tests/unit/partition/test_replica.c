@@ -325,27 +325,6 @@ static void test_start_offset_is_capped_at_log_end_after_log_tail_is_lost(void *
     bytes_close(&snapshot);
 }
 
-/* A snapshot of version 0.1.0 does not record which producers have expired. */
-static void test_snapshot_of_version_0_1_lets_unknown_producers_continue(void **state)
-{
-    struct fixture *f = *state;
-    /* The first OLD_SIZE bytes encode producer 1 with one batch. The rest adds max_expired_producer_id and
-     * tracks_expired_producers. */
-    static const unsigned char snapshot[] = {0x0a, 4, 0x08, 1, 0x1a, 0, 0x20, 1, 0x28, 1};
-    enum { OLD_SIZE = 6 };
-    const struct batch_spec continuing = idempotent_batch(500, 1);
-    struct produce rejected, stored;
-    lead(f);
-    assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, sizeof snapshot, 0), 0);
-    produce(f, &rejected, &continuing, ACKS_ALL);
-    commit_all(f);
-    assert_response(&rejected, ERR_OUT_OF_ORDER_SEQUENCE, -1);
-    assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, OLD_SIZE, 0), 0);
-    produce(f, &stored, &continuing, ACKS_ALL);
-    commit_all(f);
-    assert_response(&stored, 0, 0);
-}
-
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup_unstarted, fixture_teardown)
 
 int main(void)
@@ -366,7 +345,6 @@ int main(void)
         TEST(test_retention_deletes_locally_before_replicating_when_disk_is_full),
         TEST(test_snapshot_restore_keeps_start_offset),
         TEST(test_start_offset_is_capped_at_log_end_after_log_tail_is_lost),
-        TEST(test_snapshot_of_version_0_1_lets_unknown_producers_continue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -489,21 +489,15 @@ static void test_record_with_too_many_headers_is_rejected_only_from_client(void 
     assert_int_equal(send_records(t, BATCH_NONE), 0);
 }
 
-static void test_stored_record_with_too_many_headers_is_read_without_loss(void **state)
+static void test_record_beyond_the_decoding_limit_is_neither_stored_nor_read(void **state)
 {
-    enum { COUNT = 400 * 1000 };
     struct test *t = *state;
     struct batch_reader reader;
     struct record record;
-    add_record_with_headers(t, COUNT);
-    assert_int_equal(send_records(t, BATCH_ZSTD), 0);
+    add_record_with_headers(t, RECORD_DECODED_HEADERS_MAX + 1);
+    assert_int_equal(send_records(t, BATCH_ZSTD), ERR_TOO_LARGE);
     assert_int_equal(batch_reader_init(&reader, t->sent.data, t->sent.size, BATCH_MAX_SIZE), 0);
-    assert_int_equal(batch_reader_next(&reader, &record), 1);
-    assert_int_equal(reader.header_capacity, RECORD_DECODED_HEADERS_MAX);
-    const struct record_header *more = &record.headers[record.header_count - RECORD_LAST_HEADERS - 1];
-    assert_memory_equal(more->key, RECORD_HEADER_MORE, strlen(RECORD_HEADER_MORE));
-    assert_int_equal(more->value_size / RECORD_HEADER_MIN_SIZE + record.header_count - 1, COUNT);
-    assert_int_equal(batch_reader_next(&reader, &record), 0);
+    assert_true(batch_reader_next(&reader, &record) < 0);
     batch_reader_close(&reader);
 }
 
@@ -581,7 +575,7 @@ int main(void)
         TEST(test_record_without_key_is_rejected_on_compacted_topic),
         TEST(test_rejection_names_each_invalid_record),
         TEST(test_record_with_too_many_headers_is_rejected_only_from_client),
-        TEST(test_stored_record_with_too_many_headers_is_read_without_loss),
+        TEST(test_record_beyond_the_decoding_limit_is_neither_stored_nor_read),
         TEST(test_compressed_record_larger_than_any_message_needs_max_message_bytes),
         TEST(test_validation_gives_up_beyond_its_memory),
         TEST(test_batch_beyond_the_memory_of_a_job_is_rejected),

@@ -223,7 +223,7 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
 static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched(void **state)
 {
     static const struct {
-        unsigned level; /* 0 stands for a version that wrote no copy. */
+        unsigned level; /* 0 stands for a lost copy. */
         unsigned format;
     } copies[] = {{0, 0},
                   {1, DATA_FORMAT_VERSION},

@@ -82,8 +82,8 @@ static void on_described(struct admin_req *req, int status)
     bool fits = true;
     if (report != NULL && report->quorum != NULL)
         fits = fill(r, report->quorum, &response);
-    else /* An older controller omits the quorum. */
-        response.error_code = status != 0 ? admin_error_from(status) : KAFKA_ERR_UNSUPPORTED_VERSION;
+    else
+        response.error_code = admin_error_from(status != 0 ? status : ERR_PROTOCOL);
     if (report != NULL)
         flotilla__balance__report__free_unpacked(report, NULL);
     bytes_close(&call->report);

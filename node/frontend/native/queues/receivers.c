@@ -226,7 +226,6 @@ static void on_opened(void *data)
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__Queues__ReceiveResponse response = FLOTILLA__QUEUES__RECEIVE_RESPONSE__INIT;
     response.status = &status;
-    response.knows_dispatch = true;
     request_respond(r, &response.base);
 }
 

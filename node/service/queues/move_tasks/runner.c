@@ -72,12 +72,7 @@ uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct q
 {
     if (task->state > MOVE_TASK_CANCELING || task->is_counting)
         return task->moved;
-    if (task->has_redriven)
-        return stats->redriven > task->redriven ? stats->redriven - task->redriven : 0;
-    /* An earlier version started the task. The result includes what consumers have acknowledged since. */
-    uint64_t taken = stats->acknowledged + stats->moving;
-    uint64_t moved = taken > task->acknowledged ? taken - task->acknowledged : 0;
-    return moved < task->total ? moved : task->total;
+    return stats->redriven > task->redriven ? stats->redriven - task->redriven : 0;
 }
 
 static bool runs_here(const struct service *s, const struct queue_meta *q)
@@ -143,7 +138,6 @@ static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
     task->is_counting = false;
     task->total = is_selective(task) ? r->total : task->total;
     task->redriven = r->inspection.stats.redriven;
-    task->has_redriven = true;
     cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
 }
 

@@ -441,7 +441,7 @@ static void hash_name(struct sequencer *s, const char *user, const char *name)
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         crypto_hash_sha256_update(&hash, (const unsigned char *)parts[i], strlen(parts[i]) + 1);
     crypto_hash_sha256_final(&hash, digest);
-    s->chain_id = PRODUCER_ID_FIRST_CHAINED + ((int64_t)(load_be64(digest) >> 3) & ~CHAIN_ID_IGNORED_BITS);
+    s->chain_id = PRODUCER_ID_FIRST_CHAINED + (int64_t)(load_be64(digest) >> (64 - CHAIN_ID_HASH_BITS));
     s->name_check = load_be64(digest + 8) | 1; /* 0 means none. */
 }
 

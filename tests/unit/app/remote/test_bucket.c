@@ -580,7 +580,7 @@ static void use_no_archive(struct node_config *config)
     config->archive = (struct archive_config){0};
 }
 
-/* Earlier versions accepted the setting, and ignored it. */
+/* The topic has the setting, but no controller has recorded a Location. */
 static void test_full_disk_without_archive_is_freed_by_retention(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
-#include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/api/values.h"
 #include "node/base/assert.h"
+#include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "proto/queue/subjects.h"
 #include "proto/util/memory.h"
@@ -121,10 +121,7 @@ static char *label_value(const json_t *config, const struct property *p)
 static bool differs(const json_t *config, const struct queue_meta *q, const struct property *p)
 {
     char *value = label_value(config, p);
-    /* Earlier versions stored this default for consumers without acknowledgements. */
-    bool is_old_default = value == NULL && p->needs_acks && has_text(config, "ack_policy", "none") &&
-                          texts_equal(stored(q, p->label), "-1");
-    bool is_equal = is_old_default || texts_equal(value, stored(q, p->label));
+    bool is_equal = texts_equal(value, stored(q, p->label));
     free(value);
     return !is_equal;
 }
@@ -169,11 +166,7 @@ bool js_consumer_config_check_update(const json_t *config, const struct queue_me
             return js_error_set(error, JS_CONSUMER_INVALID, "can not update %s consumer to %s based",
                                 was_push ? "push" : "pull", was_push ? "pull" : "push");
     }
-    /* Earlier versions kept the filters there. */
-    return q->settings.filter == NULL || !changes_filters(config, q) ||
-           js_error_set(error, JS_CONSUMER_INVALID,
-                        "the filters can not be updated, because the consumer's queue has the fixed setting "
-                        "filter; create the consumer again");
+    return true;
 }
 
 /* ---- settings ---- */
