@@ -11,6 +11,7 @@
 #include "node/service/access/imported_users.h"
 #include "node/session/access.h"
 #include "node/storage/segment/segment.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <sodium.h>
@@ -133,7 +134,7 @@ static void end_attempt(struct definitions_file *f, const char *failure)
         LOG(f->service->logger, LOG_ERROR, "cannot apply definitions-file; the node tries again", "reason=%s",
             logger_quote(quoted, sizeof(quoted), failure));
         env_timer_start(f->service->env, &f->timer, f->retry_ms * NS_PER_MS, on_timer);
-        f->retry_ms = 2 * f->retry_ms < RETRY_MAX_MS ? 2 * f->retry_ms : RETRY_MAX_MS;
+        f->retry_ms = backoff_delay(f->retry_ms, RETRY_MAX_MS, 1);
     } else if (failure == NULL) {
         json_object_clear(f->arguments);
     }

@@ -8,6 +8,7 @@
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
 #include "proto/schema/metadata.pb-c.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -196,7 +197,7 @@ static int handle_failure(struct node_join *j, enum failure failure, int status,
     env_timer_start(j->env, &j->timer, j->backoff_ms * NS_PER_MS, send_request);
     j->current = (j->current + 1) % j->config.join_count;
     if (j->current == 0)
-        j->backoff_ms = 2 * j->backoff_ms < BACKOFF_MAX_MS ? 2 * j->backoff_ms : BACKOFF_MAX_MS;
+        j->backoff_ms = backoff_next(BACKOFF_MIN_MS, BACKOFF_MAX_MS, j->backoff_ms);
     return 0;
 }
 

@@ -8,6 +8,7 @@
 #include "node/bucket/store.h"
 #include "node/env/work/compute.h"
 #include "proto/crc32c.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -222,7 +223,7 @@ static bool retry(struct bucket_operation *op)
         (op->result.status == ERR_PERMISSION && op->attempts >= PERMISSION_ATTEMPTS) ||
         (op->attempts > 1 && env_now_ms(env) - op->first_attempt_ms >= BUCKET_PATIENCE_MS))
         return false;
-    uint64_t limit_ms = min_u64((uint64_t)BACKOFF_MIN_MS << min_u64(op->attempts, 16), BACKOFF_MAX_MS);
+    uint64_t limit_ms = backoff_delay(BACKOFF_MIN_MS, BACKOFF_MAX_MS, op->attempts);
     env_timer_start(env, &op->timer, (limit_ms / 2 + env_random(env) % (limit_ms / 2)) * NS_PER_MS,
                     on_backoff_end);
     return true;

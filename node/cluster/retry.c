@@ -1,5 +1,6 @@
 /* Implements the exponential backoff described in retry.h. */
 #include "node/cluster/retry.h"
+#include "proto/util/backoff.h"
 
 static const uint64_t longest_pause_ns = UINT64_C(60) * 1000 * 1000 * 1000;
 
@@ -14,10 +15,5 @@ uint64_t retry_note_failure(struct retry *r, uint64_t now_ns, uint64_t first_pau
         r->failures = 0;
     }
     r->succeeded_ns = 0;
-    uint64_t pause_ns = first_pause_ns;
-    for (unsigned i = 0; i < r->failures && pause_ns < longest_pause_ns; i++) {
-        pause_ns *= 2;
-    }
-    r->failures++;
-    return pause_ns < longest_pause_ns ? pause_ns : longest_pause_ns;
+    return backoff_delay(first_pause_ns, longest_pause_ns, r->failures++);
 }

@@ -8,6 +8,7 @@
 #include "node/remote/copier.h"
 #include "node/remote/spare.h"
 #include "proto/error.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -149,7 +150,7 @@ static void on_written(struct remote_put *req, int status)
     }
     set_message(k, req->message);
     if (k->has_spare || k->writes < WRITE_ATTEMPTS) {
-        uint64_t pause_ms = min_u64((uint64_t)RETRY_MIN_MS << min_u64(k->writes, 16), RETRY_MAX_MS);
+        uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, RETRY_MAX_MS, k->writes);
         env_timer_start(k->copier->env, &k->timer, pause_ms * NS_PER_MS, write_object);
         return;
     }

@@ -9,6 +9,7 @@
 #include "node/rpc/internal.h"
 #include "node/rpc/siblings.h"
 #include "proto/node_id.h"
+#include "proto/util/backoff.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -147,7 +148,7 @@ static void retry_later(struct rpc_peer *p)
     peer_next_target(p);
     route_await_response(p);
     timer_start(p, p->backoff_ms);
-    p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
+    p->backoff_ms = backoff_next(BACKOFF_MIN_MS, BACKOFF_MAX_MS, p->backoff_ms);
 }
 
 /* A node sends nothing to a connection whose use of TLS it rejects, so this side can only name the likely

@@ -1,6 +1,7 @@
 #include "client/cli/queues/job.h"
 
 #include "client/cli/queues/display.h"
+#include "proto/util/backoff.h"
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -223,7 +224,7 @@ static void supervise(struct process *p)
         if (poll(p->pipes, STREAMS, timeout_ms) > 0)
             timeout_ms = 1;
         else
-            timeout_ms = timeout_ms * 2 < POLL_MAX_MS ? timeout_ms * 2 : POLL_MAX_MS;
+            timeout_ms = (int)backoff_next(1, POLL_MAX_MS, (uint64_t)timeout_ms);
         write_body(p);
         read_output(p);
     }

@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/remote/copier.h"
 #include "proto/error.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -11,7 +12,7 @@
 #include <string.h>
 
 /* An attempt costs a request for each object of the unfinished logs, so the pauses grow. */
-enum { RETRY_INTERVALS_MAX_BITS = 7 };
+enum { RETRY_INTERVALS_MAX = 128 };
 
 struct pending_log {
     struct list node;
@@ -75,8 +76,9 @@ static void end_attempt(struct adopter *a)
         a->failure[0] = '\0';
         return;
     }
-    a->retry_ms = env_now_ms(a->options->env) + (a->options->config->interval_ms
-                                                 << min_u64(a->failed_attempts++, RETRY_INTERVALS_MAX_BITS));
+    uint64_t interval_ms = a->options->config->interval_ms;
+    a->retry_ms = env_now_ms(a->options->env) +
+                  backoff_delay(interval_ms, RETRY_INTERVALS_MAX * interval_ms, a->failed_attempts++);
     LOG(a->options->logger, LOG_WARN, "cannot copy all remote objects", "attempts=%u reason=%s",
         a->failed_attempts, logger_quote(quoted, sizeof quoted, a->failure));
 }

@@ -9,6 +9,7 @@
 #include "node/env/sabotage.h"
 #include "node/remote/spare.h"
 #include "proto/node_id.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -154,8 +155,7 @@ void coordinator_fail_round(struct coordinator *c, const char *reason)
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
         LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restorable moment",
             "attempts=%u reason=%s", c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
-    uint64_t pause_ms = (uint64_t)RETRY_MIN_MS << min_u64(c->failed_rounds - 1, 16);
-    pause_ms = min_u64(pause_ms, options(c)->config->interval_ms);
+    uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1);
     coordinator_end_round(c,
                           c->round.has_late_node ? max_u64(pause_ms, PAUSE_PER_HOLD * c->hold_ms) : pause_ms);
 }

@@ -12,6 +12,7 @@
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -102,7 +103,7 @@ static void retry(struct follower *f, const char *message)
     if ((f->failures & (f->failures - 1)) == 0)
         LOG(options(f)->logger, LOG_WARN, "cannot download the archive", "attempts=%u reason=%s", f->failures,
             logger_quote(quoted, sizeof quoted, message));
-    end_pass(f, min_u64((uint64_t)RETRY_MIN_MS << min_u64(f->failures - 1, 16), RETRY_MAX_MS));
+    end_pass(f, backoff_delay(RETRY_MIN_MS, RETRY_MAX_MS, f->failures - 1));
 }
 
 /* A standby never stops, because a replicated bucket may receive the object later. */

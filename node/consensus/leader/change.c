@@ -2,13 +2,14 @@
 #include "node/consensus/leader/change.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
+#include "proto/util/backoff.h"
 #include "proto/util/units.h"
 
 enum {
     LEARNER_WAIT_MS = 50,
     /* The wait doubles after this many failures, so a learner with a slow disk is promoted eventually. */
     FAILURES_PER_DOUBLING = 4,
-    DOUBLINGS_MAX = 3,
+    LEARNER_WAIT_MAX_MS = 8 * LEARNER_WAIT_MS,
     /* After a failure, proposals flow for this many times the wait before the next attempt. */
     PAUSE_FACTOR = 5,
 };
@@ -167,8 +168,7 @@ static void append_change(struct raft_group *g)
 
 static uint64_t learner_wait_ms(const struct change *change)
 {
-    unsigned doublings = change->failures / FAILURES_PER_DOUBLING;
-    return (uint64_t)LEARNER_WAIT_MS << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX);
+    return backoff_delay(LEARNER_WAIT_MS, LEARNER_WAIT_MAX_MS, change->failures / FAILURES_PER_DOUBLING);
 }
 
 static void give_up_promotion(struct raft_group *g)

@@ -6,13 +6,14 @@
 #include "node/partition/cleaner/pass.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/internal.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* The wait after a failed pass doubles up to this many times. */
-enum { BACKOFF_DOUBLINGS_MAX = 5, CLEANER_METRICS = 9 };
+/* The wait after a failed pass doubles up to this many check intervals. */
+enum { BACKOFF_CHECKS_MAX = 32, CLEANER_METRICS = 9 };
 
 struct cleaner {
     struct cleaner_options options;
@@ -164,8 +165,8 @@ static void note_failure(struct cleaner *c, struct partition *p, int status)
 {
     c->failures++;
     p->cleaner.status = status;
-    p->cleaner.failures += p->cleaner.failures < BACKOFF_DOUBLINGS_MAX;
-    uint64_t wait_ms = c->options.check_ms << p->cleaner.failures;
+    uint64_t wait_ms =
+        backoff_delay(c->options.check_ms, BACKOFF_CHECKS_MAX * c->options.check_ms, ++p->cleaner.failures);
     postpone(c, p, wait_ms);
     LOG(c->logger, LOG_WARN, "compaction pass failed", "group=%s error=%s retry_ms=%" PRIu64, p->name,
         error_name(status), wait_ms);

@@ -6,13 +6,14 @@
 #include "node/partition/tiering/work.h"
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_cleaning.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { RETRY_MS = 500, RETRY_DOUBLINGS_MAX = 4 };
+enum { RETRY_MS = 500, RETRY_MAX_MS = 8000 };
 
 static const struct remote_log *remote_of(const struct tiering_work *w)
 {
@@ -21,7 +22,8 @@ static const struct remote_log *remote_of(const struct tiering_work *w)
 
 static void retry_later(struct tiering_work *w, unsigned doublings)
 {
-    w->retry_ns = env_now_ns(w->partition->broker->env) + ((uint64_t)RETRY_MS << doublings) * NS_PER_MS;
+    w->retry_ns =
+        env_now_ns(w->partition->broker->env) + backoff_delay(RETRY_MS, RETRY_MAX_MS, doublings) * NS_PER_MS;
 }
 
 static bool is_busy(const struct tiering_work *w)
@@ -151,7 +153,7 @@ void leader_note_uploaded(struct tiering_work *w, const struct remote_change *ch
                 "cannot upload to remote storage: the records stay local", "group=%s reason=%s", p->name,
                 logger_quote(quoted, sizeof quoted, failure));
         retry_later(w, w->failures);
-        w->failures += w->failures < RETRY_DOUBLINGS_MAX;
+        w->failures++;
         return;
     }
     w->failures = 0;

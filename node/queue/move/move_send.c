@@ -7,6 +7,7 @@
 
 #include "node/base/assert.h"
 #include "proto/error.h"
+#include "proto/util/backoff.h"
 
 enum {
     FRAME_BYTES = 512 * 1024, /* A frame ends with the record that reaches this size. */
@@ -15,13 +16,13 @@ enum {
     /* Both delays double with each attempt. */
     RESPONSE_TIMEOUT_MS = 500,
     ERROR_BACKOFF_MS = 25,
-    DOUBLINGS_MAX = 4,
+    BACKOFF_FACTOR_MAX = 16,
 };
 
 static uint64_t retry_time(const struct mover *m, const struct target_progress *p, uint64_t delay_ms)
 {
     unsigned doublings = p->attempts > 0 ? p->attempts - 1 : 0;
-    return mover_now_ms(m) + (delay_ms << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX));
+    return mover_now_ms(m) + backoff_delay(delay_ms, BACKOFF_FACTOR_MAX * delay_ms, doublings);
 }
 
 static struct leg *first_leg(const struct move_target *target)

@@ -11,6 +11,7 @@
 #include "node/service/router.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -145,7 +146,7 @@ static void retry_or_fail(struct pending_query *p, int status)
 {
     const struct service *s = p->session->service;
     enum error_class class = error_class_of(status);
-    p->retry_ms = MIN(2 * p->retry_ms + 1, RETRY_MAX_MS);
+    p->retry_ms = backoff_next(1, RETRY_MAX_MS, p->retry_ms);
     /* The leader has waited for the bucket already, and an outage must not occupy all places for queries. */
     if ((class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN) || status == ERR_REMOTE_UNAVAILABLE)
         finish(p, status);

@@ -4,6 +4,7 @@
 #include "client/cli/util/interrupt.h"
 #include "proto/crc32c.h"
 #include "proto/queue/death.h"
+#include "proto/util/backoff.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -218,10 +219,8 @@ bool pipe_stage_next(struct pipe_stage *s, struct pipe_input *input)
 
 static void back_off(struct pipe_stage *s)
 {
-    s->backoff_ms = s->backoff_ms == 0 ? BACKOFF_MIN_MS : 2 * s->backoff_ms;
-    if (s->backoff_ms > BACKOFF_MAX_MS)
-        s->backoff_ms = BACKOFF_MAX_MS;
-    cli_sleep_ms(s->backoff_ms);
+    s->backoff_ms = backoff_next(BACKOFF_MIN_MS, BACKOFF_MAX_MS, s->backoff_ms);
+    cli_sleep_ms((int64_t)s->backoff_ms);
 }
 
 /* Aborts the failed transaction and clears its error, unless another attempt would fail too. */

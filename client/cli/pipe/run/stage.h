@@ -25,7 +25,7 @@ struct pipe_stage {
     json_t *rejections;       /* Maps the id of a message to the error with which its output was rejected. */
     json_t *handled;          /* The ids in `rejections` whose dead letters are in the open transaction. */
     bool has_found_rejection; /* The recorded error has an entry in `rejections`. */
-    int64_t backoff_ms;
+    uint64_t backoff_ms;
     struct bytes part;
 };
 

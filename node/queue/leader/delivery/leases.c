@@ -1,10 +1,11 @@
-#include "node/queue/leader/delivery/leases.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/attempts.h"
+#include "proto/util/backoff.h"
 
 enum { DELAY_FROM_SETTINGS = -1 };
 /* After its last visibility timeout, a message departs when a consumer reaches it, or after this time. */
@@ -56,10 +57,11 @@ void leases_dead_letter(struct served_queue *q, const struct range *range, enum 
 /* `attempt` is 1 for the first back-off. */
 static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
 {
-    int64_t factor =
-        s->backoff == BACKOFF_LINEAR ? attempt : INT64_C(1) << min_i64(max_i64(attempt, 1) - 1, 62);
+    if (s->backoff == BACKOFF_EXPONENTIAL)
+        return (int64_t)backoff_delay((uint64_t)s->backoff_min_ms, (uint64_t)s->backoff_max_ms,
+                                      max_u64(attempt, 1) - 1);
     int64_t delay_ms;
-    if (__builtin_mul_overflow(s->backoff_min_ms, factor, &delay_ms))
+    if (__builtin_mul_overflow(s->backoff_min_ms, (int64_t)attempt, &delay_ms))
         return s->backoff_max_ms;
     return min_i64(delay_ms, s->backoff_max_ms);
 }

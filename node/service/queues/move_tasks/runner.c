@@ -13,6 +13,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/session/access.h"
 #include "proto/queue/death.h"
+#include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -147,7 +148,7 @@ static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
     /* The count is final when the moving messages have arrived, or have returned from a deleted target. */
     if (r->inspection.stats.moving > 0 && task->state == MOVE_TASK_RUNNING &&
         (r->error == 0 || r->error == ERR_UNKNOWN_QUEUE)) {
-        r->arrival_poll_ms = MIN(MAX(2 * r->arrival_poll_ms, ARRIVAL_POLL_MS), RETRY_DELAY_MS);
+        r->arrival_poll_ms = backoff_next(ARRIVAL_POLL_MS, RETRY_DELAY_MS, r->arrival_poll_ms);
         continue_in(r, r->arrival_poll_ms * NS_PER_MS);
         return;
     }
