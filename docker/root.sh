@@ -6,6 +6,7 @@
 set -euo pipefail
 build=$(realpath "$1") root=$2/root source=$(realpath "$(dirname "$0")/..")
 . "$source/packaging/libraries.sh"
+"$source/packaging/no_sabotage.sh" "$build"/flotilla{,d}
 
 # The scripts of the image and the chart need some of these, and `kubectl cp` needs tar. The others serve an operator's shell.
 tools=(bash cat chmod chown cp curl date df du env getent grep gzip head hostname id ls mkdir mv rm sed sleep stat tail tar tee

@@ -9,6 +9,7 @@ set -euo pipefail
 build=$(realpath "$1") output=$(realpath -m "$2") source=$(realpath "$(dirname "$0")/..")
 programs=(flotilla flotillad)
 . "$source/packaging/libraries.sh"
+"$source/packaging/no_sabotage.sh" "$build"/flotilla{,d}
 
 add_license() {
     local package=$1

@@ -57,7 +57,7 @@ const char *admission_check_as_leader(struct raft_group *g, const struct message
      * only if guard G1 (acknowledgement cap) is disabled. */
     if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && message->append_entries_result.rejected == 0 &&
         message->append_entries_result.last_log_index > libraft_last_index(g->libraft) &&
-        (g->consensus->options.guards & GUARD_ACK_CAP))
+        (!SABOTAGE_IS_BUILT || (g->consensus->options.guards & GUARD_ACK_CAP)))
         return "acknowledgement beyond the leader's log";
     return NULL;
 }

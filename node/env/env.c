@@ -35,10 +35,13 @@ void env_close(struct env *env)
     turn_queue_close(&env->costly_jobs[1].waiting);
 }
 
-bool env_sabotaged(const struct env *env, enum sabotage sabotage)
+#if SABOTAGE_IS_BUILT
+/* packaging/no_sabotage.sh looks for this symbol, so no optimization may remove it. */
+__attribute__((used)) bool env_sabotaged(const struct env *env, enum sabotage sabotage)
 {
     return env->sabotage == sabotage;
 }
+#endif
 
 size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)
 {

@@ -234,7 +234,17 @@ enum sabotage {
         SABOTAGES
 };
 
+/* A production build, from which all packages are made, contains no sabotage (packaging/no_sabotage.sh). */
+#ifdef FLOTILLA_PRODUCTION
+#define SABOTAGE_IS_BUILT            false
+#define env_sabotaged(env, sabotage) ((void)(env), (void)(sabotage), false)
+#else
+#define SABOTAGE_IS_BUILT true
 /* Returns true if the sabotage is enabled, which never happens outside the simulator. [worker] */
 bool env_sabotaged(const struct env *env, enum sabotage sabotage);
+#endif
+
+/* Reads a switch that code without an env keeps in a field of its own. */
+#define SABOTAGED(is_enabled) (SABOTAGE_IS_BUILT && (is_enabled))
 
 #endif

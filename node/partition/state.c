@@ -29,7 +29,7 @@ static Flotilla__ProducerTransactions *encode_transactions(struct encoder *e, co
         return NULL;
     Flotilla__ProducerTransactions *transactions = &e->transactions[e->producer_count];
     flotilla__producer_transactions__init(transactions);
-    transactions->first_offset = e->forgets_open_transactions ? -1 : r->first_offset;
+    transactions->first_offset = SABOTAGED(e->forgets_open_transactions) ? -1 : r->first_offset;
     transactions->decision = r->decision;
     transactions->coordinator_epoch = r->coordinator_epoch;
     transactions->last_offset = r->last_offset;

@@ -2,6 +2,7 @@
 #include "node/transaction/machine.h"
 
 #include "node/base/assert.h"
+#include "node/env/sabotage.h"
 #include "node/partition/producers/own_id.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -82,7 +83,8 @@ static bool is_current(const struct step *s)
 {
     const struct producer_identity *named = &s->event->producer, *current = &s->t->producer;
     return named->id >= 0 && named->id == current->id &&
-           (named->epoch == current->epoch || (s->context->accepts_zombies && named->epoch < current->epoch));
+           (named->epoch == current->epoch ||
+            (SABOTAGED(s->context->accepts_zombies) && named->epoch < current->epoch));
 }
 
 static bool is_previous(const struct step *s)
@@ -387,7 +389,7 @@ static void expire(struct step *s)
 
 static void end(struct step *s)
 {
-    if (s->event->raises_epoch && !s->context->keeps_epoch)
+    if (s->event->raises_epoch && !SABOTAGED(s->context->keeps_epoch))
         end_v2(s);
     else
         end_v1(s);

@@ -1,6 +1,7 @@
 # Helpers for the packaging tests.
 
 source=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+export PACKAGE_FOR_TESTS=1 # See packaging/no_sabotage.sh.
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 skip() { echo "skipped: $*" >&2; exit 77; }

@@ -1,4 +1,5 @@
 /* The `sim` command: parses the options and starts the requested set of runs. */
+#include "node/env/sabotage.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"
@@ -214,6 +215,11 @@ static void choose_runs(struct command *c)
 int main(int argc, char **argv)
 {
     struct command c = {.suite = {.jobs = 1, .run = {.seed = 1, .faults = FAULTS_ALL}}, .tries = 1};
+    if (!SABOTAGE_IS_BUILT) {
+        fputs("sim: a production build has no sabotage, so it cannot test the checkers; use ./run sim\n",
+              stderr);
+        return 2;
+    }
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--help") == 0) {
             fputs(help, stdout);

@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/node_listeners.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -234,7 +235,7 @@ static int check_replicas(const struct metadata *m, const Flotilla__PartitionRec
             return ERR_INVALID_REPLICATION;
         }
         for (size_t j = 0; j < i; j++) {
-            if (nodes_share_host(record->replicas[j], record->replicas[i]) && !m->ignores_hosts) {
+            if (nodes_share_host(record->replicas[j], record->replicas[i]) && !SABOTAGED(m->ignores_hosts)) {
                 return ERR_INVALID_REPLICATION;
             }
         }

@@ -7,7 +7,7 @@
 
 static bool guard_on(const struct libraft *lr, enum consensus_guard guard)
 {
-    return (lr->consensus->options.guards & guard) != 0;
+    return !SABOTAGE_IS_BUILT || (lr->consensus->options.guards & guard) != 0;
 }
 
 static void count(struct libraft *lr, enum consensus_guard guard)

@@ -1,5 +1,6 @@
 /* Converts a classic group into a group of the engine, and back; see engine_classic.h. */
 #include "node/coordinator/native/engine_internal.h"
+#include "node/env/sabotage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -174,7 +175,7 @@ void draft_import_classic(struct draft *d)
         m->described = true;
         m->converted = &c->members[i].share;
     }
-    if (!e->settings.drops_owners)
+    if (!SABOTAGED(e->settings.drops_owners))
         assign_owners(d);
 }
 

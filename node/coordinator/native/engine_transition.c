@@ -2,6 +2,7 @@
  * reconciles partition ownership, and encodes the differences as records. */
 #include "node/coordinator/native/assignor.h"
 #include "node/coordinator/native/engine_internal.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -63,7 +64,7 @@ static void remove_unauthorized(struct draft *d, struct engine_transition *trans
 static void apply_poller_report(const struct draft *d, struct draft_member *m)
 {
     static const struct partition_set none;
-    if (m->value->is_away || d->group->engine->settings.skips_revocations)
+    if (m->value->is_away || SABOTAGED(d->group->engine->settings.skips_revocations))
         m->held = &none;
     else if (m->held == NULL && m->session != NULL && m->value->classic == NULL)
         m->held = &m->session->poller.may_hold;
@@ -114,7 +115,7 @@ static void revoke(struct draft *d, struct draft_member *m)
 static bool must_release_first(const struct draft *d, const struct draft_member *m)
 {
     return member_uses_kip_848(m->value) && m->share.revoking.count > 0 && m->session != NULL &&
-           !d->group->engine->settings.assigns_early;
+           !SABOTAGED(d->group->engine->settings.assigns_early);
 }
 
 /* Takes back the partitions that the member's next response would add. */

@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -91,7 +92,7 @@ static void release_large_buffers(struct filter *f)
 bool filter_learn(struct filter *f, const struct batch_header *header, const void *batch)
 {
     if (f->status != 0 || header->base_offset >= f->end_offset || batch_is_marker(header) ||
-        (is_aborted(f, header) && !f->options.aborted_supersede))
+        (is_aborted(f, header) && !SABOTAGED(f->options.aborted_supersede)))
         return true;
     int status = thinner_start(&f->thinner, header, batch, f->max_bytes);
     if (status == ERR_TOO_LARGE)

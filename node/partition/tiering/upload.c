@@ -256,7 +256,7 @@ static int64_t select_batches(struct upload *u)
         }
         at += h.size;
         if (batch_next_offset(&h) <= u->next_offset && u->block.end_offset == u->next_offset) {
-            begin = u->overlaps ? 0 : at;
+            begin = SABOTAGED(u->overlaps) ? 0 : at;
         } else if (batch_next_offset(&h) > h.base_offset) {
             /* DeleteRecords may have put the start offset inside the first batch. */
             first_offset = min_i64(first_offset, h.base_offset);
@@ -264,7 +264,7 @@ static int64_t select_batches(struct upload *u)
             u->block.last_epoch = h.leader_epoch;
         }
     }
-    if (u->overlaps && u->block.end_offset == u->next_offset)
+    if (SABOTAGED(u->overlaps) && u->block.end_offset == u->next_offset)
         u->block.end_offset++;
     u->overlaps = false;
     if (at < range->size || u->range.last_index >= u->last_index)
@@ -325,6 +325,7 @@ void upload_chunk(struct tiering_work *w, int64_t from_offset, int64_t limit_off
                   remote->parts[remote->count - 1].object.term != w->term &&
                   from_offset > log_start_offset(log);
     /* The offset decides where the chunk begins. The indexes of a topic's copy differ from the original's. */
-    u->change.end_index = log_index_near(log, max_i64(from_offset - u->overlaps, log_start_offset(log)));
+    u->change.end_index =
+        log_index_near(log, max_i64(from_offset - SABOTAGED(u->overlaps), log_start_offset(log)));
     admit(&p->broker->uploads);
 }

@@ -1,6 +1,7 @@
 #include "node/queue/stream/screen.h"
 
 #include "node/base/hash.h"
+#include "node/env/sabotage.h"
 #include "proto/queue/message.h"
 #include "proto/schema/queue_peer.pb-c.h"
 #include "proto/util/memory.h"
@@ -115,7 +116,7 @@ static int check_subject_end(const struct screen *s, const struct screen_view *v
                              int64_t *end)
 {
     struct subject_facts facts = {0};
-    if (t != NULL && !v->ignores_batch)
+    if (t != NULL && !SABOTAGED(v->ignores_batch))
         return t->end == s->wanted.subject_end && !may_displace(s, v) ? ACCEPTED : DEFERRED;
     if (!v->lookup(v->data, s->derived.subject, false, &facts))
         return NOT_IN_MEMORY;

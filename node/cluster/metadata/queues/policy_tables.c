@@ -2,6 +2,7 @@
  * links and the effective settings are derived, and are not part of a snapshot. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -304,7 +305,7 @@ static uint64_t refresh_queue(struct metadata *m, struct queue_entry *q)
     candidate_init(&c, subject.name, policy_target_of(&subject));
     c.steps += subject.set_count + subject.declaration_size / 8;
     for (size_t i = 0; i < 2; i++)
-        best[i] = present[i] == NULL && t->skips_existing_queues
+        best[i] = present[i] == NULL && SABOTAGED(t->skips_existing_queues)
                       ? NULL
                       : match_again(q->vhost, &c, i == 1, present[i], q->generation);
     mark_current(q->vhost, &q->generation);
