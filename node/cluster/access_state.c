@@ -60,13 +60,10 @@ static void seed(struct cluster *c)
     Flotilla__UserList list = FLOTILLA__USER_LIST__INIT;
     list.users = records.list;
     list.n_users = records.count;
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS;
-    change.seed_users = &list;
     Flotilla__SessionKeyRecord key = session_key_record(c);
-    change.session_key = &key;
+    list.session_key = &key;
     c->access.is_seeding = true;
-    cluster_change_access(c, &c->access.seeding, &change, 0, on_seeded);
+    cluster_submit(c, &c->access.seeding, METADATA_COMMAND(SEED_USERS, .seed_users = &list), 0, on_seeded);
     user_records_close(&records);
 }
 

@@ -17,7 +17,6 @@ void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct 
 void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
                             uint64_t version, uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__SetArchive body = FLOTILLA__SET_ARCHIVE__INIT;
     Flotilla__ArchiveRecord record;
     (void)archive_encode(wanted, &record);
@@ -25,9 +24,7 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     body.expected_revision = wanted->revision;
     body.expected_version = version;
     body.record = &record;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_ARCHIVE;
-    request.set_archive = &body;
-    operation_change_membership(c, op, &request, timeout_ms, cb);
+    cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), timeout_ms, cb);
 }
 
 void cluster_change_copy(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeCopy *change,

@@ -16,6 +16,7 @@
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/config/config.h"
 #include "node/consensus/raft_group.h"
 #include "node/rpc/rpc.h"
@@ -235,6 +236,14 @@ bool cluster_clock_skewed(const struct cluster *c);
  * submitting call. After a success, the change is also visible in this node's metadata. The caller owns the
  * cluster_op and must keep it in place until the callback. No operation may start after cluster_close. */
 
+enum { COMMAND_BYTES_MAX = 1 << 20 };
+/* Commits a command that needs no plan, with the guarantees of its kind (metadata/commands.h). The command is
+ * copied. Fails with the error of its check or its application, or with ERR_TOO_LARGE if a client's change
+ * exceeds COMMAND_BYTES_MAX. A batched command has the limit QUEUE_CHANGE_BYTES_MAX instead, and supports
+ * neither `timeout_ms` nor `only_check`. */
+void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *command,
+                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+
 /* Creates a topic. The operation succeeds once every partition has a ready leader. It fails with
  * ERR_TIMED_OUT if the topic was created but some partitions still have no leader at the deadline.
  *
@@ -277,12 +286,6 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_
  * (upgrade.h). */
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op));
-/* Changes users, ACLs or quotas. The change is copied and receives its id here, and it takes effect at most
- * once. Fails with ERR_TOO_LARGE if the encoded change
- * exceeds ACCESS_CHANGE_BYTES_MAX, or with the error of metadata_check_access. */
-enum { ACCESS_CHANGE_BYTES_MAX = 1 << 20 };
-void cluster_change_access(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeAccess *change,
-                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 /* Allocates a producer id that is unique in the cluster, from a block reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 

@@ -397,7 +397,7 @@ void role_check(const struct cluster *c, struct problem_list *list);
 void queue_changes_step(struct cluster *c);
 void queue_batches_init(struct cluster *c);
 /* Copies the change, and calls `cb` later. */
-void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *record,
                        void (*cb)(struct cluster_op *op));
 void queue_batches_step(struct cluster *c);
 void catch_up_init(struct catch_up *u);
@@ -538,14 +538,14 @@ struct controller_request;
 void balancer_start(struct cluster *c);
 void balancer_step(struct cluster *c);
 void balancer_close(struct cluster *c);
-/* These two serve requests on the controller. The first returns the result of controller_propose. */
-bool balancer_propose_pause(struct controller_request *r);
+/* Serves describe_balance on the controller. */
 void balancer_serve_report(struct controller_request *r);
 
 /* ---- request_size.c ---- */
 
-/* Checks a request against the size limits. Returns 0, or an error with a message in `reason`. The sender
- * calls this first, and the controller calls it again because it does not trust the sender. */
+/* Checks a request against the size limits, and that a node may send its commands. Returns 0, or an error
+ * with a message in `reason`. The sender calls this first, and the controller calls it again because it does
+ * not trust the sender. */
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
 /* Returns how many ids of the list to send: of a list that is too long, just enough to have it rejected. */
 size_t replica_list_sent_count(const struct replica_list *list);
@@ -557,6 +557,8 @@ size_t replica_list_sent_count(const struct replica_list *list);
 typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerResponse *response,
                                 bool uncertain);
 
+/* Returns a request that points to the command, for a sender that does not wait as cluster_submit does. */
+Flotilla__ControllerRequest request_for_command(Flotilla__MetadataCommand *command);
 /* Sends a request to the current controller. Retries across controller changes until a response arrives or
  * the timeout expires, and then calls `done`. */
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,

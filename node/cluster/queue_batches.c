@@ -3,7 +3,7 @@
  * commands.
  *
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
- * (metadata/queues/queue_apply.c), and no other node can route without it (peer_wait.h). A change of a policy
+ * (metadata/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
  * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/policies.h"
@@ -25,7 +25,7 @@ enum {
 struct change {
     struct list node;
     struct cluster_op *op;
-    Flotilla__QueueChange *record; /* NULL if the change was rejected; op->status then holds the error. */
+    Flotilla__MetadataCommand *record; /* NULL if the change was rejected; op->status then holds the error. */
     size_t bytes;
     struct fair_hold hold; /* Open while the change waits. */
     uint64_t deadline_ns;
@@ -79,7 +79,7 @@ static void complete(struct cluster *c, struct change *change, const struct queu
     if (change->record != NULL)
         explain(c, op, b);
     list_remove(&change->node);
-    flotilla__queue_change__free_unpacked(change->record, NULL);
+    flotilla__metadata_command__free_unpacked(change->record, NULL);
     free(change);
     op->cb(op);
 }
@@ -119,7 +119,7 @@ static void set_status(struct queue_batch *b, int status)
 static bool awaits_refresh(const struct cluster *c, const struct change *change)
 {
     return change->op->status == 0 &&
-           change->record->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY &&
+           change->record->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_PUT_POLICY &&
            metadata_vhost_is_stale(c->metadata_log.metadata, change->record->put_policy->vhost);
 }
 
@@ -202,7 +202,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 static void send_batch(struct cluster *c)
 {
-    Flotilla__QueueChange *records[QUEUE_BATCH_CHANGES_MAX];
+    Flotilla__MetadataCommand *records[QUEUE_BATCH_CHANGES_MAX];
     struct queue_batch *b = c->queues.batch = memory_zalloc(sizeof *b);
     b->cluster = c;
     b->sequence = ++c->queues.sequence;
@@ -216,14 +216,14 @@ static void send_batch(struct cluster *c)
         records[b->count++] = change->record;
         bytes += change->bytes;
     }
-    Flotilla__ChangeQueues batch = FLOTILLA__CHANGE_QUEUES__INIT;
+    Flotilla__CommandBatch batch = FLOTILLA__COMMAND_BATCH__INIT;
     batch.sender = rpc_session(c->options.rpc);
     batch.sequence = b->sequence;
-    batch.changes = records;
-    batch.n_changes = b->count;
+    batch.commands = records;
+    batch.n_commands = b->count;
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES;
-    request.change_queues = &batch;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH;
+    request.batch = &batch;
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, b);
 }
 
@@ -241,7 +241,7 @@ void queue_batches_step(struct cluster *c)
         send_batch(c);
 }
 
-void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *record,
                        void (*cb)(struct cluster_op *op))
 {
     struct change *change = memory_zalloc(sizeof *change);

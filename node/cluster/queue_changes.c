@@ -1,21 +1,15 @@
 /* Encodes the changes of queue_changes.h, and deletes the transient queues of ended processes.
  * queue_batches.c sends them. */
-#include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/nodes/served_time.h"
+#include "node/cluster/queue_changes.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
 #include <stdlib.h>
-
-/* Initializes a QueueChange whose member `field`, with the case suffix FIELD, is `value`. */
-#define CHANGE(FIELD, field, value)                                                                          \
-    (&(Flotilla__QueueChange){.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__queue_change__descriptor),          \
-                              .change_case = FLOTILLA__QUEUE_CHANGE__CHANGE_##FIELD,                         \
-                              .field = (value)})
 
 static ProtobufCBinaryData binary(const void *data, size_t size)
 {
@@ -66,7 +60,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
         create.partitions = settings.partitions;
         create.replicas = settings.replicas;
     }
-    queue_batches_add(c, op, CHANGE(CREATE_QUEUE, create_queue, &create), cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), 0, cb);
     free(record.settings);
 }
 
@@ -80,7 +74,7 @@ void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct qu
     create.has_share = q->user != NULL;
     create.partitions = 1;
     create.replicas = replicas > c->options.default_replicas ? replicas : 0;
-    queue_batches_add(c, op, CHANGE(CREATE_QUEUE, create_queue, &create), cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), 0, cb);
 }
 
 void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
@@ -91,25 +85,19 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
     alter.time_ms = cluster_time_ms(c);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
-    queue_batches_add(c, op, CHANGE(ALTER_QUEUE, alter_queue, &alter), cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &alter), 0, cb);
     free(alter.settings);
 }
 
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op))
 {
-    Flotilla__QueueChange *change = CHANGE(DELETE_QUEUE, delete_queue, queue_id);
+    Flotilla__MetadataCommand *change = METADATA_COMMAND(DELETE_QUEUE, .delete_queue = queue_id);
     change->removal = op->removal;
-    queue_batches_add(c, op, change, cb);
+    cluster_submit(c, op, change, 0, cb);
 }
 
-void cluster_lift_fences(struct cluster *c, struct cluster_op *op, Flotilla__Removal *removal,
-                         void (*cb)(struct cluster_op *op))
-{
-    queue_batches_add(c, op, CHANGE(LIFT_FENCES, lift_fences, removal), cb);
-}
-
-static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__QueueChange *change,
+static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__MetadataCommand *change,
                         uint64_t cause_version, void (*cb)(struct cluster_op *op))
 {
     Flotilla__Cleanup cleanup = FLOTILLA__CLEANUP__INIT;
@@ -117,14 +105,14 @@ static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__Queu
     cleanup.time_ms = cluster_time_ms(c);
     change->cleanup = &cleanup;
     change->removal = op->removal;
-    queue_batches_add(c, op, change, cb);
+    cluster_submit(c, op, change, 0, cb);
     change->cleanup = NULL;
 }
 
 void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                             uint64_t cause_version, void (*cb)(struct cluster_op *op))
 {
-    add_cleanup(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cause_version, cb);
+    add_cleanup(c, op, METADATA_COMMAND(DELETE_QUEUE, .delete_queue = queue_id), cause_version, cb);
 }
 
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
@@ -134,14 +122,8 @@ void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *g
     alter.group = (char *)group;
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
-    queue_batches_add(c, op, CHANGE(ALTER_GROUP, alter_group, &alter), cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_GROUP, .alter_group = &alter), 0, cb);
     free(alter.settings);
-}
-
-void cluster_put_bookmark(struct cluster *c, struct cluster_op *op, const Flotilla__PutBookmark *change,
-                          void (*cb)(struct cluster_op *op))
-{
-    queue_batches_add(c, op, CHANGE(PUT_BOOKMARK, put_bookmark, (Flotilla__PutBookmark *)change), cb);
 }
 
 /* ---- the transient queues of sessions and processes that have ended ---- */
@@ -155,13 +137,7 @@ static void end_owner(struct cluster *c, struct cluster_op *op, const struct que
     end.session_id = owner->session_id;
     if (owner->session_id == 0)
         end.last_queue_id = metadata_last_queue_id(c->metadata_log.metadata);
-    add_cleanup(c, op, CHANGE(END_OWNER, end_owner, &end), cause_version, cb);
-}
-
-void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
-                           void (*cb)(struct cluster_op *op))
-{
-    queue_batches_add(c, op, CHANGE(PUT_MOVE_TASK, put_move_task, (Flotilla__MoveTaskRecord *)task), cb);
+    add_cleanup(c, op, METADATA_COMMAND(END_OWNER, .end_owner = &end), cause_version, cb);
 }
 
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
@@ -260,7 +236,7 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.creator = creator_of(op);
     record.labels = encode_settings(exchange->labels, exchange->label_count);
     record.n_labels = exchange->label_count;
-    queue_batches_add(c, op, CHANGE(CREATE_EXCHANGE, create_exchange, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_EXCHANGE, .create_exchange = &record), 0, cb);
     free(record.labels);
 }
 
@@ -273,7 +249,7 @@ void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char
     record.name = (char *)name;
     record.labels = encode_settings(changes, count);
     record.n_labels = count;
-    queue_batches_add(c, op, CHANGE(ALTER_EXCHANGE, alter_exchange, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_EXCHANGE, .alter_exchange = &record), 0, cb);
     free(record.labels);
 }
 
@@ -284,7 +260,7 @@ void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char
     record.vhost = (char *)vhost;
     record.name = (char *)name;
     record.renewed_ms = cluster_time_ms(c);
-    queue_batches_add(c, op, CHANGE(RENEW_EXCHANGE, renew_exchange, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(RENEW_EXCHANGE, .renew_exchange = &record), 0, cb);
 }
 
 void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
@@ -294,7 +270,7 @@ void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const cha
     body.vhost = (char *)vhost;
     body.name = (char *)name;
     body.if_unused = if_unused;
-    queue_batches_add(c, op, CHANGE(DELETE_EXCHANGE, delete_exchange, &body), cb);
+    cluster_submit(c, op, METADATA_COMMAND(DELETE_EXCHANGE, .delete_exchange = &body), 0, cb);
 }
 
 /* The caller frees the arguments of the result, which are one allocation. */
@@ -326,7 +302,7 @@ void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *v
 {
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
     record.creator = creator_of(op);
-    queue_batches_add(c, op, CHANGE(ADD_BINDING, add_binding, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(ADD_BINDING, .add_binding = &record), 0, cb);
     free(record.arguments);
 }
 
@@ -334,7 +310,7 @@ void cluster_alter_subscription(struct cluster *c, struct cluster_op *op, const 
                                 const struct binding_meta *changes, void (*cb)(struct cluster_op *op))
 {
     Flotilla__BindingRecord record = encode_binding(vhost, changes);
-    queue_batches_add(c, op, CHANGE(ALTER_SUBSCRIPTION, alter_subscription, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_SUBSCRIPTION, .alter_subscription = &record), 0, cb);
     free(record.arguments);
 }
 
@@ -342,7 +318,7 @@ void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char
                             const struct binding_meta *binding, void (*cb)(struct cluster_op *op))
 {
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
-    queue_batches_add(c, op, CHANGE(REMOVE_BINDING, remove_binding, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(REMOVE_BINDING, .remove_binding = &record), 0, cb);
     free(record.arguments);
 }
 
@@ -364,20 +340,6 @@ void cluster_put_policy(struct cluster *c, struct cluster_op *op, const struct p
         record.n_settings = policy->setting_count;
         record.rabbitmq = (char *)policy->rabbitmq;
     }
-    queue_batches_add(c, op, CHANGE(PUT_POLICY, put_policy, &record), cb);
+    cluster_submit(c, op, METADATA_COMMAND(PUT_POLICY, .put_policy = &record), 0, cb);
     free(record.settings);
-}
-
-/* ---- virtual hosts ---- */
-
-void cluster_create_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
-                          void (*cb)(struct cluster_op *op))
-{
-    queue_batches_add(c, op, CHANGE(CREATE_VHOST, create_vhost, (char *)vhost), cb);
-}
-
-void cluster_delete_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
-                          void (*cb)(struct cluster_op *op))
-{
-    queue_batches_add(c, op, CHANGE(DELETE_VHOST, delete_vhost, (char *)vhost), cb);
 }

@@ -43,19 +43,10 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
  * that has been renewed since stays. */
 void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                             uint64_t cause_version, void (*cb)(struct cluster_op *op));
-/* Lifts the fences that `removal` lists; see metadata/queues/removals.h. */
-void cluster_lift_fences(struct cluster *c, struct cluster_op *op, Flotilla__Removal *removal,
-                         void (*cb)(struct cluster_op *op));
 /* Changes the stored settings of a share group. */
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
-/* Stores or deletes a bookmark; see metadata/queues/bookmarks.h. */
-void cluster_put_bookmark(struct cluster *c, struct cluster_op *op, const Flotilla__PutBookmark *change,
-                          void (*cb)(struct cluster_op *op));
-/* Adds a task or advances its state; see metadata/move_tasks.h. */
-void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
-                           void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process, like cluster_clean_up_queue. */
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
                                    uint64_t cause_version, void (*cb)(struct cluster_op *op));
@@ -89,14 +80,6 @@ void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char
  * ERR_INVALID_CONFIG or ERR_NOT_FOUND. */
 void cluster_put_policy(struct cluster *c, struct cluster_op *op, const struct policy *policy, bool deletes,
                         void (*cb)(struct cluster_op *op));
-
-/* Fails with ERR_EXISTS. */
-void cluster_create_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
-                          void (*cb)(struct cluster_op *op));
-/* Fails with ERR_UNKNOWN_VHOST, with ERR_RESERVED_NAME for VHOST_DEFAULT, and with ERR_IN_USE while the
- * virtual host has queues or exchanges that are not predefined. Also deletes its policies. */
-void cluster_delete_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
-                          void (*cb)(struct cluster_op *op));
 
 /* Completes once this node has applied every change that was committed before the call. Concurrent calls
  * share one request to the controller. Fails with ERR_TIMED_OUT while the controller is unreachable. */

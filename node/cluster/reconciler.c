@@ -292,11 +292,10 @@ static bool awaits_recovery_record(struct cluster *c, const struct replica *repl
         return false;
     }
     if (env_now_ns(c->env) >= r->record_retry_ns) {
-        Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
         Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
         body.is_forced = true;
-        request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RECOVER;
-        request.recover = &body;
+        const Flotilla__ControllerRequest request =
+            request_for_command(METADATA_COMMAND(RECOVER, .recover = &body));
         r->record_retry_ns = env_now_ns(c->env) + retry_pause_ns;
         request_send(c, &request, retry_pause_ns / NS_PER_MS, on_forced_recovery_recorded, c);
     }

@@ -1,6 +1,6 @@
 /* Enforces and reports the cluster's role; see role.h. */
-#include "node/cluster/role.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/role.h"
 #include "node/consensus/image.h"
 
 static const struct archive_meta *archive_of(const struct cluster *c)
@@ -52,16 +52,16 @@ static void note_logged_role(void *data, const struct slice *batch)
     if (batch_reader_init(&reader, batch->data, batch->size, batch->size) != 0)
         return;
     while (batch_reader_next(&reader, &record) == 1) {
-        Flotilla__MetadataCommand *m =
-            flotilla__metadata_command__unpack(NULL, record.value_size, record.value);
-        if (m == NULL)
-            continue;
+        Flotilla__MetadataEntry *entry =
+            flotilla__metadata_entry__unpack(NULL, record.value_size, record.value);
+        const Flotilla__MetadataCommand *m = entry != NULL ? entry->command : NULL;
         const Flotilla__ArchiveRecord *archive =
-            m->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE ? m->set_archive->record
-                                                                               : NULL;
+            m != NULL && m->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE
+                ? m->set_archive->record
+                : NULL;
         if (archive != NULL && archive->role < CLUSTER_ROLES)
             c->role.logged = (enum cluster_role)archive->role;
-        flotilla__metadata_command__free_unpacked(m, NULL);
+        flotilla__metadata_entry__free_unpacked(entry, NULL);
     }
     batch_reader_close(&reader);
 }

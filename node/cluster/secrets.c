@@ -132,10 +132,8 @@ static void add_replacement(void *data, const struct stored_secret *secret)
 
 static void propose(struct cluster *c, Flotilla__EncryptSecrets *body)
 {
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ENCRYPT_SECRETS;
-    command.encrypt_secrets = body;
-    controller_propose_task(c, &command, &c->secrets.is_proposing);
+    controller_propose_task(c, METADATA_COMMAND(ENCRYPT_SECRETS, .encrypt_secrets = body),
+                            &c->secrets.is_proposing);
 }
 
 static void encrypt_stored(struct cluster *c, uint32_t key_id)

@@ -109,7 +109,8 @@ static void lift_fence(struct host_request *r)
     object.fence = r->fence;
     removal.objects = objects;
     removal.n_objects = 1;
-    cluster_lift_fences(r->host->cluster, &r->op, &removal, on_lifted);
+    cluster_submit(r->host->cluster, &r->op, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &removal), 0,
+                   on_lifted);
 }
 
 /* ---- checking that a request is still wanted ---- */

@@ -186,13 +186,13 @@ static bool holds_credentials(const struct inspect_batch *batch, const struct re
 {
     if (batch->segment->raft_group_id != 0 || r->key != NULL)
         return false;
-    Flotilla__MetadataCommand *command = flotilla__metadata_command__unpack(NULL, r->value_size, r->value);
-    bool holds = command != NULL &&
-                 command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS &&
-                 (command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER ||
-                  command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY ||
-                  command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS);
-    flotilla__metadata_command__free_unpacked(command, NULL);
+    Flotilla__MetadataEntry *entry = flotilla__metadata_entry__unpack(NULL, r->value_size, r->value);
+    const Flotilla__MetadataCommand *command = entry != NULL ? entry->command : NULL;
+    bool holds =
+        command != NULL && (command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER ||
+                            command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_KEY ||
+                            command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SEED_USERS);
+    flotilla__metadata_entry__free_unpacked(entry, NULL);
     return holds;
 }
 

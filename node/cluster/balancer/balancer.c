@@ -258,26 +258,3 @@ void balancer_close(struct cluster *c)
     free(c->balancer);
     c->balancer = NULL;
 }
-
-/* ---- pausing ---- */
-
-bool balancer_propose_pause(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER;
-    command.pause_balancer = r->request->pause_balancer;
-    (void)snprintf(r->summary, sizeof r->summary, "change=%s",
-                   command.pause_balancer->paused ? "pause_balancer" : "resume_balancer");
-    return controller_propose(r, &command);
-}
-
-void cluster_pause_balancer(struct cluster *c, struct cluster_op *op, bool paused, uint64_t timeout_ms,
-                            void (*cb)(struct cluster_op *op))
-{
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
-    Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
-    body.paused = paused;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER;
-    request.pause_balancer = &body;
-    operation_change_membership(c, op, &request, timeout_ms, cb);
-}

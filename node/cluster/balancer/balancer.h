@@ -13,10 +13,6 @@
 
 struct cluster;
 
-/* Pauses or resumes optional balancing. Repairs continue during a pause, and so do the moves in progress. */
-void cluster_pause_balancer(struct cluster *c, struct cluster_op *op, bool paused, uint64_t timeout_ms,
-                            void (*cb)(struct cluster_op *op));
-
 /* Requests the controller's report. `view` is a View of client_balance.proto. On success, appends a packed
  * Report to `report`, which must stay in place until the callback. */
 void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t view, struct bytes *report,

@@ -162,13 +162,11 @@ static void propose(struct dispatch *d)
 {
     struct cluster *c = d->balancer->cluster;
     Flotilla__SetTargets body = FLOTILLA__SET_TARGETS__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.targets = d->record_list;
     body.n_targets = d->count;
     body.time_ms = cluster_time_ms(c);
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS;
-    command.set_targets = &body;
-    controller_propose_task(c, &command, &c->controller.is_placing);
+    controller_propose_task(c, METADATA_COMMAND(SET_TARGETS, .set_targets = &body),
+                            &c->controller.is_placing);
     d->balancer->is_stale = true; /* If the proposal fails, the next plan has these moves again. */
 }
 

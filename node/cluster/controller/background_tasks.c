@@ -34,7 +34,7 @@ void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand 
     task->cluster = c;
     task->in_flight = in_flight;
     task->proposal.data = task;
-    if (metadata_log_propose(&c->metadata_log, &task->proposal, command, on_done) == 0) {
+    if (metadata_log_propose(&c->metadata_log, &task->proposal, METADATA_ENTRY(command), on_done) == 0) {
         *in_flight = true;
     } else {
         free(task);
@@ -46,14 +46,12 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
     char address[ADDRESS_TEXT_SIZE];
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     address_format(peer->host, peer->port, address);
     node.id = peer->id;
     node.peer_address = address;
     body.node = &node;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
-    command.register_node = &body;
-    controller_propose_task(c, &command, &c->controller.is_registering);
+    controller_propose_task(c, METADATA_COMMAND(REGISTER_NODE, .register_node = &body),
+                            &c->controller.is_registering);
 }
 
 static const struct peer_state *first_unknown(const struct cluster *c)

@@ -51,33 +51,16 @@ int controller_reject(struct controller_request *r, int error, const char *forma
 
 /* ---- proposing ---- */
 
-static bool needs_private_topics(const Flotilla__ChangeQueues *batch)
+static bool needs_private_topics(const Flotilla__CommandBatch *batch)
 {
-    for (size_t i = 0; i < batch->n_changes; i++) {
-        const Flotilla__QueueChange *change = batch->changes[i];
-        if (change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE &&
+    for (size_t i = 0; i < batch->n_commands; i++) {
+        const Flotilla__MetadataCommand *change = batch->commands[i];
+        if (change->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE &&
             change->create_queue->partitions > 0) {
             return true;
         }
     }
     return false;
-}
-
-bool controller_needs_placement(const Flotilla__ControllerRequest *request)
-{
-    if (request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
-        return needs_private_topics(request->change_queues);
-    }
-    return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_COPY ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
 
 /* Adds the result of an applied change of the schema registry to the response. Returns 0 or an error. */
@@ -122,15 +105,15 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     }
 }
 
-bool controller_propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
+static bool propose_entry(struct controller_request *r, const Flotilla__MetadataEntry *entry)
 {
-    if (!archive_permits(r->cluster->metadata_log.metadata, command)) {
+    if (!metadata_entry_is_permitted(r->cluster->metadata_log.metadata, entry)) {
         (void)controller_reject(r, ERR_NOT_PRIMARY, "%s", cluster_error_text(r->cluster, ERR_NOT_PRIMARY));
         finish(r, 0);
         return false;
     }
     r->proposal.data = r;
-    int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, command, on_applied);
+    int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, entry, on_applied);
     if (rc == ERR_TOO_LARGE) {
         (void)controller_reject(r, rc, METADATA_FULL_TEXT);
         finish(r, 0);
@@ -140,23 +123,49 @@ bool controller_propose(struct controller_request *r, const Flotilla__MetadataCo
     return rc == 0;
 }
 
+bool controller_propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
+{
+    return propose_entry(r, METADATA_ENTRY(command));
+}
+
 void controller_respond(struct controller_request *r)
 {
     r->reply.version = metadata_version(r->cluster->metadata_log.metadata);
     finish(r, 0);
 }
 
-static bool propose_queue_changes(struct controller_request *r)
+static bool propose_command(struct controller_request *r)
 {
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES;
-    command.change_queues = r->request->change_queues;
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    Flotilla__MetadataCommand command = *r->request->command;
+    uint8_t salt_secret[SALT_SECRET_SIZE];
+    if (metadata_needs_salt_secret(m, &command)) {
+        env_random_bytes(r->cluster->env, salt_secret, sizeof salt_secret);
+        command.salt_secret = (ProtobufCBinaryData){sizeof salt_secret, salt_secret};
+    }
+    r->reply.error = command_check(&(struct command_check){m, r->message, sizeof r->message}, &command);
+    r->reply.message = r->message;
+    if (r->reply.error != 0 || r->request->only_check) {
+        controller_respond(r);
+        return false;
+    }
+    command_describe(&command, r->summary, sizeof r->summary);
     return controller_propose(r, &command);
 }
 
-/* These changes pass through the placement queue, so that a schema that loses a race never enters the log. */
-static enum plan_result plan_schemas(struct controller_request *r, Flotilla__MetadataCommand *command)
+static bool propose_batch(struct controller_request *r)
 {
+    if (needs_private_topics(r->request->batch)) {
+        plan_private_topics(r);
+    }
+    return propose_entry(r, METADATA_BATCH_ENTRY(r->request->batch));
+}
+
+/* These changes pass through the placement queue, so that a schema that loses a race never enters the log. */
+static enum plan_result plan_schemas(struct controller_request *r, struct plan *plan,
+                                     Flotilla__MetadataCommand *command)
+{
+    (void)plan;
     const struct metadata *m = r->cluster->metadata_log.metadata;
     Flotilla__ChangeSchemas *change = r->request->change_schemas;
     if (env_sabotaged(r->cluster->env, SABOTAGE_SCHEMA_REVISION_IGNORED)) {
@@ -170,47 +179,15 @@ static enum plan_result plan_schemas(struct controller_request *r, Flotilla__Met
     return r->reply.error == 0 ? PLAN_PROPOSE : PLAN_RESPOND;
 }
 
-static enum plan_result make_plan(struct controller_request *r, struct plan *plan,
-                                  Flotilla__MetadataCommand *command)
+static bool propose_request(struct controller_request *r)
 {
-    switch (r->request->request_case) {
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
-        return plan_create(r, plan, command);
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
-        return plan_alter(r, plan, command);
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS:
-        return plan_schemas(r, command);
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_COPY:
-        return plan_copy(r, plan, command);
-    default:
-        return plan_defaults(r, plan, command);
-    }
-}
-
-static bool propose_planned(struct controller_request *r)
-{
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER) {
-        return balancer_propose_pause(r);
-    }
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN) {
-        return admit_propose(r);
-    }
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
-        plan_private_topics(r);
-        return propose_queue_changes(r);
-    }
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION) {
-        return leave_serve_decommission(r);
-    }
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS) {
-        return reassign_propose_moves(r);
-    }
-    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR) {
-        return reassign_propose_factor(r);
+    const struct request_type *type = request_type_of(r->request);
+    if (type->propose != NULL) {
+        return type->propose(r);
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     struct plan plan = {0};
-    enum plan_result result = make_plan(r, &plan, &command);
+    enum plan_result result = type->plan(r, &plan, &command);
     bool proposed = false;
     if (result == PLAN_PROPOSE) {
         proposed = controller_propose(r, &command);
@@ -274,7 +251,7 @@ void controller_place_next(struct cluster *c)
         /* Set the flag before the call, because a response callback may submit the next request
          * synchronously. */
         controller->is_placing = true;
-        controller->is_placing = propose_planned(r);
+        controller->is_placing = propose_request(r);
     }
 }
 
@@ -307,30 +284,11 @@ static void serve_delete(struct controller_request *r)
     uint8_t id[TOPIC_ID_SIZE];
     memcpy(id, topic->id, sizeof id);
     Flotilla__DeleteTopic body = FLOTILLA__DELETE_TOPIC__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.id = (ProtobufCBinaryData){sizeof id, id};
     /* Applying the command decides, because the creation of a queue may be in flight before it. */
     body.if_unused = r->request->if_unused;
     body.removal = r->request->removal;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC;
-    command.delete_topic = &body;
-    (void)controller_propose(r, &command);
-}
-
-static void serve_drain(struct controller_request *r)
-{
-    Flotilla__DrainNode *body = r->request->drain_node;
-    if (metadata_host(r->cluster->metadata_log.metadata, body->node_id) == NULL) {
-        (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
-        controller_respond(r);
-        return;
-    }
-    (void)snprintf(r->summary, sizeof r->summary, "change=%s node_id=%" PRIu32,
-                   body->draining ? "drain" : "undrain", body->node_id);
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE;
-    command.drain_node = body;
-    (void)controller_propose(r, &command);
+    (void)controller_propose(r, METADATA_COMMAND(DELETE_TOPIC, .delete_topic = &body));
 }
 
 static void serve_register(struct controller_request *r)
@@ -345,63 +303,7 @@ static void serve_register(struct controller_request *r)
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=register node_id=%" PRIu32, body->node->id);
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
-    command.register_node = body;
-    (void)controller_propose(r, &command);
-}
-
-static void serve_allocate(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS;
-    command.allocate_producer_ids = r->request->allocate_producer_ids;
-    (void)controller_propose(r, &command);
-}
-
-static void serve_report_members(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS;
-    command.report_members = r->request->report_members;
-    (void)controller_propose(r, &command);
-}
-
-static void serve_set_archive(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE;
-    command.set_archive = r->request->set_archive;
-    (void)snprintf(r->summary, sizeof r->summary, "change=set_archive");
-    (void)controller_propose(r, &command);
-}
-
-/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost, or
- * a forced recovery (reconciler.c). */
-static void serve_recover(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
-    command.recover = r->request->recover;
-    (void)snprintf(r->summary, sizeof r->summary, "change=recover lost_nodes=%zu forced=%d",
-                   command.recover->n_lost, command.recover->is_forced);
-    (void)controller_propose(r, &command);
-}
-
-static void serve_delete_records(struct controller_request *r)
-{
-    Flotilla__DeleteRecords *body = r->request->delete_records;
-    bool known = body->id.len == TOPIC_ID_SIZE &&
-                 metadata_topic_by_id(r->cluster->metadata_log.metadata, body->id.data) != NULL;
-    if (!known) {
-        (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
-        controller_respond(r);
-        return;
-    }
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS;
-    command.delete_records = body;
-    (void)controller_propose(r, &command);
+    (void)controller_propose(r, METADATA_COMMAND(REGISTER_NODE, .register_node = body));
 }
 
 /* Raises the feature level. The sender has already verified that every node has prepared (upgrade.h). */
@@ -418,39 +320,7 @@ static void serve_raise_level(struct controller_request *r)
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=upgrade feature_level=%" PRIu32, body->level);
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
-    command.raise_feature_level = body;
-    (void)controller_propose(r, &command);
-}
-
-static void serve_change_access(struct controller_request *r)
-{
-    const struct metadata *m = r->cluster->metadata_log.metadata;
-    const Flotilla__ChangeAccessPlan *plan = r->request->change_access;
-    Flotilla__ChangeAccess change = *plan->change;
-    uint8_t salt_secret[SALT_SECRET_SIZE];
-    if (metadata_needs_salt_secret(m, &change)) {
-        env_random_bytes(r->cluster->env, salt_secret, sizeof salt_secret);
-        change.salt_secret = (ProtobufCBinaryData){sizeof salt_secret, salt_secret};
-    }
-    char reason[sizeof r->message];
-    int rc = metadata_check_access(m, &change, reason, sizeof reason);
-    if (rc != 0) {
-        (void)controller_reject(r, rc, "%s", reason);
-    }
-    if (rc != 0 || plan->only_check) {
-        controller_respond(r);
-        return;
-    }
-    /* The audit log of the requesting node has the details. */
-    const ProtobufCFieldDescriptor *kind =
-        protobuf_c_message_descriptor_get_field(change.base.descriptor, change.change_case);
-    (void)snprintf(r->summary, sizeof r->summary, "change=%s", kind->name);
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS;
-    command.change_access = &change;
-    (void)controller_propose(r, &command);
+    (void)controller_propose(r, METADATA_COMMAND(RAISE_FEATURE_LEVEL, .raise_feature_level = body));
 }
 
 static void on_leadership_confirmed(struct read_index_req *read, int status)
@@ -471,71 +341,63 @@ static void serve_read_version(struct controller_request *r)
     }
 }
 
+/* ---- the table of requests ---- */
+
+#define REQUEST(NAME) [FLOTILLA__CONTROLLER_REQUEST__REQUEST_##NAME]
+
+static const struct request_type request_types[] = {
+    REQUEST(COMMAND) = {.propose = propose_command},
+    REQUEST(BATCH) = {.propose = propose_batch},
+    REQUEST(CREATE_TOPIC) = {.plan = plan_create},
+    REQUEST(ALTER_TOPIC) = {.plan = plan_alter},
+    REQUEST(ALTER_DEFAULTS) = {.plan = plan_defaults},
+    REQUEST(CHANGE_SCHEMAS) = {.plan = plan_schemas},
+    REQUEST(CHANGE_COPY) = {.plan = plan_copy},
+    REQUEST(JOIN) = {.propose = admit_propose},
+    REQUEST(DECOMMISSION) = {.propose = leave_serve_decommission},
+    REQUEST(MOVE_PARTITIONS) = {.propose = reassign_propose_moves},
+    REQUEST(SET_REPLICATION_FACTOR) = {.propose = reassign_propose_factor},
+    REQUEST(DELETE_TOPIC) = {.serve = serve_delete},
+    REQUEST(REGISTER_NODE) = {.serve = serve_register},
+    REQUEST(REMOVE_DEAD_NODE) = {.serve = leave_serve_remove_dead},
+    REQUEST(RAISE_FEATURE_LEVEL) = {.serve = serve_raise_level},
+    REQUEST(READ_VERSION) = {.serve = serve_read_version},
+    REQUEST(DESCRIBE_BALANCE) = {.serve = balancer_serve_report},
+};
+
+const struct request_type *request_type_of(const Flotilla__ControllerRequest *request)
+{
+    size_t index = request->request_case;
+    return index > 0 && index < sizeof request_types / sizeof request_types[0] ? &request_types[index] : NULL;
+}
+
+bool controller_needs_placement(const Flotilla__ControllerRequest *request)
+{
+    switch (request->request_case) {
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_COMMAND:
+        return command_type_of(request->command)->is_serialized;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH:
+        return needs_private_topics(request->batch);
+    default:
+        return request_type_of(request)->serve == NULL;
+    }
+}
+
 static void serve(struct controller_request *r)
 {
-    char reason[sizeof r->message];
-    int rc = request_check_size(r->request, reason, sizeof reason);
+    const struct request_type *type = request_type_of(r->request);
+    char reason[sizeof r->message] =
+        "the controller does not support this request because it runs an older version";
+    int rc = type != NULL ? request_check_size(r->request, reason, sizeof reason) : ERR_UNSUPPORTED;
     if (rc != 0) {
         (void)controller_reject(r, rc, "%s", reason);
         controller_respond(r);
-        return;
-    }
-    if (controller_needs_placement(r->request)) {
+    } else if (type->serve != NULL) {
+        type->serve(r);
+    } else if (controller_needs_placement(r->request)) {
         enqueue_placement(r);
-        return;
-    }
-    switch (r->request->request_case) {
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES:
-        (void)propose_queue_changes(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION:
-        serve_read_version(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DESCRIBE_BALANCE:
-        balancer_serve_report(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
-        serve_delete(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE:
-        serve_drain(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_DEAD_NODE:
-        leave_serve_remove_dead(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_CORE:
-        leave_serve_remove_core(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE:
-        serve_register(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS:
-        serve_allocate(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RECOVER:
-        serve_recover(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_ARCHIVE:
-        serve_set_archive(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_RECORDS:
-        serve_delete_records(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL:
-        serve_raise_level(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REPORT_MEMBERS:
-        serve_report_members(r);
-        break;
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
-        serve_change_access(r);
-        break;
-    default:
-        (void)controller_reject(
-            r, ERR_UNSUPPORTED,
-            "the controller does not support this request because it runs an older version");
-        controller_respond(r);
-        break;
+    } else {
+        (void)propose_request(r);
     }
 }
 

@@ -54,6 +54,17 @@ enum plan_result {
     PLAN_RESPOND, /* The request was rejected or needs no command, and r->reply is ready to send. */
 };
 
+/* How the controller serves a member of ControllerRequest. Exactly one function is set. The first two run
+ * from the placement queue; see controller_needs_placement. */
+struct request_type {
+    enum plan_result (*plan)(struct controller_request *r, struct plan *plan,
+                             Flotilla__MetadataCommand *command);
+    bool (*propose)(struct controller_request *r); /* Returns like controller_propose. */
+    void (*serve)(struct controller_request *r);
+};
+/* Returns NULL if this version does not know the request. */
+const struct request_type *request_type_of(const Flotilla__ControllerRequest *request);
+
 enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                              Flotilla__MetadataCommand *command);
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,

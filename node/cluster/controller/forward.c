@@ -198,6 +198,14 @@ void requests_step(struct cluster *c)
     }
 }
 
+Flotilla__ControllerRequest request_for_command(Flotilla__MetadataCommand *command)
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_COMMAND;
+    request.command = command;
+    return request;
+}
+
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   request_done_cb done, void *data)
 {

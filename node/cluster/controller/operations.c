@@ -18,12 +18,11 @@ enum operation_kind {
     OPERATION_CREATE,
     OPERATION_ALTER,
     OPERATION_DELETE,
-    OPERATION_DELETE_RECORDS,
     OPERATION_DRAIN,
     OPERATION_RAISE_LEVEL,
     OPERATION_CHANGE_ACCESS,
-    OPERATION_ALTER_DEFAULTS,
-    OPERATION_MEMBERSHIP,
+    OPERATION_AWAITED,
+    OPERATION_PLAIN,
     OPERATION_CHANGE_SCHEMAS,
 };
 
@@ -171,7 +170,7 @@ static bool changes_definitions(const struct operation *o)
     switch (o->kind) {
     case OPERATION_DRAIN:
     case OPERATION_RAISE_LEVEL:
-    case OPERATION_MEMBERSHIP:
+    case OPERATION_PLAIN:
         return false;
     case OPERATION_CREATE:
     case OPERATION_DELETE:
@@ -242,10 +241,9 @@ static void check(struct operation *o, bool is_late)
         check_leaders(o, is_late);
         break;
     case OPERATION_DELETE:
-    case OPERATION_DELETE_RECORDS:
     case OPERATION_RAISE_LEVEL:
-    case OPERATION_ALTER_DEFAULTS:
-    case OPERATION_MEMBERSHIP:
+    case OPERATION_AWAITED:
+    case OPERATION_PLAIN:
     case OPERATION_CHANGE_SCHEMAS:
         finish(o, 0, "%s", "");
         break;
@@ -385,6 +383,41 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
         sent.requester = (char *)op->requester;
     }
     request_send(c, &sent, timeout_ms, on_response, o);
+}
+
+static struct operation *submit_as(struct cluster *c, struct cluster_op *op, enum operation_kind kind,
+                                   const Flotilla__MetadataCommand *command, uint64_t timeout_ms,
+                                   void (*cb)(struct cluster_op *op))
+{
+    struct operation *o = memory_zalloc(sizeof *o);
+    Flotilla__MetadataCommand identified = *command;
+    if (kind == OPERATION_CHANGE_ACCESS && !env_sabotaged(c->env, SABOTAGE_ACCESS_CHANGE_REPEATED)) {
+        env_random_bytes(c->env, &identified.id, sizeof identified.id);
+    }
+    Flotilla__ControllerRequest request = request_for_command(&identified);
+    request.only_check = op->only_check;
+    begin(c, op, kind, "", &request, timeout_ms, cb, o);
+    return o;
+}
+
+void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *command,
+                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+{
+    switch (command_type_of(command)->kind) {
+    case COMMAND_BATCHED:
+        queue_batches_add(c, op, command, cb);
+        break;
+    case COMMAND_ACCESS:
+        (void)submit_as(c, op, OPERATION_CHANGE_ACCESS, command, timeout_ms, cb);
+        break;
+    case COMMAND_AWAITED:
+        (void)submit_as(c, op, OPERATION_AWAITED, command, timeout_ms, cb);
+        break;
+    case COMMAND_PLAIN:
+    case COMMAND_PLANNED: /* request_check_size rejects it. */
+        (void)submit_as(c, op, OPERATION_PLAIN, command, timeout_ms, cb);
+        break;
+    }
 }
 
 /* The settings that a request sets and resets, as protobuf structs that point to the caller's strings. */
@@ -541,8 +574,7 @@ void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const stru
     plan.reset = settings.reset;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
     request.alter_defaults = &plan;
-    begin(c, op, OPERATION_ALTER_DEFAULTS, "", &request, timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_AWAITED, "", &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
     changes_free(&settings);
 }
 
@@ -550,7 +582,6 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
                             const struct cluster_partition_start *starts, size_t count, uint64_t timeout_ms,
                             void (*cb)(struct cluster_op *op))
 {
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__DeleteRecords body = FLOTILLA__DELETE_RECORDS__INIT;
     Flotilla__PartitionStart *records = memory_zalloc((count + 1) * sizeof *records);
     Flotilla__PartitionStart **list = memory_zalloc((count + 1) * sizeof *list);
@@ -563,10 +594,7 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
     body.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic_id};
     body.n_starts = count;
     body.starts = list;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_RECORDS;
-    request.delete_records = &body;
-    begin(c, op, OPERATION_DELETE_RECORDS, "", &request, timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+    cluster_submit(c, op, METADATA_COMMAND(DELETE_RECORDS, .delete_records = &body), timeout_ms, cb);
     free(list);
     free(records);
 }
@@ -574,33 +602,13 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
 void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_id, bool drain,
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
-    struct operation *o = memory_zalloc(sizeof *o);
-    o->node_id = host_id;
-    o->drain = drain;
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__DrainNode body = FLOTILLA__DRAIN_NODE__INIT;
     body.node_id = host_id;
     body.draining = drain;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE;
-    request.drain_node = &body;
-    begin(c, op, OPERATION_DRAIN, "", &request, timeout_ms, cb, o);
-}
-
-void cluster_change_access(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeAccess *change,
-                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
-{
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
-    Flotilla__ChangeAccessPlan plan = FLOTILLA__CHANGE_ACCESS_PLAN__INIT;
-    Flotilla__ChangeAccess identified = *change;
-    if (!env_sabotaged(c->env, SABOTAGE_ACCESS_CHANGE_REPEATED)) {
-        env_random_bytes(c->env, &identified.id, sizeof identified.id);
-    }
-    plan.change = &identified;
-    plan.only_check = op->only_check;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS;
-    request.change_access = &plan;
-    begin(c, op, OPERATION_CHANGE_ACCESS, "", &request, timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+    struct operation *o =
+        submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body), timeout_ms, cb);
+    o->node_id = host_id;
+    o->drain = drain;
 }
 
 void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const struct schema_change *change,
@@ -641,7 +649,7 @@ void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                                  void (*cb)(struct cluster_op *op))
 {
-    begin(c, op, OPERATION_MEMBERSHIP, "", request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_PLAIN, "", request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
 }
 
 void operation_read_response(struct cluster_op *op,

@@ -288,12 +288,12 @@ static struct holdings *holdings_for(const struct candidates *candidates, const 
 
 void plan_private_topics(struct controller_request *r)
 {
-    const Flotilla__ChangeQueues *batch = r->request->change_queues;
+    const Flotilla__CommandBatch *batch = r->request->batch;
     struct candidates candidates = plan_list_candidates(r->cluster);
     struct bytes known = {0};
-    for (size_t i = 0; i < batch->n_changes; i++) {
-        Flotilla__QueueChange *change = batch->changes[i];
-        if (change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE &&
+    for (size_t i = 0; i < batch->n_commands; i++) {
+        Flotilla__MetadataCommand *change = batch->commands[i];
+        if (change->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE &&
             change->create_queue->partitions > 0 && change->create_queue->topic == NULL) {
             change->create_queue->placement_error =
                 place_private_topic(r, &candidates, change->create_queue,

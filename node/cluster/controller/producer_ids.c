@@ -54,12 +54,11 @@ static void on_block(void *data, int status, const Flotilla__ControllerResponse 
 
 static void request_block(struct cluster *c)
 {
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__AllocateProducerIds body = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
     body.node_id = c->self.id;
     body.count = BLOCK_SIZE;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS;
-    request.allocate_producer_ids = &body;
+    const Flotilla__ControllerRequest request =
+        request_for_command(METADATA_COMMAND(ALLOCATE_PRODUCER_IDS, .allocate_producer_ids = &body));
     c->ids.is_requesting = true;
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_block, c);
 }

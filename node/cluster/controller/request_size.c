@@ -101,34 +101,39 @@ static int check_defaults(const Flotilla__AlterDefaultsPlan *plan, char *reason,
     return check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
 }
 
-static int check_access(const Flotilla__ChangeAccessPlan *plan, char *reason, size_t reason_size)
+/* An unknown command would stop the metadata replica of every node. */
+static int check_command(const Flotilla__MetadataCommand *command, bool is_batched, char *reason,
+                         size_t reason_size)
 {
-    if (plan->change == NULL) {
-        (void)snprintf(reason, reason_size, "the request has no change");
+    const struct command_type *type = command_type_of(command);
+    if (type == NULL || type->kind == COMMAND_PLANNED || (type->kind == COMMAND_BATCHED) != is_batched) {
+        (void)snprintf(reason, reason_size,
+                       "the request has a command that is unknown, or that a node may not send in this way");
         return ERR_INVALID_ARGUMENT;
     }
-    size_t size = flotilla__change_access__get_packed_size(plan->change);
-    if (size > ACCESS_CHANGE_BYTES_MAX) {
+    size_t size = definition_size(&command->base),
+           limit = is_batched ? (size_t)QUEUE_CHANGE_BYTES_MAX : (size_t)COMMAND_BYTES_MAX;
+    /* The cluster's own commands must pass at any size: a recovery may list every partition. */
+    if (size > limit && type->kind != COMMAND_PLAIN) {
         (void)snprintf(reason, reason_size,
-                       "the change has %zu bytes, allowed: at most %d; split it into smaller requests", size,
-                       ACCESS_CHANGE_BYTES_MAX);
+                       "the change has %zu bytes, allowed: at most %zu; split it into smaller requests", size,
+                       limit);
         return ERR_TOO_LARGE;
     }
     return 0;
 }
 
-/* An unknown change would stop the metadata replica of every node. */
-static int check_queues(const Flotilla__ChangeQueues *batch, char *reason, size_t reason_size)
+static int check_batch(const Flotilla__CommandBatch *batch, char *reason, size_t reason_size)
 {
-    bool is_valid = batch->n_changes <= QUEUE_BATCH_CHANGES_MAX;
-    for (size_t i = 0; is_valid && i < batch->n_changes; i++) {
-        is_valid = batch->changes[i]->change_case != FLOTILLA__QUEUE_CHANGE__CHANGE__NOT_SET &&
-                   definition_size(&batch->changes[i]->base) <= QUEUE_CHANGE_BYTES_MAX;
+    if (batch->n_commands > QUEUE_BATCH_CHANGES_MAX) {
+        (void)snprintf(reason, reason_size, "the batch has more than %d commands", QUEUE_BATCH_CHANGES_MAX);
+        return ERR_INVALID_ARGUMENT;
     }
-    if (!is_valid) {
-        (void)snprintf(reason, reason_size, "the batch has an unknown change or exceeds a limit");
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < batch->n_commands; i++) {
+        rc = check_command(batch->commands[i], true, reason, reason_size);
     }
-    return is_valid ? 0 : ERR_INVALID_ARGUMENT;
+    return rc;
 }
 
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size)
@@ -142,10 +147,10 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
         return check_defaults(request->alter_defaults, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         return check_topic_name(request->delete_topic, ERR_UNKNOWN_TOPIC, reason, reason_size);
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
-        return check_access(request->change_access, reason, reason_size);
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES:
-        return check_queues(request->change_queues, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_COMMAND:
+        return check_command(request->command, false, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH:
+        return check_batch(request->batch, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS:
         return check_listed_partitions(request->move_partitions->n_changes, ERR_TOO_LARGE, reason,
                                        reason_size);

@@ -91,7 +91,7 @@ static void remove_core(struct metadata *m, uint32_t node_id)
     copy_note_retired(m, node_id);
 }
 
-int hosts_apply_remove_core(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_remove_core(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     uint32_t node_id = message->remove_core->node_id;
     if (tables_node(m, node_id) == NULL)

@@ -43,7 +43,7 @@ void tables_retire_node(struct metadata *m, uint32_t id)
     id_set_add(&m->retired, id); /* A partition may name a core that has no record. */
 }
 
-int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_add_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__NodeRecord *record = message->add_node->node;
     if (record == NULL || core_of_node(record->id) != 0 || metadata_node_is_retired(m, record->id))
@@ -63,7 +63,7 @@ int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataComman
     return rc;
 }
 
-int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__ReadmitNode *command = message->readmit_node;
     struct node_meta *node = tables_node(m, command->node_id);
@@ -80,7 +80,7 @@ int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCo
     return 0;
 }
 
-int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__SetNodeState *command = message->set_node_state;
     struct node_meta *node = tables_node(m, command->node_id);
@@ -121,7 +121,7 @@ bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
     return !search.is_named;
 }
 
-int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__RetireNodes *command = message->retire_nodes;
     for (size_t i = 0; i < command->n_node_ids; i++)
@@ -222,7 +222,7 @@ static void set_target(struct metadata *m, const Flotilla__PartitionTarget *reco
     tables_note_partition_change(m, topic, p);
 }
 
-int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__SetTargets *command = message->set_targets;
     struct topic_entry *topic = tables_topic_by_id(m, command->topic_id.data, command->topic_id.len);
@@ -294,7 +294,7 @@ static void put_members(struct metadata *m, const Flotilla__MembersRecord *recor
     tables_note_partition_change(m, topic, p);
 }
 
-int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_report_members(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     for (size_t i = 0; i < message->report_members->n_partitions; i++)
         put_members(m, message->report_members->partitions[i]);
@@ -304,7 +304,7 @@ int membership_apply_report_members(struct metadata *m, const Flotilla__Metadata
 
 /* ---- the balancer ---- */
 
-int membership_apply_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     m->is_balancer_paused = message->pause_balancer->paused;
     return 0;

@@ -176,13 +176,13 @@ void metadata_set_max_feature_level(struct metadata *m, uint32_t level);
 /* Accepts new partitions with two replicas on one host. Only for a sabotage. */
 void metadata_ignore_hosts(struct metadata *m);
 
-/* Applies a packed MetadataCommand and returns 0. A command that is no longer valid (for example, the topic
+/* Applies a packed MetadataEntry and returns 0. A command that is no longer valid (for example, the topic
  * already exists) changes nothing and returns the same error on every node.
  *
  * Two errors mean instead that this binary cannot interpret the command, so the caller must not apply any
  * later command: ERR_CORRUPT (the command cannot be decoded) and ERR_UNSUPPORTED_VERSION (it is unknown, or
  * raises the feature level above the maximum). */
-int metadata_apply(struct metadata *m, const void *command, size_t size);
+int metadata_apply(struct metadata *m, const void *packed, size_t size);
 void metadata_snapshot(const struct metadata *m, struct bytes *out);
 /* Replaces the metadata with a snapshot. Returns 0, ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION if the snapshot's
  * feature level is above the maximum. An error leaves `m` unchanged. */

@@ -1,9 +1,11 @@
-/* Applies the commands of the metadata log. Each function validates the whole command before it changes
- * anything, so an invalid command leaves the metadata unchanged and returns the same error on every node. */
+/* Applies the commands for topics, for the records of nodes, and for the cluster as a whole. Each function
+ * validates the whole command before it changes anything, so an invalid command leaves the metadata unchanged
+ * and returns the same error on every node. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include <inttypes.h>
 #include <string.h>
 
 /* Checks that the new Raft group ids are increasing and unused, and stores the next free id in `next`.
@@ -22,7 +24,7 @@ static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionReco
     return 0;
 }
 
-static int apply_register_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_register_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__RegisterNode *command = message->register_node;
     if (command->node == NULL) {
@@ -80,7 +82,7 @@ int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     return rc;
 }
 
-static int apply_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__TopicRecord *topic = message->create_topic->topic;
     if (topic == NULL) {
@@ -105,7 +107,7 @@ void tables_delete_topic(struct metadata *m, struct topic_entry *topic)
     m->version_without_queues = m->version + 1; /* The deletion of a stream comes here too. */
 }
 
-static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_delete_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__DeleteTopic *command = message->delete_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
@@ -149,7 +151,7 @@ static int check_growth(const struct metadata *m, const struct topic_meta *topic
     return rc != 0 ? rc : check_new_group_ids(m, command->add_partitions, command->n_add_partitions, next);
 }
 
-static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__AlterTopic *command = message->alter_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
@@ -176,13 +178,18 @@ static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand
     return 0;
 }
 
-static int apply_delete_records(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_check_delete_records(const struct command_check *c, const Flotilla__MetadataCommand *command)
+{
+    if (tables_topic_by_id(c->m, command->delete_records->id.data, command->delete_records->id.len) != NULL) {
+        return 0;
+    }
+    return command_reject(c, ERR_UNKNOWN_TOPIC, "there is no such topic");
+}
+
+int command_delete_records(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__DeleteRecords *command = message->delete_records;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
-    if (topic == NULL) {
-        return ERR_UNKNOWN_TOPIC;
-    }
     for (size_t i = 0; i < command->n_starts; i++) {
         if (command->starts[i]->index >= topic->meta.partition_count) {
             return ERR_UNKNOWN_PARTITION;
@@ -198,19 +205,22 @@ static int apply_delete_records(struct metadata *m, const Flotilla__MetadataComm
     return 0;
 }
 
-static int apply_drain_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_check_drain_node(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
-    const Flotilla__DrainNode *command = message->drain_node;
-    struct node_meta *node = tables_node(m, command->node_id);
-    if (node == NULL || core_of_node(node->id) != 0) {
-        return ERR_NOT_FOUND;
+    if (metadata_host(c->m, command->drain_node->node_id) != NULL) {
+        return 0;
     }
-    node->draining = command->draining;
+    return command_reject(c, ERR_NOT_FOUND, "there is no node %" PRIu32, command->drain_node->node_id);
+}
+
+int command_drain_node(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    tables_node(m, command->drain_node->node_id)->draining = command->drain_node->draining;
     hosts_derive_cores(m);
     return 0;
 }
 
-static int apply_allocate_producer_ids(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_allocate_producer_ids(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__AllocateProducerIds *command = message->allocate_producer_ids;
     if (command->count == 0 || command->count > PRODUCER_ID_BLOCK_MAX ||
@@ -232,7 +242,7 @@ static bool has_node_below(const struct metadata *m, uint32_t level)
     return false;
 }
 
-static int apply_raise_feature_level(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_raise_feature_level(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     uint32_t level = message->raise_feature_level->level;
     if (has_node_below(m, level)) {
@@ -247,67 +257,7 @@ static int apply_raise_feature_level(struct metadata *m, const Flotilla__Metadat
     return 0;
 }
 
-static int apply_set_defaults(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_set_defaults(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     return tables_set_defaults(m, message->set_defaults->settings, message->set_defaults->n_settings);
-}
-
-static const struct command_type {
-    Flotilla__MetadataCommand__CommandCase command_case;
-    int (*apply)(struct metadata *m, const Flotilla__MetadataCommand *message);
-} command_types[] = {
-    {FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE, apply_register_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC, apply_create_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC, apply_delete_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC, apply_alter_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE, apply_drain_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS, apply_allocate_producer_ids},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS, apply_delete_records},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, apply_raise_feature_level},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, access_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, queues_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS, apply_set_defaults},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE, membership_apply_add_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE, membership_apply_set_node_state},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES, membership_apply_retire_nodes},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS, membership_apply_set_targets},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS, membership_apply_report_members},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, membership_apply_pause_balancer},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER, recovery_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE, membership_apply_readmit_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS, schemas_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ENCRYPT_SECRETS, secrets_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE, archive_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_COPY, copy_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_REMOVE_CORE, hosts_apply_remove_core},
-};
-
-static const struct command_type *find_type(const Flotilla__MetadataCommand *command)
-{
-    for (size_t i = 0; i < sizeof command_types / sizeof command_types[0]; i++) {
-        if (command_types[i].command_case == command->command_case) {
-            return &command_types[i];
-        }
-    }
-    return NULL;
-}
-
-int metadata_apply(struct metadata *m, const void *command, size_t size)
-{
-    Flotilla__MetadataCommand *message = flotilla__metadata_command__unpack(NULL, size, command);
-    if (message == NULL) {
-        return ERR_CORRUPT;
-    }
-    const struct command_type *type = find_type(message);
-    int rc = type == NULL                  ? ERR_UNSUPPORTED_VERSION
-             : archive_permits(m, message) ? type->apply(m, message)
-                                           : ERR_NOT_PRIMARY;
-    flotilla__metadata_command__free_unpacked(message, NULL);
-    if (rc == 0) {
-        m->version++;
-        if (type->apply != queues_apply) {
-            m->version_without_queues = m->version;
-        }
-    }
-    return rc;
 }

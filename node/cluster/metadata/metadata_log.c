@@ -1,7 +1,7 @@
 /* Runs this node's replica of the metadata log: applies entries, proposes commands and reopens the replica
  * after a failure. */
-#include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/consensus/wire/message.h"
 #include "node/env/limits.h"
@@ -499,7 +499,7 @@ static void on_proposal_done(struct proposal *proposal, int status)
     p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status);
 }
 
-struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataCommand *command)
+struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataEntry *entry)
 {
     struct bytes packed;
     struct bytes batch;
@@ -508,8 +508,8 @@ struct slice metadata_log_command_batch(struct env *env, const Flotilla__Metadat
         .codec = BATCH_NONE, .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     bytes_init(&packed);
     bytes_init(&batch);
-    size_t size = flotilla__metadata_command__get_packed_size(command);
-    flotilla__metadata_command__pack(command, bytes_extend(&packed, size));
+    size_t size = flotilla__metadata_entry__get_packed_size(entry);
+    flotilla__metadata_entry__pack(entry, bytes_extend(&packed, size));
     batch_builder_init(&builder);
     batch_builder_add(&builder, env_wall_ms(env), NULL, 0, packed.data, packed.size, NULL, 0);
     int rc = batch_builder_finish(&builder, &options, &batch);
@@ -531,14 +531,14 @@ static size_t proposed_bytes(struct metadata_log *g)
 }
 
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
-                         const Flotilla__MetadataCommand *command,
+                         const Flotilla__MetadataEntry *entry,
                          void (*cb)(struct metadata_log_proposal *p, int status))
 {
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;
     }
-    p->bytes = flotilla__metadata_command__get_packed_size(command);
-    if (!metadata_space_admits(&g->space, g->metadata, command, proposed_bytes(g) + p->bytes,
+    p->bytes = flotilla__metadata_entry__get_packed_size(entry);
+    if (!metadata_space_admits(&g->space, g->metadata, entry, proposed_bytes(g) + p->bytes,
                                env_now_ns(g->options.env))) {
         return ERR_TOO_LARGE;
     }
@@ -547,7 +547,7 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
     p->term = raft_group_term(g->group);
     p->proposal.data = p;
     p->proposal.stored = NULL;
-    struct slice batch = metadata_log_command_batch(g->options.env, command);
+    struct slice batch = metadata_log_command_batch(g->options.env, entry);
     int rc = raft_group_propose(g->group, &p->proposal, &batch, on_proposal_done);
     slice_unref(&batch);
     if (rc == 0) {

@@ -101,7 +101,7 @@ void metadata_log_release(struct metadata_log *g);
  * destroys it. */
 struct metadata *metadata_log_preview(const struct metadata_log *g);
 /* Returns the batch in which the log stores the command. The caller releases it. */
-struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataCommand *command);
+struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataEntry *entry);
 
 /* A proposed metadata command. The caller must keep the struct in place until the callback. */
 struct metadata_log_proposal {
@@ -126,7 +126,7 @@ struct metadata_log_proposal {
 /* Proposes a command. If the return value is nonzero, nothing was proposed and `cb` is not called.
  * ERR_TOO_LARGE means that the metadata has no space for it. */
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
-                         const Flotilla__MetadataCommand *command,
+                         const Flotilla__MetadataEntry *entry,
                          void (*cb)(struct metadata_log_proposal *p, int status));
 
 #endif

@@ -63,7 +63,7 @@ static void replace_setting(struct metadata *m, const Flotilla__SecretReplacemen
     (void)tables_update_queue(m, q, &record); /* An invalid text changes nothing. */
 }
 
-int secrets_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_encrypt_secrets(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__EncryptSecrets *command = message->encrypt_secrets;
     struct secrets_meta *s = &m->secrets;

@@ -23,7 +23,5 @@ void metadata_each_secret(const struct metadata *m,
 
 /* Returns the value by which a replacement names the former text, which must not enter the log again. */
 uint64_t secret_digest(const char *text);
-/* Applies an EncryptSecrets command, as described at metadata_apply. */
-int secrets_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 
 #endif

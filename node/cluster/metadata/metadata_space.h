@@ -25,7 +25,7 @@ void metadata_space_note_snapshot(struct metadata_space *space, size_t bytes, ui
 /* Returns true if the command may be proposed. `pending_bytes` counts it and the commands in flight. Near a
  * limit, this encodes `m` from time to time. */
 bool metadata_space_admits(struct metadata_space *space, const struct metadata *m,
-                           const Flotilla__MetadataCommand *command, size_t pending_bytes, uint64_t now_ns);
+                           const Flotilla__MetadataEntry *entry, size_t pending_bytes, uint64_t now_ns);
 /* Works like metadata_space_admits for an addition of this size, which must leave the administrators'
  * reserve free. */
 bool metadata_space_has_room(struct metadata_space *space, const struct metadata *m, size_t bytes,

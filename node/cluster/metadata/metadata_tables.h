@@ -7,6 +7,7 @@
 #include "node/base/id_set.h"
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/metadata_secrets.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
@@ -138,16 +139,6 @@ int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *
  * nothing changed. */
 int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count);
 
-/* ---- membership_tables.c ---- */
-
-int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message);
-int membership_apply_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message);
-
 /* ---- hosts/host_tables.c ---- */
 
 /* Derives the records of all further cores from those of their hosts. Call it after any change of a node. */
@@ -156,14 +147,9 @@ void hosts_derive_cores(struct metadata *m);
 bool hosts_restore_core(struct metadata *m, uint32_t node_id);
 /* Returns true if each further core's record follows that of the core before it. */
 bool hosts_are_valid(const struct metadata *m);
-int hosts_apply_remove_core(struct metadata *m, const Flotilla__MetadataCommand *message);
 
 /* ---- archive/archive_tables.c ---- */
 
-/* These two return false if the cluster's role rules out the change. */
-bool archive_permits(const struct metadata *m, const Flotilla__MetadataCommand *command);
-bool archive_permits_queue_change(const struct metadata *m, const Flotilla__QueueChange *change);
-int archive_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 /* Fills `record`, which points into `a`. Returns it, or NULL if the state was never set. */
 Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__ArchiveRecord *record);
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record);
@@ -178,7 +164,6 @@ int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRec
 
 /* ---- archive/copy_job.c ---- */
 
-int copy_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 bool copy_reserves_group(const struct metadata *m, uint64_t raft_group_id);
 bool copy_reserves_queue(const struct metadata *m, uint64_t queue_id);
 /* Fails a running job that has a replica on the node. */
@@ -186,11 +171,54 @@ void copy_note_retired(struct metadata *m, uint32_t node_id);
 
 /* ---- recovery/tables.c ---- */
 
-int recovery_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 /* Fills `record`, which then points into `r`. Returns it, or NULL if there is nothing to store. */
 Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
                                             Flotilla__RecoverySnapshot *record);
 int recovery_decode(struct recovery_tables *r,
                     const Flotilla__RecoverySnapshot *record); /* 0 or ERR_CORRUPT */
+
+/* ---- the functions in the table of commands.c ---- */
+
+/* access/access_apply.c */
+command_check_fn command_check_alter_user, command_check_seed_users, command_check_alter_key,
+    command_check_create_acls, command_check_delete_acls, command_check_set_note, command_check_alter_quota,
+    command_check_assign_owner;
+command_apply_fn command_alter_user, command_seed_users, command_log_out, command_alter_key,
+    command_create_acls, command_delete_acls, command_set_note, command_alter_quota, command_assign_owner;
+
+/* archive/archive_tables.c */
+command_apply_fn command_set_archive;
+
+/* archive/copy_job.c */
+command_apply_fn command_change_copy;
+
+/* host_tables.c */
+command_apply_fn command_remove_core;
+
+/* membership_tables.c */
+command_apply_fn command_add_node, command_readmit_node, command_set_node_state, command_retire_nodes,
+    command_set_targets, command_report_members, command_pause_balancer;
+
+/* metadata_apply.c */
+command_check_fn command_check_delete_records, command_check_drain_node;
+command_apply_fn command_register_node, command_create_topic, command_delete_topic, command_alter_topic,
+    command_delete_records, command_drain_node, command_allocate_producer_ids, command_raise_feature_level,
+    command_set_defaults;
+
+/* metadata_secrets.c */
+command_apply_fn command_encrypt_secrets;
+
+/* queues/queue_apply.c */
+command_apply_fn command_create_queue, command_alter_queue, command_put_move_task, command_delete_queue,
+    command_lift_fences, command_put_bookmark, command_end_owner, command_create_exchange,
+    command_alter_exchange, command_renew_exchange, command_delete_exchange, command_add_binding,
+    command_alter_subscription, command_remove_binding, command_create_vhost, command_delete_vhost,
+    command_put_policy, command_alter_group;
+
+/* schemas/schema_apply.c */
+command_apply_fn command_change_schemas;
+
+/* node/cluster/recovery/tables.c */
+command_apply_fn command_recover;
 
 #endif

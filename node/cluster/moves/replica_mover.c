@@ -1,7 +1,7 @@
 /* Compares each led partition with the metadata, and reports its members or takes the next step. */
-#include "node/cluster/moves/replica_mover.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/move_step.h"
+#include "node/cluster/moves/replica_mover.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 
@@ -128,9 +128,8 @@ static void send_report(struct cluster *c)
             body.partitions[body.n_partitions++] = fill_record(r);
         check_later(c, replica);
     }
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REPORT_MEMBERS;
-    request.report_members = &body;
+    const Flotilla__ControllerRequest request =
+        request_for_command(METADATA_COMMAND(REPORT_MEMBERS, .report_members = &body));
     c->mover.is_reporting = body.n_partitions > 0;
     if (c->mover.is_reporting)
         request_send(c, &request, OPERATION_TIMEOUT_MS, on_reported, c);

@@ -153,7 +153,6 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     const Flotilla__JoinRequest *join = found->join;
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     Flotilla__AddNode body = FLOTILLA__ADD_NODE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     const struct metadata *m = r->cluster->metadata_log.metadata;
     if (env_sabotaged(r->cluster->env, SABOTAGE_NODE_ID_REUSED) && join->node_id == 0 &&
         metadata_node_is_retired(m, found->highest_id + 1)) {
@@ -172,14 +171,12 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     node.min_feature_level = join->min_feature_level;
     node.max_feature_level = join->max_feature_level;
     body.node = &node;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE;
-    command.add_node = &body;
     r->reply.joined_node_id = node.id;
     r->reply.joined_address_version = node.address_version;
     (void)snprintf(r->summary, sizeof r->summary,
                    "change=join node_id=%" PRIu32 " replaces=%" PRIu32 " peer_address=%.260s", node.id,
                    node.replaces, node.peer_address);
-    return controller_propose(r, &command);
+    return controller_propose(r, METADATA_COMMAND(ADD_NODE, .add_node = &body));
 }
 
 /* All cores of the host keep their states and their replicas, which they refill as wiped ones (decision 15).
@@ -189,7 +186,6 @@ static bool readmit_node(struct controller_request *r, const struct matches *fou
 {
     const Flotilla__JoinRequest *join = found->join;
     Flotilla__ReadmitNode body = FLOTILLA__READMIT_NODE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     if (check_lost(r, node->id,
                    "a second node with the same id cannot join; omit node-id or choose another") != 0 ||
         check_readmission(r, join, node) != 0 || check_address(r, found->same_address) != 0)
@@ -200,13 +196,11 @@ static bool readmit_node(struct controller_request *r, const struct matches *fou
     body.address_version = node->address_version + 1;
     body.min_feature_level = join->min_feature_level;
     body.max_feature_level = join->max_feature_level;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE;
-    command.readmit_node = &body;
     r->reply.joined_node_id = node->id;
     r->reply.joined_address_version = body.address_version;
     (void)snprintf(r->summary, sizeof r->summary, "change=readmit node_id=%" PRIu32 " peer_address=%.260s",
                    node->id, body.peer_address);
-    return controller_propose(r, &command);
+    return controller_propose(r, METADATA_COMMAND(READMIT_NODE, .readmit_node = &body));
 }
 
 /* Returns true if the request repeats the one that gave the node its record. */
@@ -280,7 +274,6 @@ static void find_registered(void *data, const struct node_meta *host)
 void admit_step(struct cluster *c)
 {
     Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     struct activation found = {c->metadata_log.metadata, 0};
     if (!c->controller.is_activating)
         metadata_each_host(found.metadata, find_registered, &found);
@@ -289,9 +282,8 @@ void admit_step(struct cluster *c)
     body.node_id = found.host_id;
     body.state = NODE_ACTIVE;
     body.expected_state = NODE_JOINING;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE;
-    command.set_node_state = &body;
-    controller_propose_task(c, &command, &c->controller.is_activating);
+    controller_propose_task(c, METADATA_COMMAND(SET_NODE_STATE, .set_node_state = &body),
+                            &c->controller.is_activating);
     if (c->controller.is_activating)
         LOG(c->logger, LOG_INFO, "activating a node that has joined", "node_id=%" PRIu32, body.node_id);
 }

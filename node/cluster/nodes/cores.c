@@ -1,5 +1,5 @@
-#include "node/cluster/nodes/cores.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/cores.h"
 #include <inttypes.h>
 
 /* Limits how often a surplus core visits all partitions, or repeats its request. */
@@ -59,7 +59,6 @@ static bool is_last_surplus_core(const struct cluster *c)
 static void request_removal(struct cluster *c)
 {
     Flotilla__RemoveCore body = FLOTILLA__REMOVE_CORE__INIT;
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     if (c->cores.is_requesting || env_now_ns(c->env) < c->cores.not_before_ns || !is_last_surplus_core(c) ||
         !c->reconciler.orphans_checked || c->reconciler.replicas != NULL)
         return;
@@ -67,8 +66,8 @@ static void request_removal(struct cluster *c)
     if (!metadata_node_is_vacated(cluster_metadata(c), c->self.id))
         return;
     body.node_id = c->self.id;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_CORE;
-    request.remove_core = &body;
+    const Flotilla__ControllerRequest request =
+        request_for_command(METADATA_COMMAND(REMOVE_CORE, .remove_core = &body));
     c->cores.is_requesting = true;
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, c);
 }

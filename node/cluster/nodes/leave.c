@@ -1,6 +1,6 @@
 /* The requests that remove a node, and the controller's checks of them. */
-#include "node/cluster/nodes/leave.h"
 #include "node/cluster/controller/controller_request.h"
+#include "node/cluster/nodes/leave.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -184,16 +184,13 @@ bool leave_serve_decommission(struct controller_request *r)
         return false;
     }
     Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.node_id = node->id;
     body.expected_state = node->state;
     body.state = plan->cancel ? NODE_ACTIVE : NODE_LEAVING;
     body.may_shrink = plan->shrink;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE;
-    command.set_node_state = &body;
     (void)snprintf(r->summary, sizeof r->summary, "change=%s node_id=%" PRIu32,
                    plan->cancel ? "cancel_decommission" : "decommission", node->id);
-    return controller_propose(r, &command);
+    return controller_propose(r, METADATA_COMMAND(SET_NODE_STATE, .set_node_state = &body));
 }
 
 void leave_serve_remove_dead(struct controller_request *r)
@@ -210,22 +207,8 @@ void leave_serve_remove_dead(struct controller_request *r)
         return;
     }
     Flotilla__RetireNodes body = FLOTILLA__RETIRE_NODES__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.n_node_ids = 1;
     body.node_ids = &id;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES;
-    command.retire_nodes = &body;
     (void)snprintf(r->summary, sizeof r->summary, "change=remove_dead_node node_id=%" PRIu32, id);
-    (void)controller_propose(r, &command);
-}
-
-/* The command is checked when it is applied, because a command in flight may give the core a replica. */
-void leave_serve_remove_core(struct controller_request *r)
-{
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REMOVE_CORE;
-    command.remove_core = r->request->remove_core;
-    (void)snprintf(r->summary, sizeof r->summary, "change=remove_core node_id=%" PRIu32 " core=%" PRIu32,
-                   host_of_node(command.remove_core->node_id), core_of_node(command.remove_core->node_id));
-    (void)controller_propose(r, &command);
+    (void)controller_propose(r, METADATA_COMMAND(RETIRE_NODES, .retire_nodes = &body));
 }

@@ -18,7 +18,6 @@ struct departures {
  * placement queue, so that it sees the effect of every earlier decommission and new topic. */
 bool leave_serve_decommission(struct controller_request *r);
 void leave_serve_remove_dead(struct controller_request *r);
-void leave_serve_remove_core(struct controller_request *r);
 
 /* ---- retire.c, departure.c ---- */
 

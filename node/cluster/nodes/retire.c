@@ -61,7 +61,6 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
 {
     struct narrowed *items = memory_zalloc(topic->partition_count * sizeof *items);
     Flotilla__SetTargets body = FLOTILLA__SET_TARGETS__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.targets = memory_zalloc(topic->partition_count * sizeof *body.targets);
     body.time_ms = cluster_time_ms(c);
     body.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)(uintptr_t)topic->id};
@@ -84,11 +83,10 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
         if (p->own_factor == 0 && target.count > body.wanted_replicas)
             body.wanted_replicas = target.count;
     }
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS;
-    command.set_targets = &body;
     LOG(c->logger, LOG_INFO, "lowering a replication factor to the remaining nodes", "topic=%s replicas=%u",
         topic->name, size);
-    controller_propose_task(c, &command, &c->departures.is_proposing);
+    controller_propose_task(c, METADATA_COMMAND(SET_TARGETS, .set_targets = &body),
+                            &c->departures.is_proposing);
     free(body.targets);
     free(items);
 }
@@ -108,14 +106,12 @@ static void find_vacated(void *data, const struct node_meta *node)
 static void retire(struct cluster *c, uint32_t node_id)
 {
     Flotilla__RetireNodes body = FLOTILLA__RETIRE_NODES__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     body.n_node_ids = 1;
     body.node_ids = &node_id;
     body.only_if_vacated = true;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES;
-    command.retire_nodes = &body;
     LOG(c->logger, LOG_INFO, "retiring a node that holds nothing", "node_id=%" PRIu32, node_id);
-    controller_propose_task(c, &command, &c->departures.is_proposing);
+    controller_propose_task(c, METADATA_COMMAND(RETIRE_NODES, .retire_nodes = &body),
+                            &c->departures.is_proposing);
 }
 
 void departures_step(struct cluster *c)

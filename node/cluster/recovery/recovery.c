@@ -149,11 +149,9 @@ static void on_committed(void *data, int status, const Flotilla__ControllerRespo
 
 int recovery_commit(struct recovery *r, Flotilla__Recover *command)
 {
-    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     command->lost = r->lost;
     command->n_lost = r->lost_count;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RECOVER;
-    request.recover = command;
+    Flotilla__MetadataCommand sent = *METADATA_COMMAND(RECOVER, .recover = command);
     r->is_committing = true;
     r->has_recorded = command->n_partitions > 0;
     /* The recovered producer id also shows readers that offsets are used again, so it must rise. */
@@ -161,10 +159,10 @@ int recovery_commit(struct recovery *r, Flotilla__Recover *command)
     if (r->has_recorded && metadata_next_producer_id(r->view) == metadata_recovered_producer_id(r->view)) {
         ids.node_id = r->cluster->self.id;
         ids.count = 1;
-        request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS;
-        request.allocate_producer_ids = &ids;
+        sent = *METADATA_COMMAND(ALLOCATE_PRODUCER_IDS, .allocate_producer_ids = &ids);
         r->has_recorded = false;
     }
+    const Flotilla__ControllerRequest request = request_for_command(&sent);
     request_send(r->cluster, &request, ATTEMPT_TIMEOUT_MS, on_committed, r);
     return recovery_explain(r, RECOVERY_CONTINUES, "the controller has not recorded it yet");
 }

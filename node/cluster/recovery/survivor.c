@@ -42,7 +42,7 @@ static struct slice first_command(const struct cluster *c, const Flotilla__Recov
     body.skips_ids = true;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = &body;
-    return metadata_log_command_batch(c->env, &command);
+    return metadata_log_command_batch(c->env, METADATA_ENTRY(&command));
 }
 
 /* Has no effect if the replica has changed since it was chosen. The next round then chooses again. */

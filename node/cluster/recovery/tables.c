@@ -64,7 +64,7 @@ static void restart_on(struct metadata *m, const struct partition_meta *p, uint3
     body.targets = &records;
     body.n_targets = 1;
     command.set_targets = &body;
-    (void)membership_apply_set_targets(m, &command); /* It rejects a node that was retired meanwhile. */
+    (void)command_set_targets(m, &command); /* It rejects a node that was retired meanwhile. */
 }
 
 static bool has_surviving_replica(const struct metadata *m, const struct partition_meta *p)
@@ -89,7 +89,7 @@ static void shorten(struct metadata *m, const Flotilla__ShortenedPartition *reco
     tables_note_partition_change(m, topic, p);
 }
 
-int recovery_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__Recover *command = message->recover;
     if (command->skips_ids && m->recovery.count >= RECOVERIES_MAX)

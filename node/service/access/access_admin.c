@@ -142,10 +142,10 @@ static struct change *begin(const struct session *session, struct admin_req *req
     return c;
 }
 
-static void submit(struct change *c, const Flotilla__ChangeAccess *command)
+static void submit(struct change *c, const Flotilla__MetadataCommand *command)
 {
-    cluster_change_access(c->session.service->cluster, &c->req->op, command,
-                          admin_timeout_ms(c->req->timeout_ms), on_done);
+    cluster_submit(c->session.service->cluster, &c->req->op, command, admin_timeout_ms(c->req->timeout_ms),
+                   on_done);
 }
 
 /* ---- users ---- */
@@ -162,10 +162,7 @@ static void submit_user(struct change *c, Flotilla__AlterUser *body)
     body->administrators = list;
     for (char *name = strtok_r(names, ";", &rest); name != NULL; name = strtok_r(NULL, ";", &rest))
         list[body->n_administrators++] = name;
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;
-    command.alter_user = body;
-    submit(c, &command);
+    submit(c, METADATA_COMMAND(ALTER_USER, .alter_user = body));
     body->administrators = NULL;
 }
 
@@ -349,10 +346,7 @@ void admin_alter_access_key(const struct session *session, struct admin_req *req
     body.user = c->name;
     body.key = &key;
     body.remove = secret == NULL;
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY;
-    command.alter_key = &body;
-    submit(c, &command);
+    submit(c, METADATA_COMMAND(ALTER_KEY, .alter_key = &body));
 }
 
 struct user_listing {
@@ -444,12 +438,12 @@ static void submit_rules(struct change *c, bool creates)
     struct rule_records records = {FLOTILLA__ACL_LIST__INIT, memory_alloc(capacity * sizeof(*records.items))};
     records.list.rules = memory_alloc(capacity * sizeof(*records.list.rules));
     acl_table_each(c->rules, NULL, encode_rule, &records);
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     if (creates) {
-        command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS;
+        command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_ACLS;
         command.create_acls = &records.list;
     } else {
-        command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS;
+        command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_ACLS;
         command.delete_acls = &records.list;
     }
     submit(c, &command);
@@ -559,10 +553,7 @@ void admin_set_note(const struct session *session, struct admin_req *req, const 
     body.text = (char *)note->text;
     body.rules = records.list.rules;
     body.n_rules = records.list.n_rules;
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_SET_NOTE;
-    command.set_note = &body;
-    submit(c, &command);
+    submit(c, METADATA_COMMAND(SET_NOTE, .set_note = &body));
     free(records.list.rules);
     free(records.items);
 }
@@ -677,10 +668,7 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
     body.changes_produce = change->changes[QUOTA_PRODUCE];
     body.changes_storage = change->changes_storage;
     body.changes_fetch = change->changes[QUOTA_FETCH];
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
-    command.alter_quota = &body;
-    submit(c, &command);
+    submit(c, METADATA_COMMAND(ALTER_QUOTA, .alter_quota = &body));
 }
 
 void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,
@@ -703,10 +691,7 @@ void admin_assign_owner(const struct session *session, struct admin_req *req, co
         append(c->detail, " vhost=%s", vhost);
     }
     body.user = (char *)user;
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER;
-    command.assign_owner = &body;
-    submit(c, &command);
+    submit(c, METADATA_COMMAND(ASSIGN_OWNER, .assign_owner = &body));
 }
 
 int admin_describe_quotas(const struct session *session,

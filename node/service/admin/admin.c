@@ -539,8 +539,11 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
     if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_change(session, req, paused ? "pause-balancer" : "resume-balancer", "cluster", "", "");
-    cluster_pause_balancer(session->service->cluster, &req->op, paused, admin_timeout_ms(req->timeout_ms),
-                           on_done);
+    Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
+    body.paused = paused;
+    cluster_submit(session->service->cluster, &req->op,
+                   METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body),
+                   admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,

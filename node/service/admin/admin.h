@@ -149,9 +149,10 @@ struct node_removal {
 void admin_remove_node(const struct session *session, struct node_removal *removal, uint32_t node_id,
                        enum removal_action action, admin_cb cb);
 
-/* These two work like cluster_describe_balance and cluster_pause_balancer (cluster/balancer/balancer.h). */
+/* Works like cluster_describe_balance (cluster/balancer/balancer.h). */
 void admin_describe_balance(const struct session *session, struct admin_req *req, uint32_t view,
                             struct bytes *report, admin_cb cb);
+/* Pauses or resumes optional balancing. */
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
 /* Makes the backup upload everything again. The earlier moments stay for the rest of the window. If the
  * archive has disappeared with remote records, it fails with ERR_CONFLICT unless `accepts_loss` is set. */

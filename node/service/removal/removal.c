@@ -168,7 +168,7 @@ static void lift_fences(struct removal *r, void (*cb)(struct cluster_op *change)
 {
     Flotilla__Removal record = encode(r);
     r->has_fences = false;
-    cluster_lift_fences(cluster_of(r), &r->change, &record, cb);
+    cluster_submit(cluster_of(r), &r->change, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &record), 0, cb);
     free(record.objects);
 }
 

@@ -167,11 +167,11 @@ int browser_session_end(const struct login *l, struct browser_logout *logout)
         audit_session(l, "log-out", record.id, ERR_OVERLOADED);
         return ERR_OVERLOADED;
     }
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_LOG_OUT;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT;
+    change.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_LOG_OUT;
     change.log_out = &record;
     logout->op = (struct cluster_op){0};
     logout->login = l;
-    cluster_change_access(s->cluster, &logout->op, &change, LOGOUT_TIMEOUT_MS, on_logged_out);
+    cluster_submit(s->cluster, &logout->op, &change, LOGOUT_TIMEOUT_MS, on_logged_out);
     return 0;
 }

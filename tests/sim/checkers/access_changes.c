@@ -1,9 +1,9 @@
 /* Generates changes of users, ACLs and quotas, and checks their outcomes; see access_changes.h. */
-#include "tests/sim/checkers/access_changes.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/access_changes.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,18 +51,18 @@ static void on_done(struct cluster_op *op)
     free(p);
 }
 
-static void submit(struct access_changes *a, struct cluster *c, const Flotilla__ChangeAccess *change)
+static void submit(struct access_changes *a, struct cluster *c, const Flotilla__MetadataCommand *change)
 {
     struct pending *p = memory_zalloc(sizeof(*p));
     p->owner = a;
     p->cluster = c;
     p->version_min = metadata_version(cluster_metadata(c)) +
-                     (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER);
+                     (change->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER);
     /* A new core has links before it registers, but no client is sent to it until then. */
     CLUSTER_FOR_EACH_NODE (n, a->cluster)
         if (n == n->first_core || n->id == cluster_self(c) || cluster_peer_state(c, n->id) != NULL)
             p->incarnations[n->slot] = n->incarnation;
-    cluster_change_access(c, &p->op, change, TIMEOUT_MS, on_done);
+    cluster_submit(c, &p->op, change, TIMEOUT_MS, on_done);
 }
 
 /* Creates the next user, or deletes an older one. */
@@ -81,8 +81,8 @@ static void change_user(struct access_changes *a, struct cluster *c, bool create
     body.n_set = creates ? 1 : 0;
     body.must_be_new = creates;
     body.remove_all = !creates;
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT;
+    change.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER;
     change.alter_user = &body;
     submit(a, c, &change);
 }
@@ -94,9 +94,9 @@ static void change_acl(struct access_changes *a, struct cluster *c, const char *
     Flotilla__AclList body = FLOTILLA__ACL_LIST__INIT;
     body.rules = &list;
     body.n_rules = 1;
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case =
-        creates ? FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS : FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT;
+    change.command_case = creates ? FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_ACLS
+                                  : FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_ACLS;
     change.create_acls = &body;
     submit(a, c, &change);
 }
@@ -108,8 +108,8 @@ static void change_quota(struct access_changes *a, struct cluster *c, const char
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;
     body.changes_produce = true;
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT;
+    change.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_QUOTA;
     change.alter_quota = &body;
     submit(a, c, &change);
 }

@@ -191,10 +191,12 @@ unsigned operator_largest_factor(const struct metadata *m)
 void operator_pause_balancer(struct cluster_operator *o, bool paused)
 {
     struct cluster *contact = operator_contact(o);
+    Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
+    body.paused = paused;
     if (contact != NULL)
-        cluster_pause_balancer(contact,
-                               operator_begin(o, paused ? "balancer_pauses" : "balancer_resumptions", 0),
-                               paused, OPERATOR_TIMEOUT_MS, operator_on_done);
+        cluster_submit(contact, operator_begin(o, paused ? "balancer_pauses" : "balancer_resumptions", 0),
+                       METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), OPERATOR_TIMEOUT_MS,
+                       operator_on_done);
 }
 
 void operator_toggle_balancer(struct cluster_operator *o)

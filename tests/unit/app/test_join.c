@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/definitions/definitions.h"
@@ -466,7 +467,7 @@ static void test_level_is_not_raised_above_a_node_that_has_joined(void **state)
     command.raise_feature_level = &raise;
     join(w, joiner(w, 4, 1));
     assert_int_equal(metadata_apply(w->hosts[1].node->cluster->metadata_log.metadata, packed,
-                                    flotilla__metadata_command__pack(&command, packed)),
+                                    flotilla__metadata_entry__pack(METADATA_ENTRY(&command), packed)),
                      ERR_UPGRADE_BLOCKED);
 }
 

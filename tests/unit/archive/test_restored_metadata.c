@@ -46,7 +46,7 @@ static struct metadata *with_nodes(uint32_t first, uint32_t count)
 /* Applies the command, and also appends it to the model's metadata log unless that is NULL. */
 static void apply(struct metadata *m, struct model *model, const Flotilla__MetadataCommand *command)
 {
-    struct slice packed = archive_pack(&command->base);
+    struct slice packed = archive_pack(&METADATA_ENTRY(command)->base);
     assert_int_equal(metadata_apply(m, packed.data, packed.size), 0);
     if (model != NULL)
         model_append_value(model, METADATA_GROUP_ID, packed.data, packed.size);

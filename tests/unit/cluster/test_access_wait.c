@@ -11,12 +11,12 @@ static void start_change(struct fixture *f, struct operation *o)
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;
     body.changes_produce = true;
-    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
-    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT;
+    change.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_QUOTA;
     change.alter_quota = &body;
     fake_world_run(&f->world, 100); /* A starting voter requires whatever version the controller has. */
     f->world.held_node = 3;
-    cluster_change_access(cluster_of(f, 1), &o->op, &change, 0, on_done);
+    cluster_submit(cluster_of(f, 1), &o->op, &change, 0, on_done);
 }
 
 static bool has_change(struct fixture *f, uint32_t id)

@@ -1,4 +1,5 @@
 /* Tests the records of a host's cores in the metadata. */
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include <setjmp.h>
@@ -12,14 +13,10 @@ enum { GROUP = 1 };
 static int apply(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     uint8_t packed[512];
-    return metadata_apply(m, packed, flotilla__metadata_command__pack(command, packed));
+    return metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(command), packed));
 }
 
-#define APPLY(m, NAME, field, body)                                                                          \
-    apply(m, &(Flotilla__MetadataCommand){                                                                   \
-                 .base = PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_command__descriptor),                   \
-                 .command_case = FLOTILLA__METADATA_COMMAND__COMMAND_##NAME,                                 \
-                 .field = body})
+#define APPLY(m, NAME, field, body) apply(m, METADATA_COMMAND(NAME, .field = body))
 
 static int register_node(struct metadata *m, uint32_t id, uint32_t cores)
 {

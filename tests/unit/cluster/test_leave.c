@@ -49,7 +49,8 @@ static int commit(struct fixture *f, const Flotilla__MetadataCommand *command)
 {
     bool is_applied = false;
     struct metadata_log_proposal p = {.data = &is_applied};
-    assert_int_equal(metadata_log_propose(&cluster_of(f, CONTROLLER)->metadata_log, &p, command, on_applied),
+    assert_int_equal(metadata_log_propose(&cluster_of(f, CONTROLLER)->metadata_log, &p,
+                                          METADATA_ENTRY(command), on_applied),
                      0);
     RUN_UNTIL(f, is_applied);
     return p.result;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/base/prng.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
@@ -23,8 +24,8 @@ static struct prng prng;
 static int apply_message(struct metadata *m, Flotilla__MetadataCommand *command)
 {
     unsigned char packed[8192];
-    assert_true(flotilla__metadata_command__get_packed_size(command) <= sizeof packed);
-    size_t size = flotilla__metadata_command__pack(command, packed);
+    assert_true(flotilla__metadata_entry__get_packed_size(METADATA_ENTRY(command)) <= sizeof packed);
+    size_t size = flotilla__metadata_entry__pack(METADATA_ENTRY(command), packed);
     return metadata_apply(m, packed, size);
 }
 

@@ -1,5 +1,6 @@
 /* Tests the users, ACLs and quotas of the metadata state machine: commands, limits and snapshots. */
 #include "node/cluster/metadata/access/access_tables.h"
+#include "node/cluster/metadata/commands.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,8 +12,8 @@
 
 static int apply(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    uint8_t *packed = malloc(flotilla__metadata_command__get_packed_size(command));
-    int status = metadata_apply(m, packed, flotilla__metadata_command__pack(command, packed));
+    uint8_t *packed = malloc(flotilla__metadata_entry__get_packed_size(METADATA_ENTRY(command)));
+    int status = metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(command), packed));
     free(packed);
     return status;
 }
@@ -30,17 +31,14 @@ static int tear_down(void **state)
 }
 
 /* Applies a change whose salt secret starts with the low byte of `id`. The id 0 is never a retry. */
-static int change(struct metadata *m, uint64_t id, Flotilla__ChangeAccess__ChangeCase kind, void *body)
+static int change(struct metadata *m, uint64_t id, Flotilla__MetadataCommand__CommandCase kind, void *body)
 {
     uint8_t secret[SALT_SECRET_SIZE] = {(uint8_t)id};
-    Flotilla__ChangeAccess access = FLOTILLA__CHANGE_ACCESS__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    access.id = id;
-    access.salt_secret = (ProtobufCBinaryData){sizeof(secret), secret};
-    access.change_case = kind;
-    access.alter_user = body; /* All members of the union are pointers. */
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS;
-    command.change_access = &access;
+    command.id = id;
+    command.salt_secret = (ProtobufCBinaryData){sizeof(secret), secret};
+    command.command_case = kind;
+    command.alter_user = body; /* All members of the union are pointers. */
     return apply(m, &command);
 }
 
@@ -59,7 +57,7 @@ static int set_password(struct metadata *m, uint64_t id, const char *name, enum 
     body.set = &list;
     body.n_set = 1;
     body.must_be_new = must_be_new;
-    return change(m, id, FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER, &body);
+    return change(m, id, FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER, &body);
 }
 
 /* Removes one credential, or all of them if `mechanism` is 0. */
@@ -70,7 +68,7 @@ static int remove_password(struct metadata *m, uint64_t id, const char *name, ui
     body.remove = &mechanism;
     body.n_remove = mechanism != 0;
     body.remove_all = mechanism == 0;
-    return change(m, id, FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER, &body);
+    return change(m, id, FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER, &body);
 }
 
 static void seed(struct metadata *m, const char *name, uint8_t password)
@@ -82,7 +80,7 @@ static void seed(struct metadata *m, const char *name, uint8_t password)
     Flotilla__UserList body = FLOTILLA__USER_LIST__INIT;
     body.users = records.list;
     body.n_users = records.count;
-    assert_int_equal(change(m, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS, &body), 0);
+    assert_int_equal(change(m, 0, FLOTILLA__METADATA_COMMAND__COMMAND_SEED_USERS, &body), 0);
     user_records_close(&records);
 }
 
@@ -101,7 +99,7 @@ static int create_acl(struct metadata *m, uint64_t id, const char *name, const c
     Flotilla__AclList body = FLOTILLA__ACL_LIST__INIT;
     body.rules = list;
     body.n_rules = second_name != NULL ? 2 : 1;
-    return change(m, id, FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS, &body);
+    return change(m, id, FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_ACLS, &body);
 }
 
 static int set_quota(struct metadata *m, struct quota_entity entity, enum quota_kind kind, uint64_t rate)
@@ -111,7 +109,7 @@ static int set_quota(struct metadata *m, struct quota_entity entity, enum quota_
     body.quota = &record;
     body.changes_produce = kind == QUOTA_PRODUCE;
     body.changes_fetch = kind == QUOTA_FETCH;
-    return change(m, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA, &body);
+    return change(m, 0, FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_QUOTA, &body);
 }
 
 /* Replaces the metadata with its own snapshot, which must reproduce the same snapshot. */
@@ -155,7 +153,7 @@ static int alter_key(struct metadata *m, const char *user, unsigned number, cons
     body.user = (char *)user;
     body.key = &key;
     body.remove = secret == NULL;
-    return change(m, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY, &body);
+    return change(m, 0, FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_KEY, &body);
 }
 
 static void test_key_changes_are_checked_and_may_be_repeated(void **state)

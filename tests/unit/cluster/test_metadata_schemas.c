@@ -1,5 +1,6 @@
 /* Tests the schema registry of the metadata state machine. The metadata passes through a snapshot after every
  * change, so each test also covers snapshots. */
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/schema_changes.h"
 #include "proto/error.h"
@@ -16,9 +17,9 @@ static uint64_t change_id;
 static int apply(const Flotilla__MetadataCommand *command)
 {
     struct bytes before = {0}, after = {0};
-    uint8_t *packed = malloc(flotilla__metadata_command__get_packed_size(command));
+    uint8_t *packed = malloc(flotilla__metadata_entry__get_packed_size(METADATA_ENTRY(command)));
     metadata_snapshot(m, &before);
-    int status = metadata_apply(m, packed, flotilla__metadata_command__pack(command, packed));
+    int status = metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(command), packed));
     metadata_snapshot(m, &after);
     assert_true(status == 0 ||
                 (before.size == after.size && memcmp(before.data, after.data, after.size) == 0));

@@ -1,4 +1,5 @@
 /* Tests the metadata of moves, and the order of their steps. */
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/moves/move_step.h"
 #include "proto/error.h"
@@ -18,14 +19,10 @@ enum { GROUP = 1, NODES = 5 };
 static int apply(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     uint8_t packed[512];
-    return metadata_apply(m, packed, flotilla__metadata_command__pack(command, packed));
+    return metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(command), packed));
 }
 
-#define APPLY(m, NAME, field, body)                                                                          \
-    apply(m, &(Flotilla__MetadataCommand){                                                                   \
-                 .base = PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_command__descriptor),                   \
-                 .command_case = FLOTILLA__METADATA_COMMAND__COMMAND_##NAME,                                 \
-                 .field = body})
+#define APPLY(m, NAME, field, body) apply(m, METADATA_COMMAND(NAME, .field = body))
 
 static int add_node(struct metadata *m, uint32_t id)
 {

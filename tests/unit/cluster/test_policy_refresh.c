@@ -50,9 +50,8 @@ static void put(const char *name, const char *pattern, unsigned targets, const c
 {
     Flotilla__QueueSettingRecord setting = FLOTILLA__QUEUE_SETTING_RECORD__INIT, *settings[] = {&setting};
     Flotilla__PolicyRecord record = FLOTILLA__POLICY_RECORD__INIT;
-    Flotilla__QueueChange change = FLOTILLA__QUEUE_CHANGE__INIT, *changes[] = {&change};
-    Flotilla__ChangeQueues batch = FLOTILLA__CHANGE_QUEUES__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    Flotilla__MetadataCommand change = FLOTILLA__METADATA_COMMAND__INIT, *changes[] = {&change};
+    Flotilla__CommandBatch batch = FLOTILLA__COMMAND_BATCH__INIT;
     setting.name = (char *)(targets == POLICY_EXCHANGES ? POLICY_ALTERNATE : "max-length");
     setting.value = (char *)value;
     record.vhost = (char *)"/";
@@ -62,13 +61,14 @@ static void put(const char *name, const char *pattern, unsigned targets, const c
     record.targets = targets;
     record.settings = settings;
     record.n_settings = 1;
-    change.change_case = FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY;
+    change.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_PUT_POLICY;
     change.put_policy = &record;
     batch.sequence = ++sequence;
-    batch.changes = changes;
-    batch.n_changes = 1;
-    command.change_queues = &batch;
-    assert_int_equal(queues_apply(m, &command), 0);
+    batch.commands = changes;
+    batch.n_commands = 1;
+    uint8_t packed[8192];
+    assert_int_equal(
+        metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_BATCH_ENTRY(&batch), packed)), 0);
     assert_int_equal(metadata_queue_receipt(m, 0)->errors[0], 0);
 }
 

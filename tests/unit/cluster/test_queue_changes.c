@@ -271,13 +271,13 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
     create_transient(3, "transient", 1);
     cluster_create_exchange(c, &o.op, &exchange, on_done);
     assert_int_equal(await_operation(f, &o), ERR_UNKNOWN_VHOST);
-    cluster_create_vhost(c, &o.op, "v", on_done);
+    cluster_submit(c, &o.op, METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)"v"), 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     cluster_create_exchange(c, &o.op, &exchange, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     cluster_add_binding(c, &o.op, "v", &binding, on_done);
     assert_int_equal(await_operation(f, &o), 0);
-    cluster_delete_vhost(c, &o.op, "v", on_done);
+    cluster_submit(c, &o.op, METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)"v"), 0, on_done);
     assert_int_equal(await_operation(f, &o), ERR_IN_USE);
     assert_snapshot_round_trips();
 

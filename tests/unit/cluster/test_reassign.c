@@ -70,8 +70,9 @@ static void commit(struct fixture *f, const Flotilla__MetadataCommand *command)
 {
     bool is_done = false;
     struct metadata_log_proposal p = {.data = &is_done};
-    assert_int_equal(
-        metadata_log_propose(&cluster_of(f, CONTROLLER)->metadata_log, &p, command, on_committed), 0);
+    assert_int_equal(metadata_log_propose(&cluster_of(f, CONTROLLER)->metadata_log, &p,
+                                          METADATA_ENTRY(command), on_committed),
+                     0);
     RUN_UNTIL(f, is_done && metadata_version(cluster_metadata(cluster_of(f, 1))) >= p.version);
 }
 

@@ -1,33 +1,34 @@
-/* Validates and applies the ChangeAccess command. Each kind of change has a check, which changes nothing, and
- * an apply function, which cannot fail. The controller runs the check to explain a rejection, and every node
- * runs it again on the committed command, because another command may have been applied in between. */
+/* Checks and applies the commands for users, ACLs and quotas. After its check, a command cannot fail. */
 #include "node/cluster/metadata/access/notes.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
-struct check {
-    const struct metadata *m;
-    char *message;
-    size_t message_size;
-};
+/* ---- users ---- */
 
-__attribute__((format(printf, 3, 4))) static int reject(const struct check *c, int error, const char *format,
-                                                        ...)
+bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(c->message, c->message_size, format, arguments);
-    va_end(arguments);
-    return error;
+    return !m->access.has_salt_secret &&
+           (command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER ||
+            command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SEED_USERS);
 }
 
-/* ---- users ---- */
+static int check_salt_secret(const struct command_check *c, const Flotilla__MetadataCommand *command)
+{
+    if (c->m->access.has_salt_secret || command->salt_secret.len == SALT_SECRET_SIZE)
+        return 0;
+    return command_reject(c, ERR_INVALID_ARGUMENT, "the first change of users has no salt secret");
+}
+
+static void store_salt_secret(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    if (!m->access.has_salt_secret)
+        memcpy(m->access.salt_secret, command->salt_secret.data, SALT_SECRET_SIZE);
+    m->access.has_salt_secret = true;
+}
 
 /* Returns the user as it is after a change with a valid name and valid credentials. */
 static struct user_meta altered_user(const struct metadata *m, const Flotilla__AlterUser *change)
@@ -59,24 +60,25 @@ static struct user_meta altered_user(const struct metadata *m, const Flotilla__A
     return user;
 }
 
-static int check_credentials(const struct check *c, const Flotilla__AlterUser *change)
+static int check_credentials(const struct command_check *c, const Flotilla__AlterUser *change)
 {
     bool is_used[SCRAM_MECHANISMS] = {false};
     if (change->remove_all + (change->n_set + change->n_remove > 0) + (change->imported != NULL) != 1)
-        return reject(c, ERR_INVALID_CREDENTIAL, "a change must either list credentials or delete the user");
+        return command_reject(c, ERR_INVALID_CREDENTIAL,
+                              "a change must either list credentials or delete the user");
     if (change->imported != NULL && !imported_record_is_valid(change->imported))
-        return reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
+        return command_reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
     for (size_t i = 0; i < change->n_set + change->n_remove; i++) {
         bool is_set = i < change->n_set;
         uint32_t mechanism = is_set ? change->set[i]->mechanism : change->remove[i - change->n_set];
         const char *name = scram_mechanism_name(mechanism);
         if (name == NULL)
-            return reject(c, ERR_UNSUPPORTED_MECHANISM, "%s", error_text(ERR_UNSUPPORTED_MECHANISM));
+            return command_reject(c, ERR_UNSUPPORTED_MECHANISM, "%s", error_text(ERR_UNSUPPORTED_MECHANISM));
         if (is_used[mechanism - 1])
-            return reject(c, ERR_EXISTS, "the request changes the user's %s credential twice", name);
+            return command_reject(c, ERR_EXISTS, "the request changes the user's %s credential twice", name);
         is_used[mechanism - 1] = true;
         if (is_set && !verifier_record_is_valid(change->set[i]))
-            return reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
+            return command_reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
     }
     return 0;
 }
@@ -105,52 +107,59 @@ static bool is_last_administrator(const struct metadata *m, const Flotilla__Alte
     return is_listed;
 }
 
-static int check_alter_user(const struct check *c, const Flotilla__AlterUser *change)
+int command_check_alter_user(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterUser *change = command->alter_user;
     if (!user_name_is_valid(change->name))
-        return reject(c, ERR_INVALID_CREDENTIAL, "a user name must be " USER_NAME_RULE);
+        return command_reject(c, ERR_INVALID_CREDENTIAL, "a user name must be " USER_NAME_RULE);
     int rc = check_credentials(c, change);
     if (rc != 0)
         return rc;
     const struct user_meta *former = metadata_user(c->m, change->name);
     if (change->converts.len > 0 && !uses_imported(former, change->converts))
-        return reject(c, ERR_CONFLICT, "the imported password has been replaced");
+        return command_reject(c, ERR_CONFLICT, "the imported password has been replaced");
     if (former != NULL && change->must_be_new)
-        return reject(c, ERR_EXISTS, "user \"%s\" already exists", change->name);
+        return command_reject(c, ERR_EXISTS, "user \"%s\" already exists", change->name);
     if (former == NULL && (change->must_exist || change->remove_all || change->n_remove > 0))
-        return reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->name);
+        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->name);
     if (former == NULL && metadata_user_count(c->m) >= USERS_MAX)
-        return reject(c, ERR_TOO_LARGE, "the cluster has reached its limit of %d users; delete unused ones",
-                      USERS_MAX);
+        return command_reject(c, ERR_TOO_LARGE,
+                              "the cluster has reached its limit of %d users; delete unused ones", USERS_MAX);
     for (size_t i = 0; i < change->n_remove; i++)
         if (former->verifiers[change->remove[i] - 1].mechanism == 0)
-            return reject(c, ERR_NOT_FOUND, "the user has no %s credential",
-                          scram_mechanism_name(change->remove[i]));
+            return command_reject(c, ERR_NOT_FOUND, "the user has no %s credential",
+                                  scram_mechanism_name(change->remove[i]));
     const struct user_meta user = altered_user(c->m, change);
     if (has_password(former) && !has_password(&user) && is_last_administrator(c->m, change))
-        return reject(c, ERR_INVALID_ARGUMENT,
-                      "this is the last super user with a password; first create another user that the "
-                      "super-users setting lists, or remove this one from that setting");
-    return 0;
+        return command_reject(
+            c, ERR_INVALID_ARGUMENT,
+            "this is the last super user with a password; first create another user that the "
+            "super-users setting lists, or remove this one from that setting");
+    return check_salt_secret(c, command);
 }
 
-static void apply_alter_user(struct metadata *m, const Flotilla__AlterUser *change)
+int command_alter_user(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterUser *change = command->alter_user;
     const struct user_meta user = altered_user(m, change);
     access_tables_put_user(&m->access, &user);
+    store_salt_secret(m, command);
+    return 0;
 }
 
 /* USERS_MAX does not apply, because seeding is also the way to regain access to a cluster. */
-static int check_seed_users(const struct check *c, const Flotilla__UserList *list)
+int command_check_seed_users(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__UserList *list = command->seed_users;
     for (size_t i = 0; i < list->n_users; i++)
         if (!user_record_is_valid(list->users[i]))
-            return reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
-    return 0;
+            return command_reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
+    return check_salt_secret(c, command);
 }
 
-static void apply_seed_users(struct metadata *m, const Flotilla__UserList *list)
+int command_seed_users(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__UserList *list = command->seed_users;
     for (size_t i = 0; i < list->n_users; i++) {
         struct user_meta user = user_decode(list->users[i]);
         user.created = user.password_changed = m->version + 1;
@@ -158,65 +167,80 @@ static void apply_seed_users(struct metadata *m, const Flotilla__UserList *list)
             access_tables_put_user(&m->access, &user);
         access_tables_mark_seeded(&m->access, user.name);
     }
+    browser_sessions_add_key(m, list->session_key);
+    store_salt_secret(m, command);
+    return 0;
+}
+
+int command_log_out(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    browser_sessions_log_out(&m->access.sessions, command->log_out);
+    return 0;
 }
 
 /* ---- access keys ---- */
 
-static int check_alter_key(const struct check *c, const Flotilla__AlterKey *change)
+int command_check_alter_key(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterKey *change = command->alter_key;
     if (change->key == NULL || (!change->remove && !key_record_is_valid(change->key)))
-        return reject(c, ERR_INVALID_CREDENTIAL, "the id or the secret of the access key is malformed");
+        return command_reject(c, ERR_INVALID_CREDENTIAL,
+                              "the id or the secret of the access key is malformed");
     const struct user_meta *user = metadata_user(c->m, change->user);
     if (user == NULL)
-        return reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->user);
+        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->user);
     const struct user_key *former = metadata_access_key(c->m, change->key->id);
     bool is_own = former != NULL && former->user == user;
     if (change->remove)
-        return is_own
-                   ? 0
-                   : reject(c, ERR_NOT_FOUND, "the user has no such access key; see flotilla user key list");
+        return is_own ? 0
+                      : command_reject(c, ERR_NOT_FOUND,
+                                       "the user has no such access key; see flotilla user key list");
     size_t length = strlen(change->key->secret);
     if (is_own && strlen(former->key->secret) == length &&
         CRYPTO_memcmp(former->key->secret, change->key->secret, length) == 0)
         return 0; /* A client repeats its request after a lost response. */
     if (former != NULL)
-        return reject(c, ERR_EXISTS, "another access key has this id");
+        return command_reject(c, ERR_EXISTS, "another access key has this id");
     if (c->m->access.keys.count >= ACCESS_KEYS_MAX)
-        return reject(c, ERR_TOO_LARGE,
-                      "the cluster has reached its limit of %d access keys; delete unused ones",
-                      ACCESS_KEYS_MAX);
+        return command_reject(c, ERR_TOO_LARGE,
+                              "the cluster has reached its limit of %d access keys; delete unused ones",
+                              ACCESS_KEYS_MAX);
     if (user->key_count == USER_KEYS_MAX)
-        return reject(c, ERR_TOO_LARGE,
-                      "a user has at most %d access keys; first delete one with flotilla user key delete",
-                      USER_KEYS_MAX);
+        return command_reject(
+            c, ERR_TOO_LARGE,
+            "a user has at most %d access keys; first delete one with flotilla user key delete",
+            USER_KEYS_MAX);
     return 0;
 }
 
-static void apply_alter_key(struct metadata *m, const Flotilla__AlterKey *change)
+int command_alter_key(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterKey *change = command->alter_key;
     if (change->remove) {
         access_tables_remove_key(&m->access, change->key->id);
-        return;
+        return 0;
     }
     const struct access_key key = key_decode(change->key);
     (void)access_tables_add_key(&m->access, change->user, &key);
+    return 0;
 }
 
 /* ---- ACLs ---- */
 
-static int check_rules(const struct check *c, const Flotilla__AclList *list)
+static int check_rules(const struct command_check *c, const Flotilla__AclList *list)
 {
     for (size_t i = 0; i < list->n_rules; i++) {
         const struct acl rule = acl_decode(list->rules[i]);
         const char *fault = acl_check(&rule);
         if (fault != NULL)
-            return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+            return command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
     }
     return 0;
 }
 
-static int check_create_acls(const struct check *c, const Flotilla__AclList *list)
+int command_check_create_acls(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AclList *list = command->create_acls;
     int rc = check_rules(c, list);
     if (rc != 0)
         return rc;
@@ -231,11 +255,11 @@ static int check_create_acls(const struct check *c, const Flotilla__AclList *lis
     }
     if (added > 0 && (acl_table_count(acls) + added > ACLS_MAX ||
                       acl_table_text_bytes(acls) + added_bytes > ACLS_BYTES_MAX))
-        return reject(c, ERR_TOO_LARGE,
-                      "the cluster holds at most %d ACLs with %d MiB of names, and has %zu with %zu KiB; "
-                      "delete unused rules, or replace literal rules with prefixed ones",
-                      ACLS_MAX, ACLS_BYTES_MAX >> 20, acl_table_count(acls),
-                      acl_table_text_bytes(acls) >> 10);
+        return command_reject(
+            c, ERR_TOO_LARGE,
+            "the cluster holds at most %d ACLs with %d MiB of names, and has %zu with %zu KiB; "
+            "delete unused rules, or replace literal rules with prefixed ones",
+            ACLS_MAX, ACLS_BYTES_MAX >> 20, acl_table_count(acls), acl_table_text_bytes(acls) >> 10);
     return 0;
 }
 
@@ -248,19 +272,46 @@ static void apply_acls(struct metadata *m, const Flotilla__AclList *list,
     }
 }
 
-static int check_set_note(const struct check *c, const Flotilla__NoteRecord *note)
+int command_create_acls(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    apply_acls(m, command->create_acls, acl_table_add);
+    notes_disown_rules(&m->access, command->create_acls);
+    return 0;
+}
+
+int command_check_delete_acls(const struct command_check *c, const Flotilla__MetadataCommand *command)
+{
+    return check_rules(c, command->delete_acls);
+}
+
+int command_delete_acls(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    apply_acls(m, command->delete_acls, acl_table_remove);
+    return 0;
+}
+
+int command_check_set_note(const struct command_check *c, const Flotilla__MetadataCommand *command)
+{
+    const Flotilla__NoteRecord *note = command->set_note;
     if (note->user[0] != '\0' && metadata_user(c->m, note->user) == NULL)
-        return reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", note->user);
+        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", note->user);
     const char *vhost = note_owning_vhost(note);
     if (vhost != NULL && !metadata_has_vhost(c->m, vhost))
-        return reject(c, ERR_UNKNOWN_VHOST, "there is no virtual host \"%s\"", vhost);
+        return command_reject(c, ERR_UNKNOWN_VHOST, "there is no virtual host \"%s\"", vhost);
     if (note->text[0] == '\0' && metadata_note(c->m, note->user, note->name) == NULL)
-        return reject(c, ERR_NOT_FOUND, "the user has no such permission");
+        return command_reject(c, ERR_NOT_FOUND, "the user has no such permission");
     const char *fault = notes_check(&c->m->access, note);
     if (fault != NULL)
-        return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
-    return check_create_acls(c, &(Flotilla__AclList){.n_rules = note->n_rules, .rules = note->rules});
+        return command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+    return command_check_create_acls(
+        c, METADATA_COMMAND(CREATE_ACLS, .create_acls = &(Flotilla__AclList){.n_rules = note->n_rules,
+                                                                             .rules = note->rules}));
+}
+
+int command_set_note(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    notes_set(&m->access, command->set_note);
+    return 0;
 }
 
 /* ---- quotas ---- */
@@ -280,63 +331,71 @@ static struct quota_meta altered_quota(const struct metadata *m, const Flotilla_
     return quota;
 }
 
-static int check_alter_quota(const struct check *c, const Flotilla__AlterQuota *change)
+int command_check_alter_quota(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterQuota *change = command->alter_quota;
     if (change->quota == NULL)
-        return reject(c, ERR_INVALID_ARGUMENT, "the change has no quota");
+        return command_reject(c, ERR_INVALID_ARGUMENT, "the change has no quota");
     struct quota_meta quota = quota_decode(change->quota);
     const char *fault = quota_check(&quota.entity);
     if (fault != NULL)
-        return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        return command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
     quota = altered_quota(c->m, change);
     if (quota.storage_bytes != 0 && quota.entity.client_id_scope != QUOTA_UNUSED)
-        return reject(c, ERR_INVALID_ARGUMENT, "a storage quota applies to a user, and not to a client id");
+        return command_reject(c, ERR_INVALID_ARGUMENT,
+                              "a storage quota applies to a user, and not to a client id");
     bool has_limit = quota.storage_bytes != 0 || quota.bytes_per_s[QUOTA_PRODUCE] != 0 ||
                      quota.bytes_per_s[QUOTA_FETCH] != 0;
     if (has_limit && metadata_quota_count(c->m) >= QUOTAS_MAX &&
         access_tables_quota(&c->m->access, &quota.entity) == NULL)
-        return reject(c, ERR_TOO_LARGE,
-                      "the cluster has reached its limit of %d quotas; delete some, or use a default quota",
-                      QUOTAS_MAX);
+        return command_reject(
+            c, ERR_TOO_LARGE,
+            "the cluster has reached its limit of %d quotas; delete some, or use a default quota",
+            QUOTAS_MAX);
     return 0;
 }
 
-static void apply_alter_quota(struct metadata *m, const Flotilla__AlterQuota *change)
+int command_alter_quota(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterQuota *change = command->alter_quota;
     const struct quota_meta quota = altered_quota(m, change);
     access_tables_put_quota(&m->access, &quota);
+    return 0;
 }
 
 /* A user of a certificate or a token has no record, so the owner need not exist. */
-static int check_assign_owner(const struct check *c, const Flotilla__AssignOwner *change)
+int command_check_assign_owner(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AssignOwner *change = command->assign_owner;
     if (change->user[0] != '\0' && !access_name_is_valid(change->user))
-        return reject(c, ERR_INVALID_ARGUMENT, "the user name must be " NAME_RULE);
+        return command_reject(c, ERR_INVALID_ARGUMENT, "the user name must be " NAME_RULE);
     if (change->vhost[0] != '\0')
         return metadata_queue(c->m, change->vhost, change->name) != NULL
                    ? 0
-                   : reject(c, ERR_UNKNOWN_QUEUE, "%s", error_text(ERR_UNKNOWN_QUEUE));
+                   : command_reject(c, ERR_UNKNOWN_QUEUE, "%s", error_text(ERR_UNKNOWN_QUEUE));
     const struct topic_meta *topic = metadata_topic(c->m, change->name);
     if (topic == NULL)
-        return reject(c, ERR_UNKNOWN_TOPIC, "%s", error_text(ERR_UNKNOWN_TOPIC));
-    return topic->internal ? reject(c, ERR_INVALID_ARGUMENT, "an internal topic has no owner") : 0;
+        return command_reject(c, ERR_UNKNOWN_TOPIC, "%s", error_text(ERR_UNKNOWN_TOPIC));
+    return topic->internal ? command_reject(c, ERR_INVALID_ARGUMENT, "an internal topic has no owner") : 0;
 }
 
-static void apply_assign_owner(struct metadata *m, const Flotilla__AssignOwner *change)
+int command_assign_owner(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AssignOwner *change = command->assign_owner;
     if (change->vhost[0] != '\0') {
         struct queue_entry *q = tables_queue(tables_vhost(&m->queues, change->vhost), change->name);
         Flotilla__QueueRecord record = *q->record;
         record.user = change->user;
         (void)tables_update_queue(m, q, &record);
-        return;
+        return 0;
     }
     struct topic_entry *topic = tables_topic_by_id(m, metadata_topic(m, change->name)->id, TOPIC_ID_SIZE);
     free(topic->meta.owner);
     topic->meta.owner = change->user[0] != '\0' ? memory_strdup(change->user) : NULL;
+    return 0;
 }
 
-/* ---- the command ---- */
+/* ---- retries ---- */
 
 bool access_was_applied(const struct access_tables *t, uint64_t id)
 {
@@ -346,96 +405,9 @@ bool access_was_applied(const struct access_tables *t, uint64_t id)
     return false;
 }
 
-static void remember_change(struct access_tables *t, uint64_t id)
+void access_remember(struct access_tables *t, uint64_t id)
 {
     if (t->recent_change_count == RECENT_CHANGES_MAX)
         memmove(t->recent_changes, t->recent_changes + 1, --t->recent_change_count * sizeof(id));
     t->recent_changes[t->recent_change_count++] = id;
-}
-
-bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change)
-{
-    return !m->access.has_salt_secret && (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER ||
-                                          change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS);
-}
-
-int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess *change, char *message,
-                          size_t message_size)
-{
-    const struct check c = {m, message, message_size};
-    if (access_was_applied(&m->access, change->id))
-        return 0;
-    if (metadata_needs_salt_secret(m, change) && change->salt_secret.len != SALT_SECRET_SIZE)
-        return reject(&c, ERR_INVALID_ARGUMENT, "the first change of users has no salt secret");
-    switch (change->change_case) {
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER:
-        return check_alter_user(&c, change->alter_user);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
-        return check_seed_users(&c, change->seed_users);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY:
-        return check_alter_key(&c, change->alter_key);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
-        return check_create_acls(&c, change->create_acls);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
-        return check_rules(&c, change->delete_acls);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA:
-        return check_alter_quota(&c, change->alter_quota);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER:
-        return check_assign_owner(&c, change->assign_owner);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_SET_NOTE:
-        return check_set_note(&c, change->set_note);
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_LOG_OUT:
-        return 0;
-    default:
-        return reject(&c, ERR_UNSUPPORTED_VERSION, "this version does not know the change");
-    }
-}
-
-int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
-{
-    const Flotilla__ChangeAccess *change = command->change_access;
-    struct access_tables *t = &m->access;
-    int rc = metadata_check_access(m, change, NULL, 0);
-    if (rc != 0 || access_was_applied(t, change->id))
-        return rc;
-    if (metadata_needs_salt_secret(m, change)) {
-        memcpy(t->salt_secret, change->salt_secret.data, SALT_SECRET_SIZE);
-        t->has_salt_secret = true;
-    }
-    switch (change->change_case) {
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER:
-        apply_alter_user(m, change->alter_user);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
-        apply_seed_users(m, change->seed_users);
-        browser_sessions_add_key(m, change->session_key);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_LOG_OUT:
-        browser_sessions_log_out(&t->sessions, change->log_out);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY:
-        apply_alter_key(m, change->alter_key);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
-        apply_acls(m, change->create_acls, acl_table_add);
-        notes_disown_rules(t, change->create_acls);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
-        apply_acls(m, change->delete_acls, acl_table_remove);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER:
-        apply_assign_owner(m, change->assign_owner);
-        break;
-    case FLOTILLA__CHANGE_ACCESS__CHANGE_SET_NOTE:
-        notes_set(t, change->set_note);
-        break;
-    default:
-        apply_alter_quota(m, change->alter_quota);
-        break;
-    }
-    /* A repeated logout is harmless, and clients without any right must not displace the other ids. */
-    if (change->change_case != FLOTILLA__CHANGE_ACCESS__CHANGE_LOG_OUT)
-        remember_change(t, change->id);
-    t->version++;
-    return 0;
 }

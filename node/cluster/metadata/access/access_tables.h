@@ -1,5 +1,5 @@
 /* The private data structures behind metadata_access.h. They are shared by metadata_access.c (storage and
- * lookups), access_apply.c (the ChangeAccess command) and access_snapshot.c. */
+ * lookups), access_apply.c (the commands) and access_snapshot.c. */
 #ifndef CLUSTER_METADATA_ACCESS_ACCESS_TABLES_H
 #define CLUSTER_METADATA_ACCESS_ACCESS_TABLES_H
 
@@ -53,8 +53,7 @@ void access_tables_put_quota(struct access_tables *t, const struct quota_meta *q
 
 /* Returns true if the change with this id is among the most recent ones. */
 bool access_was_applied(const struct access_tables *t, uint64_t id);
-/* Applies a ChangeAccess command, as described at metadata_apply. */
-int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
+void access_remember(struct access_tables *t, uint64_t id);
 
 /* Storage for the AccessSnapshot of the tables while it is packed. It points into the tables. */
 struct access_pack {

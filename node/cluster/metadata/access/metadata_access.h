@@ -24,18 +24,12 @@ enum {
  * restored. */
 uint64_t metadata_access_version(const struct metadata *m);
 
-/* Returns the result that applying `change` would have now, and describes an error in `message`, which never
- * contains a part of the change. */
-int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess *change, char *message,
-                          size_t message_size);
-
 /* ---- users ---- */
 
 struct access_key {
-    char id[ACCESS_KEY_ID_LENGTH + 1]; /* Unique in the cluster. */
-    char
-        secret[ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH) + 1]; /* See node/cluster/secrets.h. */
-    int64_t created_ms;                                              /* Since the epoch. */
+    char id[ACCESS_KEY_ID_LENGTH + 1];                                /* Unique in the cluster. */
+    char secret[ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH) + 1]; /* See node/cluster/secrets.h. */
+    int64_t created_ms;                                               /* Since the epoch. */
 };
 
 /* A user exists while it has at least one verifier or an imported password. */
@@ -78,7 +72,7 @@ enum { SALT_SECRET_SIZE = 32 };
  * control has started. */
 const uint8_t *metadata_salt_secret(const struct metadata *m);
 /* Returns true if the controller must add a new secret to `change`. */
-bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change);
+bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__MetadataCommand *change);
 
 /* ---- ACLs ---- */
 

@@ -41,44 +41,6 @@ const char *role_rejection(enum cluster_role role)
     return roles[role].rejection;
 }
 
-/* In every role, transient queues must end with their owners, and readers must be able to reconnect. */
-bool archive_permits_queue_change(const struct metadata *m, const Flotilla__QueueChange *change)
-{
-    return m->archive.role == ROLE_PRIMARY ||
-           change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER ||
-           change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_BOOKMARK;
-}
-
-bool archive_permits(const struct metadata *m, const Flotilla__MetadataCommand *command)
-{
-    if (m->archive.is_frozen)
-        return false; /* The switch would lose the change. */
-    if (m->archive.role == ROLE_PRIMARY)
-        return true;
-    switch (command->command_case) {
-    case FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC:
-        return command->create_topic->topic != NULL && command->create_topic->topic->internal;
-    case FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES: {
-        const Flotilla__ChangeQueues *batch = command->change_queues;
-        const Flotilla__QueueReceipt *last = metadata_queue_receipt(m, batch->sender);
-        for (size_t i = 0; i < batch->n_changes; i++)
-            if (archive_permits_queue_change(m, batch->changes[i]))
-                return true;
-        return last != NULL && last->sequence >= batch->sequence; /* A retry changes nothing. */
-    }
-    case FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_COPY:
-        return command->change_copy->change_case != FLOTILLA__CHANGE_COPY__CHANGE_START;
-    case FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC:
-    case FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC:
-    case FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS:
-    case FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS:
-    case FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS:
-        return false;
-    default:
-        return true;
-    }
-}
-
 Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__ArchiveRecord *record)
 {
     flotilla__archive_record__init(record);
@@ -122,7 +84,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
     return 0;
 }
 
-int archive_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__SetArchive *command = message->set_archive;
     if (command->record == NULL || command->record->revision == 0)

@@ -193,7 +193,7 @@ static void note_report(struct metadata *m, const Flotilla__CopyNode *report)
         complete(m);
 }
 
-int copy_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_change_copy(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__ChangeCopy *command = message->change_copy;
     if (command->change_case == FLOTILLA__CHANGE_COPY__CHANGE_START)

@@ -1,7 +1,4 @@
-/* Applies the ChangeQueues command: a batch of changes from one process. Each change succeeds or fails on its
- * own, and a failed change has no effect. The results are stored as the sender's receipt. The sender reads
- * them from its own metadata, so a lost response loses no result, and the receipt's sequence number keeps a
- * repeated or delayed batch from being applied. */
+/* Applies the commands for virtual hosts, queues, exchanges, bindings, policies and share groups. */
 #include "node/cluster/metadata/access/notes.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/bookmarks.h"
@@ -85,7 +82,7 @@ static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
     return tables_update_queue(m, q, &record);
 }
 
-static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t *queue_id)
+static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change)
 {
     struct queue_tables *t = &m->queues;
     struct setting_list set = {.count = 0};
@@ -98,8 +95,6 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     record.n_settings = set.count;
     record.topic_id = record.inbox_topic_id = (ProtobufCBinaryData){0, NULL};
     int rc = tables_check_queue(t, &record, &settings);
-    if (rc == ERR_EXISTS)
-        *queue_id = metadata_queue(m, record.vhost, record.name)->id;
     if (rc != 0)
         return rc;
     if (t->queues.count >= QUEUES_MAX || !has_space(t, &record.base))
@@ -121,8 +116,13 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
             return rc;
         record.topic_id = change->topic->id;
     }
-    *queue_id = record.id;
     return tables_add_queue(m, &record);
+}
+
+int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    return command->create_queue->inbox_of != 0 ? add_inbox(m, command->create_queue)
+                                                : create_queue(m, command->create_queue);
 }
 
 static int check_consumer_change(const struct metadata *m, const struct queue_meta *q,
@@ -136,8 +136,9 @@ static int check_consumer_change(const struct metadata *m, const struct queue_me
     return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings);
 }
 
-static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
+int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__AlterQueue *change = command->alter_queue;
     struct queue_tables *t = &m->queues;
     struct queue_entry *q = tables_queue_by_id(t, change->id);
     struct setting_list set = {.count = 0};
@@ -170,8 +171,9 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     return tables_update_queue(m, q, &record);
 }
 
-static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
+int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    Flotilla__MoveTaskRecord *task = command->put_move_task;
     struct queue_tables *t = &m->queues;
     struct queue_entry *q = tables_queue_by_id(t, task->queue_id);
     if (q == NULL)
@@ -205,15 +207,25 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
     return tables_update_queue(m, q, &record);
 }
 
-static int delete_queue(struct metadata *m, const Flotilla__QueueChange *change)
+int command_delete_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    struct queue_entry *q = tables_queue_by_id(&m->queues, change->delete_queue);
-    return q != NULL ? removals_delete_queue(m, q, change->removal, change->cleanup) : ERR_UNKNOWN_QUEUE;
+    struct queue_entry *q = tables_queue_by_id(&m->queues, command->delete_queue);
+    return q != NULL ? removals_delete_queue(m, q, command->removal, command->cleanup) : ERR_UNKNOWN_QUEUE;
 }
 
-static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const Flotilla__Removal *removal,
-                     const Flotilla__Cleanup *cleanup)
+int command_lift_fences(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    return removals_lift_fences(m, command->lift_fences);
+}
+
+int command_put_bookmark(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    return bookmarks_apply(&m->queues.bookmarks, command->put_bookmark);
+}
+
+int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    const Flotilla__EndOwner *change = command->end_owner;
     const struct queue_owner last = {change->node_id, change->boot,
                                      change->session_id != 0 ? change->session_id : UINT64_MAX};
     for (size_t i = tables_transient_through(&m->queues, last); i-- > 0;) {
@@ -223,15 +235,16 @@ static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const
             owner->session_id < change->session_id)
             break;
         if (change->last_queue_id == 0 || q->meta.id <= change->last_queue_id)
-            (void)removals_delete_queue(m, q, removal, cleanup);
+            (void)removals_delete_queue(m, q, command->removal, command->cleanup);
     }
     return 0;
 }
 
 /* ---- exchanges and bindings ---- */
 
-static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *record)
+int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__ExchangeRecord *record = command->create_exchange;
     struct queue_tables *t = &m->queues;
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
@@ -245,8 +258,10 @@ static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *r
     return tables_add_exchange(t, &sorted);
 }
 
-static int alter_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *change)
+int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__ExchangeRecord *change = command->alter_exchange;
+    struct queue_tables *t = &m->queues;
     struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
     struct setting_list labels = {.count = 0};
     if (e == NULL || e->record == NULL)
@@ -262,8 +277,9 @@ static int alter_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord
     return tables_update_exchange(t, e, &record);
 }
 
-static int renew_exchange(struct metadata *m, const Flotilla__ExchangeRecord *change)
+int command_renew_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__ExchangeRecord *change = command->renew_exchange;
     struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, change->vhost), change->name);
     if (e == NULL || e->record == NULL)
         return ERR_UNKNOWN_EXCHANGE;
@@ -271,8 +287,10 @@ static int renew_exchange(struct metadata *m, const Flotilla__ExchangeRecord *ch
     return 0;
 }
 
-static int delete_exchange(struct queue_tables *t, const Flotilla__DeleteExchange *change)
+int command_delete_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__DeleteExchange *change = command->delete_exchange;
+    struct queue_tables *t = &m->queues;
     struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
     if (e == NULL || e->record == NULL)
         return e == NULL ? ERR_UNKNOWN_EXCHANGE : ERR_RESERVED_NAME;
@@ -300,8 +318,10 @@ static bool meets_conditions(const struct queue_meta *q, const Flotilla__Binding
     return true;
 }
 
-static int add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
+int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__BindingRecord *record = command->add_binding;
+    struct queue_tables *t = &m->queues;
     const struct queue_entry *q =
         record->to_exchange ? NULL : tables_queue(tables_vhost(t, record->vhost), record->destination);
     if (tables_binding_of(t, record) != NULL)
@@ -327,8 +347,10 @@ static bool names_argument(const Flotilla__BindingRecord *record, ProtobufCBinar
 }
 
 /* The merge happens here, so that a confirmation and a concurrent change of an attribute both take effect. */
-static int alter_subscription(struct queue_tables *t, const Flotilla__BindingRecord *change)
+int command_alter_subscription(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__BindingRecord *change = command->alter_subscription;
+    struct queue_tables *t = &m->queues;
     Flotilla__BindingArgument *arguments[2 * SUBSCRIPTION_ARGUMENTS];
     const struct binding_entry *b = tables_subscription(
         tables_exchange(tables_vhost(t, change->vhost), change->source), change->destination);
@@ -343,11 +365,13 @@ static int alter_subscription(struct queue_tables *t, const Flotilla__BindingRec
     for (size_t i = 0; i < change->n_arguments; i++)
         if (change->arguments[i]->has_value)
             arguments[record.n_arguments++] = change->arguments[i];
-    return add_binding(t, &record);
+    return command_add_binding(m, METADATA_COMMAND(ADD_BINDING, .add_binding = &record));
 }
 
-static int remove_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
+int command_remove_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__BindingRecord *record = command->remove_binding;
+    struct queue_tables *t = &m->queues;
     struct binding_entry *b = tables_binding_of(t, record);
     if (b != NULL)
         tables_remove_binding(t, b);
@@ -356,14 +380,17 @@ static int remove_binding(struct queue_tables *t, const Flotilla__BindingRecord 
 
 /* ---- virtual hosts ---- */
 
-static int create_vhost(struct queue_tables *t, const char *name)
+int command_create_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const char *name = command->create_vhost;
+    struct queue_tables *t = &m->queues;
     return t->vhosts.count >= VHOSTS_MAX && tables_vhost(t, name) == NULL ? ERR_TOO_LARGE
                                                                           : tables_add_vhost(t, name);
 }
 
-static int delete_vhost(struct metadata *m, const char *name)
+int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const char *name = command->delete_vhost;
     struct vhost_entry *vhost = tables_vhost(&m->queues, name);
     if (vhost == NULL)
         return ERR_UNKNOWN_VHOST;
@@ -378,20 +405,21 @@ static int delete_vhost(struct metadata *m, const char *name)
 
 /* ---- policies ---- */
 
-static int put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
+int command_put_policy(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__PolicyRecord *record = command->put_policy;
     return record->is_deleted || has_space(&m->queues, &record->base) ? tables_put_policy(m, record)
                                                                       : ERR_TOO_LARGE;
 }
 
 /* Visits the queues of a virtual host once, however many of its policies the batch changes. */
-static void prepare_policy_changes(struct metadata *m, const Flotilla__ChangeQueues *batch)
+void queues_begin_batch(struct metadata *m, const Flotilla__CommandBatch *batch)
 {
     const char *vhosts[QUEUE_BATCH_CHANGES_MAX];
-    for (size_t i = 0, count = 0; i < batch->n_changes; i++) {
-        const Flotilla__QueueChange *change = batch->changes[i];
-        if (change->change_case != FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY ||
-            !archive_permits_queue_change(m, change))
+    for (size_t i = 0, count = 0; i < batch->n_commands; i++) {
+        const Flotilla__MetadataCommand *change = batch->commands[i];
+        if (change->command_case != FLOTILLA__METADATA_COMMAND__COMMAND_PUT_POLICY ||
+            !command_is_permitted(m, change))
             continue;
         size_t at = 0;
         while (at < count && strcmp(vhosts[at], change->put_policy->vhost) != 0)
@@ -405,8 +433,9 @@ static void prepare_policy_changes(struct metadata *m, const Flotilla__ChangeQue
 
 /* ---- share groups ---- */
 
-static int alter_group(struct metadata *m, const Flotilla__GroupSettingsRecord *change)
+int command_alter_group(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
+    const Flotilla__GroupSettingsRecord *change = command->alter_group;
     struct queue_tables *t = &m->queues;
     const Flotilla__GroupSettingsRecord *old = tables_group(t, change->group);
     struct setting_list set = {.count = 0};
@@ -421,54 +450,22 @@ static int alter_group(struct metadata *m, const Flotilla__GroupSettingsRecord *
     return tables_put_group(t, &record);
 }
 
-/* ---- the command ---- */
+/* ---- receipts ---- */
 
-static int apply_change(struct metadata *m, const Flotilla__QueueChange *change, uint64_t *queue_id)
+uint64_t queues_receipt_id(const struct metadata *m, const Flotilla__MetadataCommand *command, int status)
 {
-    struct queue_tables *t = &m->queues;
-    switch (change->change_case) {
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE:
-        return change->create_queue->inbox_of != 0 ? add_inbox(m, change->create_queue)
-                                                   : create_queue(m, change->create_queue, queue_id);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
-        return alter_queue(m, change->alter_queue);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
-        return delete_queue(m, change);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_LIFT_FENCES:
-        return removals_lift_fences(m, change->lift_fences);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:
-        return end_owner(m, change->end_owner, change->removal, change->cleanup);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
-        return create_exchange(m, change->create_exchange);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_RENEW_EXCHANGE:
-        return renew_exchange(m, change->renew_exchange);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_EXCHANGE:
-        return delete_exchange(t, change->delete_exchange);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_ADD_BINDING:
-        return add_binding(t, change->add_binding);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_REMOVE_BINDING:
-        return remove_binding(t, change->remove_binding);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_GROUP:
-        return alter_group(m, change->alter_group);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_MOVE_TASK:
-        return put_move_task(m, change->put_move_task);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_BOOKMARK:
-        return bookmarks_apply(&t->bookmarks, change->put_bookmark);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY:
-        return put_policy(m, change->put_policy);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
-        return create_vhost(t, change->create_vhost);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_EXCHANGE:
-        return alter_exchange(t, change->alter_exchange);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_SUBSCRIPTION:
-        return alter_subscription(t, change->alter_subscription);
-    default:
-        return delete_vhost(m, change->delete_vhost);
-    }
+    if (command->command_case != FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE ||
+        (status != 0 && status != ERR_EXISTS))
+        return 0;
+    const Flotilla__QueueRecord *record = command->create_queue->queue;
+    const struct queue_meta *q = record != NULL ? metadata_queue(m, record->vhost, record->name) : NULL;
+    return q != NULL ? q->id : 0;
 }
 
-static void store_receipt(struct queue_tables *t, const Flotilla__QueueReceipt *receipt)
+void queues_end_batch(struct metadata *m, const Flotilla__QueueReceipt *receipt)
 {
+    struct queue_tables *t = &m->queues;
+    tables_commit_policies(m);
     size_t at = 0;
     while (at < t->receipt_count && t->receipts[at]->sender != receipt->sender)
         at++;
@@ -479,34 +476,4 @@ static void store_receipt(struct queue_tables *t, const Flotilla__QueueReceipt *
         memmove(t->receipts + at, t->receipts + at + 1, (--t->receipt_count - at) * sizeof t->receipts[0]);
     }
     t->receipts[t->receipt_count++] = definition_copy(&receipt->base);
-}
-
-int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
-{
-    const Flotilla__ChangeQueues *batch = command->change_queues;
-    const Flotilla__QueueReceipt *last = metadata_queue_receipt(m, batch->sender);
-    if (batch->n_changes > QUEUE_BATCH_CHANGES_MAX)
-        return ERR_TOO_LARGE;
-    for (size_t i = 0; i < batch->n_changes; i++)
-        if (batch->changes[i]->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE__NOT_SET)
-            return ERR_UNSUPPORTED_VERSION;
-    if (last != NULL && last->sequence >= batch->sequence)
-        return 0;
-
-    int32_t errors[QUEUE_BATCH_CHANGES_MAX];
-    uint64_t queue_ids[QUEUE_BATCH_CHANGES_MAX] = {0};
-    prepare_policy_changes(m, batch);
-    for (size_t i = 0; i < batch->n_changes; i++)
-        errors[i] = archive_permits_queue_change(m, batch->changes[i])
-                        ? apply_change(m, batch->changes[i], &queue_ids[i])
-                        : ERR_NOT_PRIMARY;
-    tables_commit_policies(m);
-    Flotilla__QueueReceipt receipt = FLOTILLA__QUEUE_RECEIPT__INIT;
-    receipt.sender = batch->sender;
-    receipt.sequence = batch->sequence;
-    receipt.n_errors = receipt.n_queue_ids = batch->n_changes;
-    receipt.errors = errors;
-    receipt.queue_ids = queue_ids;
-    store_receipt(&m->queues, &receipt);
-    return 0;
 }

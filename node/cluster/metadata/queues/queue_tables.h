@@ -1,5 +1,5 @@
 /* The private data structures behind metadata_queues.h. They are shared by queue_tables.c (storage),
- * metadata_queues.c (lookups), queue_routing.c, queue_apply.c (the ChangeQueues command) and
+ * metadata_queues.c (lookups), queue_routing.c, queue_apply.c (the commands) and
  * queue_snapshot.c.
  *
  *     vhost ---> exchanges ---> bindings, sorted by routing key
@@ -182,8 +182,11 @@ void tables_sync_stream_of(struct metadata *m, const struct topic_meta *topic);
 
 /* ---- queue_apply.c ---- */
 
-/* Applies a ChangeQueues command, as described at metadata_apply. */
-int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
+/* These two precede and follow the commands of a batch. The second stores its receipt. */
+void queues_begin_batch(struct metadata *m, const Flotilla__CommandBatch *batch);
+void queues_end_batch(struct metadata *m, const Flotilla__QueueReceipt *receipt);
+/* Returns the queue id for the receipt of a command that has just had this result. */
+uint64_t queues_receipt_id(const struct metadata *m, const Flotilla__MetadataCommand *command, int status);
 
 /* ---- policy_tables.c ---- */
 

@@ -235,7 +235,7 @@ int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *chang
     return schemas_receipt(m, change->id) != NULL ? 0 : check_change(&c);
 }
 
-int schemas_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_change_schemas(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__ChangeSchemas *change = message->change_schemas;
     if (schemas_receipt(m, change->id) != NULL)

@@ -60,7 +60,6 @@ const struct schema_receipt *schemas_receipt(const struct metadata *m, uint64_t 
 /* Returns what applying the change would return (cluster/schema_changes.h), and explains an error. */
 int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, char *message,
                   size_t message_size);
-int schemas_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 
 /* ---- schema_records.c ---- */
 

@@ -18,7 +18,8 @@ static int evaluate_create(struct definition_op *op)
     if (metadata_has_vhost(op_metadata(op), op->name))
         return op_unchanged(op);
     op_begin_creation(op, "create-vhost", "");
-    cluster_create_vhost(op->service->cluster, &op->change, op->name, op_on_changed);
+    cluster_submit(op->service->cluster, &op->change,
+                   METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)op->name), 0, op_on_changed);
     return OP_PENDING;
 }
 
@@ -50,7 +51,8 @@ static int evaluate_delete(struct definition_op *op)
     if (strcmp(op->name, VHOST_DEFAULT) == 0)
         return op_fail(op, ERR_RESERVED_NAME, "the default virtual host cannot be deleted");
     op_begin_change(op, "delete-vhost", "");
-    cluster_delete_vhost(op->service->cluster, &op->change, op->name, op_on_changed);
+    cluster_submit(op->service->cluster, &op->change,
+                   METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)op->name), 0, op_on_changed);
     return OP_PENDING;
 }
 
@@ -101,11 +103,11 @@ static int evaluate_set_type(struct definition_op *op)
     Flotilla__NoteRecord note = FLOTILLA__NOTE_RECORD__INIT;
     note.name = note_name(op->name, name);
     note.text = strcmp(type, "classic") != 0 ? (char *)type : "";
-    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
-    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_SET_NOTE;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NOTE;
     command.set_note = &note;
     op_begin_change(op, "set-default-queue-type", type);
-    cluster_change_access(op->service->cluster, &op->change, &command, admin_timeout_ms(0), on_type_set);
+    cluster_submit(op->service->cluster, &op->change, &command, admin_timeout_ms(0), on_type_set);
     return OP_PENDING;
 }
 

@@ -81,12 +81,13 @@ static void on_stored(struct cluster_op *change)
         finish(c, change->status, change->status == ERR_NOT_FOUND ? not_active : change->message);
 }
 
-static void store(struct call *c, const Flotilla__MoveTaskRecord *task, const char *operation)
+static void store(struct call *c, Flotilla__MoveTaskRecord *task, const char *operation)
 {
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(c->req->vhost, c->req->queue, scoped);
     c->audit = access_change_begin(c->session, operation, "queue", scoped, task->target);
-    cluster_put_move_task(c->session->service->cluster, &c->change, task, on_stored);
+    cluster_submit(c->session->service->cluster, &c->change,
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
 }
 
 static void store_new_task(struct call *c)

@@ -139,7 +139,8 @@ static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
     task->is_counting = false;
     task->total = is_selective(task) ? r->total : task->total;
     task->redriven = r->inspection.stats.redriven;
-    cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
+    cluster_submit(r->runner->service->cluster, &r->change,
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
 }
 
 static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
@@ -159,7 +160,8 @@ static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
     task->n_end_offsets = task->n_partitions = task->n_offsets = 0; /* The metadata keeps ten ended tasks. */
     task->error = r->error;
     task->error_message = r->error_message;
-    cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
+    cluster_submit(r->runner->service->cluster, &r->change,
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
 }
 
 static void on_described(struct inspect_req *inspection, int status)

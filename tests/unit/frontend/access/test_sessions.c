@@ -2,6 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/session/login/browser_session.h"
@@ -336,7 +337,8 @@ static void test_recovery_that_may_lose_a_logout_ends_all_sessions(void **state)
     struct metadata *m = copy_metadata();
     for (int is_lossy = 0; is_lossy <= 1; is_lossy++) {
         recover.skips_ids = is_lossy;
-        assert_int_equal(metadata_apply(m, packed, flotilla__metadata_command__pack(&command, packed)), 0);
+        assert_int_equal(
+            metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(&command), packed)), 0);
         assert_int_equal(check_with(m, cookie), is_lossy ? ERR_AUTHENTICATION_FAILED : 0);
     }
     assert_false(browser_session_is_logged_out(&m->access.sessions, 1, 1, metadata_version(m)));

@@ -1,3 +1,4 @@
+#include "node/cluster/metadata/commands.h"
 #include "tests/unit/queue/move/world.h"
 
 #include "node/cluster/metadata/queues/policies.h"
@@ -157,26 +158,22 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
 
 /* ---- definitions ---- */
 
-static void apply(struct world *w, const Flotilla__MetadataCommand *command)
+static void apply(struct world *w, const Flotilla__MetadataEntry *entry)
 {
     uint8_t packed[2048];
-    assert_true(flotilla__metadata_command__get_packed_size(command) <= sizeof(packed));
-    assert_int_equal(metadata_apply(w->metadata, packed, flotilla__metadata_command__pack(command, packed)),
-                     0);
+    assert_true(flotilla__metadata_entry__get_packed_size(entry) <= sizeof(packed));
+    assert_int_equal(metadata_apply(w->metadata, packed, flotilla__metadata_entry__pack(entry, packed)), 0);
 }
 
-#define RECORD(type, name, ...) PROTOBUF(Flotilla__##type, flotilla__##name##__descriptor, __VA_ARGS__)
-#define COMMAND(NAME, name, value)                                                                           \
-    RECORD(MetadataCommand, metadata_command, .command_case = FLOTILLA__METADATA_COMMAND__COMMAND_##NAME,    \
-           .name = value)
-#define CHANGE(NAME, name, value)                                                                            \
-    RECORD(QueueChange, queue_change, .change_case = FLOTILLA__QUEUE_CHANGE__CHANGE_##NAME, .name = value)
+#define RECORD(type, name, ...)    PROTOBUF(Flotilla__##type, flotilla__##name##__descriptor, __VA_ARGS__)
+#define COMMAND(NAME, name, value) METADATA_ENTRY(METADATA_COMMAND(NAME, .name = value))
+#define CHANGE(NAME, name, value)  METADATA_COMMAND(NAME, .name = value)
 
-static void change(struct world *w, Flotilla__QueueChange *one)
+static void change(struct world *w, Flotilla__MetadataCommand *one)
 {
-    Flotilla__ChangeQueues batch = RECORD(ChangeQueues, change_queues, .sender = 1, .sequence = ++w->changes,
-                                          .changes = &one, .n_changes = 1);
-    apply(w, &COMMAND(CHANGE_QUEUES, change_queues, &batch));
+    Flotilla__CommandBatch batch = RECORD(CommandBatch, command_batch, .sender = 1, .sequence = ++w->changes,
+                                          .commands = &one, .n_commands = 1);
+    apply(w, METADATA_BATCH_ENTRY(&batch));
     assert_int_equal(metadata_queue_receipt(w->metadata, 1)->errors[0], 0);
 }
 
@@ -216,8 +213,7 @@ void world_create_topic(struct world *w, const char *name)
     struct topic topic;
     place_topic(w, &topic, 1, false);
     topic.record.name = (char *)name;
-    apply(w,
-          &COMMAND(CREATE_TOPIC, create_topic, &RECORD(CreateTopic, create_topic, .topic = &topic.record)));
+    apply(w, COMMAND(CREATE_TOPIC, create_topic, &RECORD(CreateTopic, create_topic, .topic = &topic.record)));
 }
 
 struct setting_list {
@@ -254,7 +250,7 @@ void world_create_queue(struct world *w, const char *name, const char *settings)
         place_topic(w, &topic, partitions != NULL ? (uint32_t)atoi(strchr(partitions, '=') + 1) : 1, true);
         create.topic = &topic.record;
     }
-    change(w, &CHANGE(CREATE_QUEUE, create_queue, &create));
+    change(w, CHANGE(CREATE_QUEUE, create_queue, &create));
     if (is_transient)
         add_log(w, world_queue_id(w, name) | QUEUE_LOG_TRANSIENT, 0, true);
     report_definitions(w);
@@ -265,9 +261,9 @@ void world_create_inbox(struct world *w, const char *queue)
     struct topic topic;
     assert_int_equal(w->requested_inbox, world_queue_id(w, queue));
     place_topic(w, &topic, 1, true);
-    change(w, &CHANGE(CREATE_QUEUE, create_queue,
-                      &RECORD(CreateQueue, create_queue, .topic = &topic.record,
-                              .inbox_of = w->requested_inbox)));
+    change(w, CHANGE(CREATE_QUEUE, create_queue,
+                     &RECORD(CreateQueue, create_queue, .topic = &topic.record,
+                             .inbox_of = w->requested_inbox)));
     report_definitions(w);
 }
 
@@ -284,7 +280,7 @@ void world_alter_queue(struct world *w, const char *name, const char *settings)
     split_settings(&set, settings);
     Flotilla__AlterQueue alter = RECORD(AlterQueue, alter_queue, .id = world_queue_id(w, name),
                                         .settings = set.pointers, .n_settings = set.count);
-    change(w, &CHANGE(ALTER_QUEUE, alter_queue, &alter));
+    change(w, CHANGE(ALTER_QUEUE, alter_queue, &alter));
     report_definitions(w);
 }
 
@@ -296,13 +292,13 @@ void world_put_policy(struct world *w, const char *pattern, const char *settings
         RECORD(PolicyRecord, policy_record, .vhost = VHOST_DEFAULT, .name = (char *)pattern,
                .pattern = (char *)pattern, .targets = POLICY_QUEUES, .settings = set.pointers,
                .n_settings = set.count);
-    change(w, &CHANGE(PUT_POLICY, put_policy, &policy));
+    change(w, CHANGE(PUT_POLICY, put_policy, &policy));
     report_definitions(w);
 }
 
 void world_delete_queue(struct world *w, const char *name)
 {
-    change(w, &CHANGE(DELETE_QUEUE, delete_queue, world_queue_id(w, name)));
+    change(w, CHANGE(DELETE_QUEUE, delete_queue, world_queue_id(w, name)));
     report_definitions(w);
 }
 
@@ -311,7 +307,7 @@ void world_bind(struct world *w, const char *exchange, const char *queue, const 
     Flotilla__BindingRecord binding =
         RECORD(BindingRecord, binding_record, .vhost = VHOST_DEFAULT, .source = (char *)exchange,
                .destination = (char *)queue, .routing_key = (char *)routing_key);
-    change(w, &CHANGE(ADD_BINDING, add_binding, &binding));
+    change(w, CHANGE(ADD_BINDING, add_binding, &binding));
 }
 
 /* ---- the life cycle ---- */
@@ -324,7 +320,7 @@ struct world *world_start(uint64_t seed)
     list_init(&w->frames);
     Flotilla__NodeRecord node = RECORD(NodeRecord, node_record, .id = NODE, .peer_address = "node:1",
                                        .client_host = "node", .client_port = 2);
-    apply(w, &COMMAND(REGISTER_NODE, register_node, &RECORD(RegisterNode, register_node, .node = &node)));
+    apply(w, COMMAND(REGISTER_NODE, register_node, &RECORD(RegisterNode, register_node, .node = &node)));
     return w;
 }
 

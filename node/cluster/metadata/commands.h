@@ -1,0 +1,93 @@
+/* The table of metadata commands. Each member of MetadataCommand has one row, which decides every step of the
+ * command's way:
+ *
+ *     cluster_submit -> the controller checks it -> metadata log -> every node checks and applies it
+ *
+ * CONTRIBUTING.md shows how to add one. */
+#ifndef CLUSTER_METADATA_COMMANDS_H
+#define CLUSTER_METADATA_COMMANDS_H
+
+#include "node/cluster/metadata/metadata.h"
+
+/* These return a pointer to a message that lives until the end of the enclosing block. For example:
+ * METADATA_COMMAND(CREATE_VHOST, .create_vhost = name). */
+#define METADATA_COMMAND(NAME, ...)                                                                          \
+    (&(Flotilla__MetadataCommand){.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_command__descriptor),  \
+                                  .command_case = FLOTILLA__METADATA_COMMAND__COMMAND_##NAME,                \
+                                  __VA_ARGS__})
+#define METADATA_ENTRY(command)                                                                              \
+    (&(Flotilla__MetadataEntry){PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_entry__descriptor),              \
+                                (Flotilla__MetadataCommand *)(command), NULL})
+#define METADATA_BATCH_ENTRY(batch)                                                                          \
+    (&(Flotilla__MetadataEntry){PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_entry__descriptor), NULL, batch})
+
+/* Who creates a command, and what cluster_submit guarantees for it. */
+enum command_kind {
+    /* Only the controller creates it, by itself or from a plan in a ControllerRequest. */
+    COMMAND_PLANNED = 1,
+    /* It completes when the submitting node has applied it. A retry may apply it again. */
+    COMMAND_PLAIN,
+    /* Like COMMAND_PLAIN, but it completes only when no other node can miss it (cluster/peer_wait.h). */
+    COMMAND_AWAITED,
+    /* Like COMMAND_AWAITED, but it takes effect at most once and raises metadata_access_version. A late node
+       does not fail it, and is named in the message instead. */
+    COMMAND_ACCESS,
+    /* Like COMMAND_AWAITED, but it takes effect at most once, in the order of its node's calls, and shares a
+       log entry with its neighbors (cluster/queue_batches.c). It may change only the tables of
+       metadata_queues.h and what depends on them. */
+    COMMAND_BATCHED,
+};
+
+/* Which limit of metadata_space.h applies to a command. */
+enum space_demand { SPACE_ADDITION = 1, SPACE_ADJUSTMENT, SPACE_EXEMPT };
+
+struct command_check {
+    const struct metadata *m;
+    char *message;       /* Receives the reason of a rejection, which never contains a secret. */
+    size_t message_size; /* May be 0. */
+};
+/* Writes the reason, and returns `error`. */
+__attribute__((format(printf, 3, 4))) int command_reject(const struct command_check *c, int error,
+                                                         const char *format, ...);
+
+/* Returns 0, or the result of command_reject. */
+typedef int command_check_fn(const struct command_check *c, const Flotilla__MetadataCommand *command);
+/* Returns 0, or an error with nothing changed. The result may depend only on the arguments. */
+typedef int command_apply_fn(struct metadata *m, const Flotilla__MetadataCommand *command);
+
+struct command_type {
+    enum command_kind kind;
+    command_apply_fn *apply;
+    /* Optional. The controller runs it to explain a rejection, unless the command is batched or planned.
+     * Every node runs it before `apply`, because another command may have been applied in between. */
+    command_check_fn *check;
+
+    /* A row has one of these two. */
+    enum space_demand demand;
+    enum space_demand (*demand_of)(const struct metadata *m, const Flotilla__MetadataCommand *command);
+    /* Without one of these two, only a cluster in the role of the primary accepts the command. */
+    bool in_any_role;
+    bool (*in_any_role_if)(const Flotilla__MetadataCommand *command);
+
+    bool is_serialized; /* The controller commits it only while no placement is in flight. */
+    bool is_repeatable; /* For COMMAND_ACCESS: its id is not remembered. */
+    /* The controller logs the name of a submitted command, unless it is batched or has one of these two. */
+    bool is_unlogged;
+    void (*describe)(const Flotilla__MetadataCommand *command, char *text, size_t text_size);
+};
+
+/* Returns NULL if this version does not know the command. */
+const struct command_type *command_type_of(const Flotilla__MetadataCommand *command);
+
+/* The commands that the remaining functions receive must be known. */
+
+/* Runs the check of the command's row. The retry of an applied command passes. */
+command_check_fn command_check;
+/* Writes the fields of the controller's log line, or an empty text if there is none. */
+void command_describe(const Flotilla__MetadataCommand *command, char *text, size_t text_size);
+/* These two return false if the cluster's role rules out the command, or every command of the entry. */
+bool command_is_permitted(const struct metadata *m, const Flotilla__MetadataCommand *command);
+bool metadata_entry_is_permitted(const struct metadata *m, const Flotilla__MetadataEntry *entry);
+enum space_demand metadata_entry_demand(const struct metadata *m, const Flotilla__MetadataEntry *entry);
+
+#endif

@@ -1,0 +1,126 @@
+/* Tests the tables of commands and of controller requests. The cases come from the protobuf descriptors. */
+#include "node/cluster/controller/controller_request.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define FOR_EACH_MEMBER(field, descriptor)                                                                   \
+    for (const ProtobufCFieldDescriptor *field = descriptor.fields;                                          \
+         field < descriptor.fields + descriptor.n_fields; field++)                                           \
+        if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
+
+/* Calls `test` for every command with an empty body, alone and in a batch. */
+static void for_each_command(void (*test)(struct metadata *m, const Flotilla__MetadataEntry *entry,
+                                          const struct command_type *type))
+{
+    FOR_EACH_MEMBER(field, flotilla__metadata_command__descriptor)
+    {
+        unsigned tag =
+            field->id << 3 | (field->type >= PROTOBUF_C_TYPE_STRING ? PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED
+                                                                    : PROTOBUF_C_WIRE_TYPE_VARINT);
+        const uint8_t packed[] = {(uint8_t)(tag | 0x80), (uint8_t)(tag >> 7), 0};
+        Flotilla__MetadataCommand *command = flotilla__metadata_command__unpack(NULL, sizeof packed, packed);
+        Flotilla__CommandBatch batch = FLOTILLA__COMMAND_BATCH__INIT;
+        batch.sequence = batch.n_commands = 1;
+        batch.commands = &command;
+        if (command_type_of(command) == NULL)
+            fail_msg("%s has no row in node/cluster/metadata/commands.c", field->name);
+        struct metadata *m = metadata_create();
+        test(m, METADATA_ENTRY(command), command_type_of(command));
+        test(m, METADATA_BATCH_ENTRY(&batch), command_type_of(command));
+        metadata_destroy(m);
+        flotilla__metadata_command__free_unpacked(command, NULL);
+    }
+}
+
+/* Returns the result of the entry's only command. */
+static int apply(struct metadata *m, const Flotilla__MetadataEntry *entry)
+{
+    uint8_t packed[64];
+    struct bytes before = {0}, after = {0};
+    metadata_snapshot(m, &before);
+    int status = metadata_apply(m, packed, flotilla__metadata_entry__pack(entry, packed));
+    metadata_snapshot(m, &after);
+    assert_true(status == 0 ||
+                (before.size == after.size && memcmp(before.data, after.data, after.size) == 0));
+    assert_int_equal(metadata_restore(m, after.data, after.size), 0);
+    bytes_close(&before);
+    bytes_close(&after);
+    return status == 0 && entry->batch != NULL ? metadata_queue_receipt(m, 0)->errors[0] : status;
+}
+
+static void check_row(struct metadata *m, const Flotilla__MetadataEntry *entry,
+                      const struct command_type *type)
+{
+    assert_int_not_equal(type->kind, 0);
+    assert_true((type->demand != 0) != (type->demand_of != NULL));
+    assert_in_range(metadata_entry_demand(m, entry), SPACE_ADDITION, SPACE_EXEMPT);
+}
+
+static void test_every_command_has_a_complete_row(void **state)
+{
+    (void)state;
+    for_each_command(check_row);
+}
+
+static void check_kind(struct metadata *m, const Flotilla__MetadataEntry *entry,
+                       const struct command_type *type)
+{
+    bool fits = (type->kind == COMMAND_BATCHED) == (entry->batch != NULL);
+    Flotilla__ControllerRequest request = request_for_command(entry->command);
+    if (entry->batch != NULL) {
+        request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH;
+        request.batch = entry->batch;
+    }
+    assert_int_equal(request_check_size(&request, NULL, 0) == 0, fits && type->kind != COMMAND_PLANNED);
+    assert_true(apply(m, entry) == ERR_INVALID_ARGUMENT || fits);
+}
+
+static void test_command_is_accepted_only_in_the_way_of_its_kind(void **state)
+{
+    (void)state;
+    for_each_command(check_kind);
+}
+
+static void check_role(struct metadata *m, const Flotilla__MetadataEntry *entry,
+                       const struct command_type *type)
+{
+    m->archive = (struct archive_meta){.revision = 1, .is_frozen = true};
+    assert_int_equal(apply(m, entry), ERR_NOT_PRIMARY);
+    m->archive = (struct archive_meta){.revision = 1, .role = ROLE_STANDBY};
+    if (type->in_any_role_if == NULL)
+        assert_int_equal(apply(m, entry) != ERR_NOT_PRIMARY, type->in_any_role);
+}
+
+static void test_standby_applies_only_the_commands_for_any_role(void **state)
+{
+    (void)state;
+    for_each_command(check_role);
+}
+
+static void test_every_request_has_one_function(void **state)
+{
+    (void)state;
+    FOR_EACH_MEMBER(field, flotilla__controller_request__descriptor)
+    {
+        const struct request_type *type =
+            request_type_of(&(Flotilla__ControllerRequest){.request_case = field->id});
+        if (type == NULL || (type->plan != NULL) + (type->propose != NULL) + (type->serve != NULL) != 1)
+            fail_msg("%s has no valid row in node/cluster/controller/controller.c", field->name);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_command_has_a_complete_row),
+        cmocka_unit_test(test_command_is_accepted_only_in_the_way_of_its_kind),
+        cmocka_unit_test(test_standby_applies_only_the_commands_for_any_role),
+        cmocka_unit_test(test_every_request_has_one_function),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
