@@ -158,10 +158,10 @@ layer(coordinator node/coordinator partition PkgConfig::PCRE2)
 layer(transaction node/transaction coordinator)
 layer(queue node/queue partition)
 layer(archive node/archive transaction queue)
-layer(session node/session archive)
-layer(service node/service session schema_avro schema_json schema_protobuf)
+layer(session node/session cluster)
+layer(service node/service session archive schema_avro schema_json schema_protobuf)
 layer(monitor node/monitor service)
-target_link_libraries(session PUBLIC monitor) # Until the calls to higher layers are inverted.
+target_link_libraries(service PUBLIC monitor) # Until the calls to higher layers are inverted.
 layer(api node/api monitor PkgConfig::JANSSON)
 layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS ${PROTON_LIBRARY})
 include(node/frontend/protocols.cmake)

@@ -213,7 +213,7 @@ static void on_timer(struct env_timer *timer)
 {
     struct definitions_file *f = container_of(timer, struct definitions_file, timer);
     const struct cluster *cluster = f->service->cluster;
-    bool is_ready = access_is_ready(f->service) && cluster_is_active(cluster);
+    bool is_ready = access_is_ready(&f->service->sessions) && cluster_is_active(cluster);
     f->waited_ms += is_ready ? POLL_MS : 0;
     if (!is_ready ||
         (cluster_controller(cluster) != cluster_self(cluster) && f->waited_ms < FOLLOWER_DELAY_MS)) {
@@ -232,7 +232,7 @@ void definitions_file_start(struct definitions_file *f, struct service *service)
     /* The users are skipped then, so the file must be applied again when access control is turned on. */
     if (service->config->security.access_control == ACCESS_OFF)
         f->digest[0] = '-';
-    session_init_internal(&f->session, service);
+    session_init_internal(&f->session, &service->sessions);
     env_timer_start(service->env, &f->timer, 0, on_timer);
 }
 

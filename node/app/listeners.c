@@ -177,9 +177,9 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.cluster_id = n->config.cluster_id;
     options.security = l->advertised.security;
     options.keyring = n->keyring;
-    options.responses = service_pool(&n->service, POOL_HTTP_RESPONSE_BYTES);
+    options.responses = sessions_pool(&n->service.sessions, POOL_HTTP_RESPONSE_BYTES);
     if (n->config.security.access_control == ACCESS_OFF) /* Otherwise an upload only uses its user's share. */
-        options.bodies = service_pool(&n->service, POOL_HTTP_BODY_BYTES);
+        options.bodies = sessions_pool(&n->service.sessions, POOL_HTTP_BODY_BYTES);
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);
@@ -193,8 +193,8 @@ static void size_request_pools(struct node *n, unsigned connections, enum pool_k
 {
     if (connections == 0)
         return;
-    service_pool(&n->service, requests)->capacity = 13 * connections / 16;
-    service_pool(&n->service, waits)->capacity = 11 * connections / 16;
+    sessions_pool(&n->service.sessions, requests)->capacity = 13 * connections / 16;
+    sessions_pool(&n->service.sessions, waits)->capacity = 11 * connections / 16;
 }
 
 /* A core that still catches up with its partitions can serve clients, because any node routes any request. */

@@ -130,7 +130,7 @@ static void check_super_users(struct node *n)
 {
     const struct security_config *s = &n->config.security;
     char names[sizeof(s->super_users)], quoted[320], *rest;
-    if (s->super_users[0] == '\0' || !node_is_first_core(n) || !access_is_ready(&n->service))
+    if (s->super_users[0] == '\0' || !node_is_first_core(n) || !access_is_ready(&n->service.sessions))
         return;
     strcpy(names, s->super_users);
     const char *name = strtok_r(names, ";", &rest);
@@ -145,7 +145,7 @@ static void check_super_users(struct node *n)
 void node_on_access_changed(void *data)
 {
     struct node *n = data;
-    access_changed(&n->service);
+    access_changed(&n->service.sessions);
     storage_quotas_review(&n->service);
     check_super_users(n);
 }

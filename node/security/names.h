@@ -7,6 +7,9 @@
 #include <stddef.h>
 
 #define ANONYMOUS_USER "ANONYMOUS"
+/* Queues of the default virtual host with this prefix hold the data of all users, so only super users may
+ * read or change them. */
+#define INTERNAL_QUEUE_PREFIX "amq.flotilla."
 
 /* The two rules in words, for error messages. */
 #define NAME_RULE      "1 to 255 bytes of UTF-8 without control characters"

@@ -10,6 +10,7 @@
 #ifndef SERVICE_PARTITION_CALL_H
 #define SERVICE_PARTITION_CALL_H
 
+#include "node/service/service.h"
 #include "node/service/wait_queue.h"
 #include "node/session/authorize.h"
 

@@ -1,8 +1,8 @@
 /* Resolves partitions, and runs, queues and cancels the calls to them; see router.h. */
-#include "node/service/router.h"
 #include "node/base/assert.h"
 #include "node/partition/partition.h"
 #include "node/service/metadata_view.h"
+#include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>
@@ -64,7 +64,7 @@ static int authorize_topic(const struct session *session, const struct partition
 int router_authorize(const struct session *session, const struct partition_id *id,
                      struct topic_access *access)
 {
-    if (!authorize_is_enforced(session->service))
+    if (!authorize_is_enforced(session->sessions))
         return 0;
     return authorize_topic(session, id, find_topic(session->service, id), access);
 }

@@ -13,57 +13,15 @@
 #include "node/base/metrics.h"
 #include "node/service/extensions.h"
 #include "node/service/wait_queue.h"
-#include "node/session/quota.h"
-#include "node/session/session.h"
-
-struct audit;
-struct authorizer;
-struct broker;
-struct cluster;
-struct consensus;
-struct contracts;
-struct coordinators;
-struct creator;
-struct decoder;
-struct disk_reserve;
-struct env;
-struct logger;
-struct logins;
-struct metrics;
-struct monitor;
-struct node_config;
-struct oauth;
-struct partition_queries;
-struct pools;
-struct queue_definitions;
-struct queue_host;
-struct queue_router;
-struct registry;
-struct rpc;
-struct schema_compiler;
-struct storage_quotas;
-struct throttle;
-struct tracer;
-struct transaction_host;
-
-/* The quota of one kind of traffic, for all protocols. */
-struct service_quota {
-    uint64_t default_bytes_per_s; /* The node's setting, for clients without a quota in the metadata. */
-    /* Budgets that depend on the client id, and budgets of whole users. A client can invent any number of
-     * client ids, so with one table it could evict its user's budget and lose the debt. */
-    struct quota clients, users;
-    struct histogram delays_ns;
-    struct metric metric;
-};
+#include "node/session/sessions.h"
 
 struct service {
     /* Set by the owner before service_init. */
+    struct sessions sessions;
     struct env *env;
     struct logger *logger;
     struct metrics *metrics;
     const struct node_config *config;
-    struct audit *audit; /* NULL if the node keeps no audit log. */
-    struct oauth *oauth; /* NULL if no issuer is configured. */
 
     /* The lower layers, which frontends must not use. The owner sets them before the first loop iteration. */
     struct rpc *rpc;
@@ -88,22 +46,15 @@ struct service {
     bool is_stopped; /* True once the cluster module may be closed. */
 
     /* Private to the service layer. */
-    struct list relayed;          /* See relay.h. */
-    struct list access_observers; /* See access/access.h. */
-    struct authorizer *authorizer;
-    struct policy_cache *policy_cache;           /* See access/policy_access.h. */
+    struct list relayed;                         /* See relay.h. */
     struct list clients;                         /* See monitor/clients.h. */
     struct monitor *monitor;                     /* See monitor/monitor.h. */
     struct siblings *siblings;                   /* See host/siblings.h. */
     struct scrapes *scrapes;                     /* See host/scrape.h. */
-    uint64_t sessions;                           /* Number of sessions so far. */
-    struct logins *logins;                       /* See access/login.h. */
     struct inspector *inspector;                 /* See backup/inspector.h. */
     struct tracer *tracer;                       /* See trace/trace.h. */
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
-    struct creator *creators;                    /* See creators.h. */
     struct name_gate *name_gate;                 /* See names/gate.h. */
-    struct pools *pools;                         /* See pools.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct registry *registry;                   /* See schemas/registry.h. */
@@ -112,8 +63,6 @@ struct service {
     struct decoder *decoder;                     /* See schemas/decoder.h. */
     struct storage_quotas *storage_quotas;       /* See storage/storage_quota.h. */
     struct wait_queues waits;
-    struct service_quota quotas[QUOTA_KINDS];
-    struct log_limit quota_log;
     size_t fetched_bytes;     /* Bytes that fetches have read and not delivered yet. */
     uint64_t fetch_waits;     /* Number of fetches that had to wait for records. */
     uint64_t fetch_redirects; /* Number of partitions for which a fetch was redirected to a follower. */

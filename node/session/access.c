@@ -6,12 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-bool access_is_ready(const struct service *s)
+bool access_is_ready(const struct sessions *s)
 {
     return cluster_access_ready(s->cluster);
 }
 
-void access_add_observer(struct service *s, struct access_observer *observer)
+void access_add_observer(struct sessions *s, struct access_observer *observer)
 {
     list_push(&s->access_observers, &observer->node);
 }
@@ -21,9 +21,9 @@ void access_remove_observer(struct access_observer *observer)
     list_remove(&observer->node);
 }
 
-void access_changed(struct service *s)
+void access_changed(struct sessions *s)
 {
-    /* Each observer returns to the service's queue before its callback, which may remove any observer. */
+    /* Each observer returns to the list before its callback, which may remove any observer. */
     struct list pending;
     list_move(&s->access_observers, &pending);
     while (!list_empty(&pending)) {
@@ -42,7 +42,7 @@ bool access_audit(const struct session *session, struct audit_event event)
     event.frontend = session->frontend;
     event.listener = session->listener;
     event.client_id = session->client_id;
-    return audit_record(session->service->audit, &event);
+    return audit_record(session->sessions->audit, &event);
 }
 
 struct audited_change {
@@ -55,7 +55,7 @@ struct audited_change {
 struct audited_change *access_change_begin(const struct session *session, const char *operation,
                                            const char *resource, const char *name, const char *detail)
 {
-    if (session->service->audit == NULL)
+    if (session->sessions->audit == NULL)
         return NULL;
     struct audited_change *change = memory_alloc(sizeof(*change));
     change->session = *session;

@@ -4,7 +4,7 @@
 #define SESSION_ACCESS_H
 
 #include "node/security/audit.h"
-#include "node/service/service.h"
+#include "node/session/sessions.h"
 
 /* Returns true once this process has applied all metadata that was committed when it started. Before that,
  * its users and ACLs may be missing or outdated, so no login may succeed and no ACL may allow anything. The
@@ -12,7 +12,7 @@
  *
  * The result never becomes false again. A node that is cut off from the majority keeps deciding by the users
  * and ACLs that it last received. */
-bool access_is_ready(const struct service *s);
+bool access_is_ready(const struct sessions *s);
 
 /* Is notified after a user, an ACL or a quota has changed, and when access_is_ready becomes true. */
 struct access_observer {
@@ -20,10 +20,10 @@ struct access_observer {
     struct list node;                                  /* Private. */
 };
 /* The observer must stay in place until it is removed. */
-void access_add_observer(struct service *s, struct access_observer *observer);
+void access_add_observer(struct sessions *s, struct access_observer *observer);
 void access_remove_observer(struct access_observer *observer);
-/* Notifies all observers. The owner of the service calls this. */
-void access_changed(struct service *s);
+/* Notifies all observers. The owner of the sessions calls this. */
+void access_changed(struct sessions *s);
 
 /* Writes `event` to the audit log, with the session's address, frontend, listener and client id. If
  * `event.user` is NULL, it is the session's user. Returns false if the event was not recorded. */

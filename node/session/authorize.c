@@ -1,12 +1,11 @@
 /* Decides, records and explains access; see authorize.h. */
 #include "node/base/hash.h"
+#include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/notes.h"
 #include "node/env/sabotage.h"
-#include "node/service/access/imported_users.h"
-#include "node/service/metadata_view.h"
-#include "node/service/queues/result_address.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
+#include "node/session/sessions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -25,7 +24,7 @@ struct authorizer {
     uint64_t (*audited)[AUDITED_WAYS];
 };
 
-struct authorizer *authorizer_create(struct service *s)
+struct authorizer *authorizer_create(struct sessions *s)
 {
     struct authorizer *a = memory_zalloc(sizeof(*a));
     if (s->audit != NULL)
@@ -68,17 +67,17 @@ struct verdict {
     const struct acl *rule; /* Set for CAUSE_RULE. */
 };
 
-static bool is_off(const struct service *s)
+static bool is_off(const struct sessions *s)
 {
     return s->config->security.access_control == ACCESS_OFF;
 }
 
-bool authorize_is_enforced(const struct service *s)
+bool authorize_is_enforced(const struct sessions *s)
 {
     return s->config->security.access_control == ACCESS_ENFORCE;
 }
 
-bool authorize_is_super_user(const struct service *s, const char *user)
+bool authorize_is_super_user(const struct sessions *s, const char *user)
 {
     size_t size = strlen(user);
     for (const char *entry = s->config->security.super_users; *entry != '\0';) {
@@ -132,20 +131,20 @@ static struct verdict ask_table(const struct acl_table *acls, const struct acces
 }
 
 /* A lag monitor may read the offsets of all groups, but only by a rule that names their topic. */
-static struct verdict decide_internal(const struct service *s, const struct access_request *r)
+static struct verdict decide_internal(const struct sessions *s, const struct access_request *r)
 {
     if (r->resource == ACL_TOPIC && r->operation == ACL_READ && strcmp(r->name, OFFSETS_TOPIC) == 0) {
-        struct verdict verdict = ask_table(metadata_acls(view_metadata(s)), r);
+        struct verdict verdict = ask_table(metadata_acls(cluster_metadata(s->cluster)), r);
         if (verdict.rule != NULL && strcmp(verdict.rule->name, OFFSETS_TOPIC) == 0)
             return verdict;
     }
     return (struct verdict){false, CAUSE_INTERNAL, NULL};
 }
 
-bool imported_user_has_tag(const struct service *s, const char *user, const char *tag)
+bool imported_user_has_tag(const struct sessions *s, const char *user, const char *tag)
 {
     char element[32];
-    const Flotilla__NoteRecord *tags = metadata_note(view_metadata(s), user, "tags");
+    const Flotilla__NoteRecord *tags = metadata_note(cluster_metadata(s->cluster), user, "tags");
     snprintf(element, sizeof(element), "\"%s\"", tag);
     for (const char *at = tags != NULL ? tags->text : ""; (at = strstr(at, element)) != NULL; at++)
         if (at[-1] == '[' || at[-1] == ',') /* Otherwise it is the end of a tag with a quotation mark. */
@@ -168,7 +167,7 @@ static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
 
 /* RabbitMQ's tag monitoring shows the virtual hosts in which the user has any permission. That depends on two
  * notes, which change separately, so neither can own a rule for it. The tag's own rule restricts the host. */
-static bool monitors_vhost(const struct service *s, const struct access_request *r)
+static bool monitors_vhost(const struct sessions *s, const struct access_request *r)
 {
     char note[sizeof("vhost ") + ACL_NAME_MAX];
     const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME};
@@ -176,12 +175,12 @@ static bool monitors_vhost(const struct service *s, const struct access_request 
         !imported_user_has_tag(s, r->user, "monitoring"))
         return false;
     vhost_of(r->name, stpcpy(note, "vhost "));
-    return metadata_note(view_metadata(s), r->user, note) != NULL &&
-           acl_table_allows(metadata_acls(view_metadata(s)), &cluster, NULL);
+    return metadata_note(cluster_metadata(s->cluster), r->user, note) != NULL &&
+           acl_table_allows(metadata_acls(cluster_metadata(s->cluster)), &cluster, NULL);
 }
 
 /* Decides as if access control were enforced. The user is empty if the client has not logged in. */
-static struct verdict decide(const struct service *s, const struct access_request *r)
+static struct verdict decide(const struct sessions *s, const struct access_request *r)
 {
     if (r->user[0] == '\0')
         return (struct verdict){false, CAUSE_NO_LOGIN, NULL};
@@ -191,7 +190,7 @@ static struct verdict decide(const struct service *s, const struct access_reques
         return (struct verdict){false, CAUSE_NOT_READY, NULL};
     if (needs_super_user(r))
         return decide_internal(s, r);
-    struct verdict verdict = ask_table(metadata_acls(view_metadata(s)), r);
+    struct verdict verdict = ask_table(metadata_acls(cluster_metadata(s->cluster)), r);
     if (verdict.cause == CAUSE_NO_RULE && monitors_vhost(s, r))
         return (struct verdict){true, CAUSE_MONITORS_VHOST, NULL};
     if (!verdict.allowed && r->operation == ACL_WRITE)
@@ -225,29 +224,29 @@ static struct verdict decide_for_session(const struct session *session, enum acl
     session_peer_host(session, peer_host);
     const struct access_request request = {session->is_authenticated ? session->user : "",
                                            rule_host(peer_host, buffer), operation, resource, name};
-    return decide(session->service, &request);
+    return decide(session->sessions, &request);
 }
 
 bool authorize_permits(const struct session *session, enum acl_operation operation,
                        enum acl_resource resource, const char *name)
 {
-    return !authorize_is_enforced(session->service) || session->is_internal ||
+    return !authorize_is_enforced(session->sessions) || session->is_internal ||
            decide_for_session(session, operation, resource, name).allowed;
 }
 
 bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
                                     const char *prefix)
 {
-    const struct service *s = session->service;
+    const struct sessions *s = session->sessions;
     char host[SESSION_PEER_SIZE];
     authorize_host(session, host);
     const struct access_request request = {session->user, host, operation, ACL_SUBJECT, prefix};
     return authorize_permits(session, operation, ACL_SUBJECT, prefix) ||
            (session->is_authenticated && access_is_ready(s) &&
-            acl_table_allows_some(metadata_acls(view_metadata(s)), &request));
+            acl_table_allows_some(metadata_acls(cluster_metadata(s->cluster)), &request));
 }
 
-bool authorize_permits_user(const struct service *s, const char *user, const char *host,
+bool authorize_permits_user(const struct sessions *s, const char *user, const char *host,
                             enum acl_operation operation, enum acl_resource resource, const char *name)
 {
     char buffer[SESSION_PEER_SIZE];
@@ -333,9 +332,9 @@ static int decide_and_record(const struct session *session, enum acl_operation o
 {
     if (session->is_internal)
         return 0;
-    struct authorizer *a = session->service->authorizer;
+    struct authorizer *a = session->sessions->authorizer;
     struct verdict verdict = decide_for_session(session, operation, resource, name);
-    bool is_enforced = authorize_is_enforced(session->service);
+    bool is_enforced = authorize_is_enforced(session->sessions);
     uint64_t *first_use = NULL;
     char detail[96] = "";
     if (verdict.allowed) {
@@ -364,17 +363,17 @@ static int decide_and_record(const struct session *session, enum acl_operation o
 int authorize(const struct session *session, enum acl_operation operation, enum acl_resource resource,
               const char *name)
 {
-    return is_off(session->service) ? 0 : decide_and_record(session, operation, resource, name);
+    return is_off(session->sessions) ? 0 : decide_and_record(session, operation, resource, name);
 }
 
 static uint64_t decision_version(const struct session *session)
 {
-    return 1 + metadata_access_version(view_metadata(session->service));
+    return 1 + metadata_access_version(cluster_metadata(session->sessions->cluster));
 }
 
 bool authorize_is_current(const struct session *session, const struct access_decision *last)
 {
-    return is_off(session->service) || last->version == decision_version(session);
+    return is_off(session->sessions) || last->version == decision_version(session);
 }
 
 int authorize_again(const struct session *session, struct access_decision *last, enum acl_operation operation,
@@ -468,7 +467,7 @@ static bool request_is_valid(const struct access_request *r)
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation)
 {
-    const struct service *s = session->service;
+    const struct sessions *s = session->sessions;
     char peer_host[SESSION_PEER_SIZE], buffer[SESSION_PEER_SIZE];
     struct access_request r = *request;
     bool is_own = is_empty(r.user) || strcmp(r.user, session->user) == 0;

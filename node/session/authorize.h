@@ -21,8 +21,8 @@
 #include "node/security/acl_table.h"
 #include "node/session/session.h"
 
-/* Holds the metrics, and remembers which allowed requests are in the audit log. The service owns it. */
-struct authorizer *authorizer_create(struct service *s);
+/* Holds the metrics, and remembers which allowed requests are in the audit log. */
+struct authorizer *authorizer_create(struct sessions *s);
 void authorizer_destroy(struct authorizer *a);
 
 /* Returns 0, or the denial for the resource type, such as ERR_TOPIC_DENIED. For ACL_CLUSTER, `name` is
@@ -50,7 +50,7 @@ bool authorize_permits_some_subject(const struct session *session, enum acl_oper
                                     const char *prefix);
 /* Works like authorize_permits for a client that has no session on this node. `user` is empty if the client
  * has not logged in, and `host` has the form of session_peer_host. */
-bool authorize_permits_user(const struct service *s, const char *user, const char *host,
+bool authorize_permits_user(const struct sessions *s, const char *user, const char *host,
                             enum acl_operation operation, enum acl_resource resource, const char *name);
 /* Returns the operations that the session may perform on the resource, as the bits `1 << operation`. */
 uint32_t authorize_operations(const struct session *session, enum acl_resource resource, const char *name);
@@ -58,9 +58,9 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
 /* Writes the session's IP address in the form that the host of a rule is compared with. */
 void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE]);
 /* Returns true if denials are applied. */
-bool authorize_is_enforced(const struct service *s);
+bool authorize_is_enforced(const struct sessions *s);
 /* Returns true if the super-users setting contains the user. */
-bool authorize_is_super_user(const struct service *s, const char *user);
+bool authorize_is_super_user(const struct sessions *s, const char *user);
 
 #define INBOX_PREFIX "_INBOX."
 /* Returns true if the subject or pattern begins with INBOX_PREFIX and a token that is not a wildcard. */
@@ -76,5 +76,8 @@ struct access_explanation {
  * Returns 0, ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT. */
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation);
+
+/* Returns true if the user's note "tags" lists one of RabbitMQ's predefined tags. It checks no right. */
+bool imported_user_has_tag(const struct sessions *s, const char *user, const char *tag);
 
 #endif

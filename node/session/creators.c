@@ -4,9 +4,9 @@
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
-#include "node/service/service.h"
 #include "node/session/creators.h"
 #include "node/session/pools.h"
+#include "node/session/sessions.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -63,7 +63,7 @@ static void sweep(struct creator *c, const char *user, const struct creation *cr
 }
 
 /* Virtual hosts come and go, and no further creation sweeps the entries of one that is gone. */
-static void evict_unused(struct service *s, const struct creation *creation)
+static void evict_unused(struct sessions *s, const struct creation *creation)
 {
     struct creator *c, *next;
     HASH_ITER (hh, s->creators, c, next) {
@@ -85,20 +85,20 @@ static struct creator *creator_of(const struct session *session, const struct cr
     size_t size = (size_t)snprintf(id, sizeof(id), "%d %" PRIu64 " %s", (int)creation->kind, creation->table,
                                    session->user);
     struct creator *c;
-    HASH_FIND(hh, session->service->creators, id, size, c);
+    HASH_FIND(hh, session->sessions->creators, id, size, c);
     if (c == NULL) {
         if (creation->kind == CREATES_ROUTING_COST)
-            evict_unused(session->service, creation);
+            evict_unused(session->sessions, creation);
         c = memory_zalloc(sizeof(*c) + size);
         c->kind = creation->kind;
         memcpy(c->id, id, size);
-        HASH_ADD_KEYPTR(hh, session->service->creators, c->id, size, c);
+        HASH_ADD_KEYPTR(hh, session->sessions->creators, c->id, size, c);
     }
     return c;
 }
 
 /* A user who holds three quarters of the free space leaves a third of its holdings. */
-static bool leaves_metadata_space(const struct service *s, const struct creator *c,
+static bool leaves_metadata_space(const struct sessions *s, const struct creator *c,
                                   const struct creation *creation)
 {
     if (creation->kind != CREATES_DEFINITION && creation->kind != CREATES_SCHEMA)
@@ -109,7 +109,8 @@ static bool leaves_metadata_space(const struct service *s, const struct creator 
     return cluster_metadata_has_room(s->cluster, (size_t)(needed * table_bytes));
 }
 
-static bool is_within_share(const struct service *s, const struct creator *c, const struct creation *creation)
+static bool is_within_share(const struct sessions *s, const struct creator *c,
+                            const struct creation *creation)
 {
     uint64_t used = (uint64_t)(creation->used * SCALE), own = c->held + c->inherited;
     /* These entries can be of any size, and are mostly part of `used` already. */
@@ -122,7 +123,7 @@ static bool is_within_share(const struct service *s, const struct creator *c, co
 bool creators_apply(const struct session *session)
 {
     return strcmp(session_pool_user(session), FAIR_EVERYONE) != 0 &&
-           !env_sabotaged(session->service->env, SABOTAGE_SHARE_IGNORED);
+           !env_sabotaged(session->sessions->env, SABOTAGE_SHARE_IGNORED);
 }
 
 uint64_t creators_tag(const struct session *session)
@@ -140,14 +141,14 @@ bool creators_admit(const struct session *session, const struct creation *creati
     if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
         return true;
     struct creator *c = creator_of(session, creation);
-    uint64_t now_ms = env_now_ms(session->service->env);
+    uint64_t now_ms = env_now_ms(session->sessions->env);
     struct created *e;
     HASH_FIND(hh, c->entries, creation->key, creation->key_size, e);
     uint64_t previous_cost = e != NULL ? e->cost : 0;
     if (e != NULL)
         remove_entry(c, e);
     bool is_doubtful =
-        !is_within_share(session->service, c, creation) || (creation->owned != NULL && creation->used > 0.5);
+        !is_within_share(session->sessions, c, creation) || (creation->owned != NULL && creation->used > 0.5);
     bool sweeps = c->swept_ms == 0 || HASH_COUNT(c->entries) > 2 * c->swept_count + SWEEP_MIN_ENTRIES ||
                   (is_doubtful && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS);
     if (sweeps)
@@ -157,7 +158,7 @@ bool creators_admit(const struct session *session, const struct creation *creati
         sweeps || previous_cost == 0 ? min_u64(c->inherited, (uint64_t)(creation->owned_cost * SCALE)) : 0;
     c->inherited -= adopted;
     previous_cost = max_u64(previous_cost, adopted);
-    bool is_admitted = is_within_share(session->service, c, creation);
+    bool is_admitted = is_within_share(session->sessions, c, creation);
     if (!is_admitted && previous_cost == 0)
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);
@@ -169,7 +170,7 @@ bool creators_admit(const struct session *session, const struct creation *creati
     return is_admitted;
 }
 
-void creators_close(struct service *s)
+void creators_close(struct sessions *s)
 {
     while (s->creators != NULL) {
         struct creator *c = s->creators;

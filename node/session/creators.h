@@ -45,8 +45,8 @@ struct creation {
     const void *context;
 };
 
-/* service_close calls this. */
-void creators_close(struct service *s);
+/* sessions_close calls this. */
+void creators_close(struct sessions *s);
 /* Returns true if creators_admit can reject the session. It saves preparing a creation otherwise. */
 bool creators_apply(const struct session *session);
 /* Returns the user_tag to store as the creator of the session's entries, or 0. */

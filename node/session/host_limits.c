@@ -1,6 +1,5 @@
 /* The locks around the tables that the cores of a host share; see host_limits.h. */
 #include "node/session/host_limits.h"
-#include "node/session/login/login_internal.h"
 #include "proto/util/memory.h"
 #include <pthread.h>
 #include <stdatomic.h>

@@ -9,10 +9,9 @@
 #include "node/config/config.h"
 #include "node/env/host_shared.h"
 #include "node/security/fair_pool.h"
-#include "node/service/service.h"
+#include "node/session/sessions.h"
 
 struct host_limits;
-struct recent_logout;
 
 /* Returns the limits with one reference. They only ask `env` for the simulator's sabotage. */
 struct host_limits *host_limits_create(struct env *env);
@@ -46,6 +45,12 @@ void host_limits_release(struct host_limits *l, struct host_slot *slot);
 
 /* Calls `hash` once no other core hashes a password. `l` may be NULL. [worker] */
 void host_limits_hash_password(struct host_limits *l, void (*hash)(void *data), void *data);
+
+enum { LOGOUTS_PER_WINDOW = 256 }; /* See login/browser_session.h. */
+
+struct recent_logout {
+    uint64_t user_tag, expiry_ms;
+};
 
 /* Locks and returns the host's LOGOUTS_PER_WINDOW recent logouts. */
 struct recent_logout *host_limits_lock_logouts(struct host_limits *l);

@@ -1,9 +1,9 @@
 /* Evaluates policies through a direct-mapped cache; see policy_access.h. */
 #include "node/base/hash.h"
-#include "node/service/metadata_view.h"
-#include "node/service/service.h"
+#include "node/cluster/cluster.h"
 #include "node/session/authorize.h"
 #include "node/session/policy_access.h"
+#include "node/session/sessions.h"
 #include "proto/util/memory.h"
 #include <sodium.h>
 #include <stdio.h>
@@ -50,12 +50,12 @@ static void write_digest(const struct access_policy *policy, unsigned char diges
     crypto_generichash_final(&state, digest, crypto_generichash_BYTES);
 }
 
-static uint32_t denied_rights(const struct service *s, const struct access_policy *policy,
+static uint32_t denied_rights(const struct sessions *s, const struct access_policy *policy,
                               struct access_policy_caller caller)
 {
     struct policy_cache *cache = s->policy_cache;
     const char *topic = caller.source_topic != NULL ? caller.source_topic : "";
-    uint64_t version = metadata_version(view_metadata(s));
+    uint64_t version = metadata_version(cluster_metadata(s->cluster));
     if (cache->entries == NULL)
         cache->entries = memory_zalloc(CACHE_ENTRIES * sizeof(cache->entries[0]));
     size_t slot =
@@ -83,24 +83,25 @@ static bool is_exempt(const struct session *session, enum acl_operation operatio
 {
     return session->is_internal ||
            ((operation == ACL_ALTER || operation == ACL_DESCRIBE) && session->is_authenticated &&
-            authorize_is_super_user(session->service, session->user));
+            authorize_is_super_user(session->sessions, session->user));
 }
 
 bool policy_permits(const struct session *session, const struct access_policy *policy,
                     enum acl_operation operation)
 {
     const struct access_policy_caller caller = {.is_encrypted = !session->is_plaintext};
-    return policy->text == NULL || (denied_rights(session->service, policy, caller) & 1u << operation) == 0 ||
+    return policy->text == NULL ||
+           (denied_rights(session->sessions, policy, caller) & 1u << operation) == 0 ||
            is_exempt(session, operation);
 }
 
-bool policy_admits_topic(const struct service *s, const struct access_policy *policy, const char *topic)
+bool policy_admits_topic(const struct sessions *s, const struct access_policy *policy, const char *topic)
 {
     const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
     return policy->text == NULL || (denied_rights(s, policy, caller) & 1u << ACL_WRITE) == 0;
 }
 
-bool policy_admits_receiver(const struct service *s, const struct access_policy *policy, bool is_encrypted)
+bool policy_admits_receiver(const struct sessions *s, const struct access_policy *policy, bool is_encrypted)
 {
     const struct access_policy_caller caller = {.is_encrypted = is_encrypted};
     uint32_t right = policy->kind == ACCESS_POLICY_QUEUE ? 1u << ACL_READ : ACCESS_POLICY_RECEIVE;

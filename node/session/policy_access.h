@@ -5,7 +5,7 @@
 #include "node/security/access_policy.h"
 #include "node/session/session.h"
 
-/* Recent results, so that a message does not cost a parse. The service owns it. */
+/* Recent results, so that a message does not cost a parse. */
 struct policy_cache *policy_cache_create(void);
 void policy_cache_destroy(struct policy_cache *cache);
 
@@ -15,8 +15,8 @@ void policy_cache_destroy(struct policy_cache *cache);
  * topic's from a subscription. */
 bool policy_permits(const struct session *session, const struct access_policy *policy,
                     enum acl_operation operation);
-bool policy_admits_topic(const struct service *s, const struct access_policy *policy, const char *topic);
-bool policy_admits_receiver(const struct service *s, const struct access_policy *policy, bool is_encrypted);
+bool policy_admits_topic(const struct sessions *s, const struct access_policy *policy, const char *topic);
+bool policy_admits_receiver(const struct sessions *s, const struct access_policy *policy, bool is_encrypted);
 
 /* Works like access_policy_check, and also rejects a policy that would keep the session from changing it. */
 bool policy_check_change(const struct session *session, const struct access_policy *policy, char *reason,

@@ -1,11 +1,10 @@
 /* The table of a node's shared pools; see pools.h. */
 #include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
-#include "node/service/service.h"
 #include "node/session/authorize.h"
-#include "node/session/charged_session.h"
 #include "node/session/host_limits.h"
 #include "node/session/pools.h"
+#include "node/session/sessions.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -29,7 +28,7 @@ struct pools {
     uint64_t output_awaited_until_ms;
 };
 
-void pools_open(struct service *s)
+void pools_open(struct sessions *s)
 {
     const struct node_config *c = s->config;
     const struct {
@@ -72,7 +71,7 @@ void pools_open(struct service *s)
         fair_pool_init(&s->pools->items[kind], s->env, s->metrics, table[kind].name, table[kind].capacity);
 }
 
-void pools_close(struct service *s)
+void pools_close(struct sessions *s)
 {
     /* A listener waits for its requests, but the simulator calls the handlers itself and abandons them. */
     for (unsigned kind = POOL_HTTP_REQUESTS; kind <= POOL_SQS_RECEIVES; kind++)
@@ -84,16 +83,9 @@ void pools_close(struct service *s)
     s->pools = NULL;
 }
 
-struct fair_pool *service_pool(const struct service *s, enum pool_kind kind)
+struct fair_pool *sessions_pool(const struct sessions *s, enum pool_kind kind)
 {
     return &s->pools->items[kind];
-}
-
-void session_init_charged(struct session *session, const struct session *client)
-{
-    session_init_internal(session, client->service);
-    if (!client->is_internal)
-        session_set_user(session, client->user);
 }
 
 static bool is_charged(const struct session *session)
@@ -103,7 +95,7 @@ static bool is_charged(const struct session *session)
 
 const char *session_pool_user(const struct session *session)
 {
-    bool has_users = session->service->config->security.access_control != ACCESS_OFF;
+    bool has_users = session->sessions->config->security.access_control != ACCESS_OFF;
     return has_users && (!session->is_internal || is_charged(session)) ? session->user : FAIR_EVERYONE;
 }
 
@@ -114,7 +106,7 @@ bool session_is_admin(const struct session *session)
 
 static void log_denial(const struct session *session, const char *user, const struct fair_pool *pool)
 {
-    struct service *s = session->service;
+    struct sessions *s = session->sessions;
     char quoted[USER_NAME_MAX + 3];
     LOG_LIMITED(&s->pools->log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
                 "a user has reached its share of a pool",
@@ -125,7 +117,7 @@ static void log_denial(const struct session *session, const char *user, const st
 bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
                      uint64_t amount, struct fair_hold *hold)
 {
-    struct fair_pool *pool = service_pool(session->service, kind);
+    struct fair_pool *pool = sessions_pool(session->sessions, kind);
     if (fair_pool_take(pool, user, is_admin, amount, hold))
         return true;
     log_denial(session, user, pool);
@@ -136,18 +128,18 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 {
     const char *user = session_pool_user(session);
     /* The ACLs are consulted only if they make a difference. */
-    bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
+    bool needs_reserve = amount > fair_pool_room(sessions_pool(session->sessions, kind), user, false);
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
 }
 
 bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)
 {
-    const struct node_config *c = session->service->config;
+    const struct node_config *c = session->sessions->config;
     struct host_limits *host = host_limits_of(c);
     if (host == NULL)
         return session_take(session, POOL_CONNECTIONS, 1, hold);
     /* The core's own pool only counts, for the metrics. */
-    struct fair_pool *pool = service_pool(session->service, POOL_CONNECTIONS);
+    struct fair_pool *pool = sessions_pool(session->sessions, POOL_CONNECTIONS);
     const char *user = session_pool_user(session);
     if (!host_limits_take_share(host, c->max_connections, user, session_is_admin(session), slot)) {
         pool->denials++;
@@ -170,20 +162,20 @@ bool session_take_parsed(const struct session *session, const void *text, size_t
 
 /* ---- large output ---- */
 
-void pools_set_output(struct service *s, struct fair_pool *output)
+void pools_set_output(struct sessions *s, struct fair_pool *output)
 {
     s->pools->output = output;
 }
 
 /* Fetches wait at clients_bytes, and the largest one adds a batch. They alone thus stay below the ceiling. */
-bool pools_output_is_excessive(const struct service *s)
+bool pools_output_is_excessive(const struct sessions *s)
 {
     const struct pools *p = s->pools;
     return p->output != NULL && p->output->used + p->items[POOL_HTTP_RESPONSE_BYTES].used >
                                     2 * s->config->clients_bytes + BATCH_MAX_SIZE;
 }
 
-bool pools_output_is_awaited(const struct service *s)
+bool pools_output_is_awaited(const struct sessions *s)
 {
     return env_now_ms(s->env) < s->pools->output_awaited_until_ms;
 }
@@ -199,10 +191,10 @@ static bool holds_much(struct fair_pool *pool, const struct session *session)
 
 bool session_may_output(const struct session *session, size_t bytes)
 {
-    struct service *s = session->service;
+    struct sessions *s = session->sessions;
     if (bytes <= LARGE_OUTPUT_BYTES || !pools_output_is_excessive(s) ||
         (!holds_much(s->pools->output, session) &&
-         !holds_much(service_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
+         !holds_much(sessions_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
         return true;
     s->pools->output->denials++;
     s->pools->output_awaited_until_ms = env_now_ms(s->env) + OUTPUT_AWAITED_MS;

@@ -42,10 +42,10 @@ enum pool_kind {
     POOL_KINDS
 };
 
-/* service_init and service_close call these. */
-void pools_open(struct service *s);
-void pools_close(struct service *s);
-struct fair_pool *service_pool(const struct service *s, enum pool_kind kind);
+/* sessions_init and sessions_close call these. */
+void pools_open(struct sessions *s);
+void pools_close(struct sessions *s);
+struct fair_pool *sessions_pool(const struct sessions *s, enum pool_kind kind);
 
 /* Returns the name under which the session's holdings count. */
 const char *session_pool_user(const struct session *session);
@@ -75,11 +75,11 @@ bool session_take_parsed(const struct session *session, const void *text, size_t
  * closed. */
 
 /* Sets the pool of the connections' unsent output, or NULL. */
-void pools_set_output(struct service *s, struct fair_pool *output);
+void pools_set_output(struct sessions *s, struct fair_pool *output);
 /* Returns true if the unsent output of connections and HTTP clients exceeds the ceiling. */
-bool pools_output_is_excessive(const struct service *s);
+bool pools_output_is_excessive(const struct sessions *s);
 /* Returns true if a large output was held back in the last second. */
-bool pools_output_is_awaited(const struct service *s);
+bool pools_output_is_awaited(const struct sessions *s);
 /* Returns false if an output of `bytes` must wait or be rejected. Small ones never are, nor those of a user
  * who has little unsent output. */
 bool session_may_output(const struct session *session, size_t bytes);

@@ -6,7 +6,7 @@
  * the future. The timestamp never lags by more than QUOTA_BURST_MS, which limits the burst after an idle
  * period. A bucket that is full again needs no entry and may be evicted.
  *
- * Internal to the service layer. */
+ * Internal to the session layer. */
 #ifndef SESSION_QUOTA_H
 #define SESSION_QUOTA_H
 

@@ -1,20 +1,21 @@
 /* The identity of a client session, and the charging of its quotas. */
 #include "node/base/peer_host.h"
+#include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
-#include "node/service/metadata_view.h"
-#include "node/service/service.h"
 #include "node/session/host_limits.h"
 #include "node/session/session.h"
+#include "node/session/sessions.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-void session_init(struct session *session, struct service *service, const struct endpoint *listener,
+void session_init(struct session *session, struct sessions *sessions, const struct endpoint *listener,
                   const char *peer)
 {
-    *session = (struct session){.service = service,
-                                .id = ++service->sessions,
+    *session = (struct session){.sessions = sessions,
+                                .service = sessions->service,
+                                .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
                                 .frontend = listener_protocol_name(listener->protocol),
                                 .listener = listener->name,
@@ -22,27 +23,36 @@ void session_init(struct session *session, struct service *service, const struct
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 
-void session_init_internal(struct session *session, struct service *service)
+void session_init_internal(struct session *session, struct sessions *sessions)
 {
-    *session = (struct session){.service = service,
-                                .id = ++service->sessions,
+    *session = (struct session){.sessions = sessions,
+                                .service = sessions->service,
+                                .id = ++sessions->last_id,
                                 .user = "(node)",
                                 .is_internal = true,
                                 .frontend = "internal",
                                 .listener = "internal"};
 }
 
-void session_init_delegated(struct session *session, struct service *service, const char *user,
+void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
                             const char *peer)
 {
-    *session = (struct session){.service = service,
-                                .id = ++service->sessions,
+    *session = (struct session){.sessions = sessions,
+                                .service = sessions->service,
+                                .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
                                 .frontend = "internal",
                                 .listener = "internal"};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
     if (user[0] != '\0')
         session_set_user(session, user);
+}
+
+void session_init_charged(struct session *session, const struct session *client)
+{
+    session_init_internal(session, client->sessions);
+    if (!client->is_internal)
+        session_set_user(session, client->user);
 }
 
 void session_set_user(struct session *session, const char *user)
@@ -72,7 +82,7 @@ void session_set_client_id(struct session *session, const char *id, size_t size)
 
 static void log_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
 {
-    struct service *s = session->service;
+    struct sessions *s = session->sessions;
     char user[USER_NAME_MAX + 3], quoted[SESSION_CLIENT_ID_SIZE + 2];
     LOG_LIMITED(&s->quota_log, env_now_ms(s->env), session->peer, s->logger, LOG_INFO,
                 "a client is over its quota",
@@ -91,11 +101,11 @@ struct limit {
 /* Looks the limit up on every call, so that a change applies to open connections. */
 static struct limit find_limit(const struct session *session, enum quota_kind kind)
 {
-    const struct service *s = session->service;
+    const struct sessions *s = session->sessions;
     if (session->is_internal)
         return (struct limit){0};
     const struct quota_meta *quota =
-        metadata_quota_for(view_metadata(s), kind, session->user, session->client_id);
+        metadata_quota_for(cluster_metadata(s->cluster), kind, session->user, session->client_id);
     if (quota == NULL)
         return (struct limit){s->quotas[kind].default_bytes_per_s, false, true};
     return (struct limit){quota->bytes_per_s[kind], quota->entity.user_scope != QUOTA_UNUSED,
@@ -117,8 +127,8 @@ static size_t budget_id(const struct session *session, const struct limit *limit
 /* Works like session_charge, and records nothing. */
 static uint32_t charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
 {
-    struct service *s = session->service;
-    struct service_quota *q = &s->quotas[kind];
+    struct sessions *s = session->sessions;
+    struct traffic_quota *q = &s->quotas[kind];
     const struct limit limit = find_limit(session, kind);
     if (limit.bytes_per_s == 0)
         return 0;
@@ -130,13 +140,13 @@ static uint32_t charge(const struct session *session, enum quota_kind kind, uint
                                                           id_size, limit.bytes_per_s, bytes)
                                      : quota_charge(limit.per_client_id ? &q->clients : &q->users, now_ns, id,
                                                     id_size, limit.bytes_per_s, bytes);
-    return s->draining || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED) ? 0 : delay_ms;
+    return s->waives_quotas || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED) ? 0 : delay_ms;
 }
 
 static uint32_t record_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
 {
     if (delay_ms > 0) {
-        histogram_record(&session->service->quotas[kind].delays_ns, delay_ms * NS_PER_MS);
+        histogram_record(&session->sessions->quotas[kind].delays_ns, delay_ms * NS_PER_MS);
         log_delay(session, kind, delay_ms);
     }
     return delay_ms;
@@ -153,7 +163,7 @@ uint32_t session_turn_ms(const struct session *session, enum quota_kind kind)
     if (debt_ms <= QUOTA_HEAD_START_MS)
         return 0;
     uint8_t lot;
-    env_random_bytes(session->service->env, &lot, sizeof(lot));
+    env_random_bytes(session->sessions->env, &lot, sizeof(lot));
     return record_delay(session, kind, debt_ms - 1 - lot % (unsigned)QUOTA_HEAD_START_MS);
 }
 

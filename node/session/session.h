@@ -19,10 +19,12 @@ enum {
 };
 
 struct service;
+struct sessions;
 
 /* All fields are read-only. */
 struct session {
-    struct service *service;
+    struct sessions *sessions;
+    struct service *service;      /* Executes the calls. It is opaque in this layer. */
     uint64_t id;                  /* Unique among the sessions of this process. */
     char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
@@ -42,15 +44,18 @@ struct session {
 
 /* Starts an anonymous session with an empty client id. `listener` must outlive the service; `peer` is copied.
  */
-void session_init(struct session *session, struct service *service, const struct endpoint *listener,
+void session_init(struct session *session, struct sessions *sessions, const struct endpoint *listener,
                   const char *peer);
 /* Starts a session for the node's own work. It has every right and no quota. */
-void session_init_internal(struct session *session, struct service *service);
+void session_init_internal(struct session *session, struct sessions *sessions);
+/* Starts an internal session that takes from the pools under the name of the client's user, and never from
+ * their reserves. It may outlive `client`. */
+void session_init_charged(struct session *session, const struct session *client);
 /* Starts a session for work that continues after a client's request, with that client's rights. `user` is
  * empty if the client had not logged in. */
-void session_init_delegated(struct session *session, struct service *service, const char *user,
+void session_init_delegated(struct session *session, struct sessions *sessions, const char *user,
                             const char *peer);
-/* Marks the session as authenticated. Only access/login.h and tests call this. */
+/* Marks the session as authenticated. Only login/login.h and tests call this. */
 void session_set_user(struct session *session, const char *user);
 /* Records that the client runs on this node's machine. */
 void session_set_local(struct session *session);

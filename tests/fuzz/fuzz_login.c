@@ -281,7 +281,7 @@ static uint64_t count_protected_events(const struct node *node)
             key != KAFKA_API_SASL_AUTHENTICATE)
             count += kafka_frontend(&node->server)->requests[key];
     for (unsigned method = 0; method < LOGIN_METHODS; method++)
-        count += node->service.logins->outcomes[method][LOGIN_SUCCESS];
+        count += node->service.sessions.logins->outcomes[method][LOGIN_SUCCESS];
     return count;
 }
 

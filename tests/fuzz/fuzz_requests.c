@@ -187,7 +187,7 @@ static bool has_released_all_clients(void *data)
 static bool has_loaded_quotas(void *data)
 {
     const struct server *server = data;
-    return access_is_ready(server->service);
+    return access_is_ready(&server->service->sessions);
 }
 
 /* A generated quota could delay the final read beyond its timeout. */

@@ -94,7 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_trie(data, size);
     if (sender == NULL)
         start_nodes();
-    session_init_internal(&session, &cluster.nodes[0]->service);
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
     for (unsigned i = 0; i < SUBSCRIPTIONS; i++) {
         int rv = subject_subscribe(
             &session, &(struct subject_subscription_options){">", groups[i], .deliver = on_message},

@@ -29,7 +29,7 @@ struct survey {
 static struct survey survey_of(struct apply_job *job)
 {
     struct survey v = {.job = job};
-    session_init_internal(&v.node, job->call->service);
+    session_init_internal(&v.node, &job->call->service->sessions);
     return v;
 }
 
@@ -137,7 +137,7 @@ static void read_topic(void *data, const struct topic_meta *topic)
 /* No rule affects a super user. */
 static bool is_own_access(const struct apply_job *job, const char *user)
 {
-    return !authorize_is_super_user(job->call->service, job->session->user) &&
+    return !authorize_is_super_user(&job->call->service->sessions, job->session->user) &&
            (strcmp(user, job->session->user) == 0 || strcmp(user, ACL_WILDCARD) == 0);
 }
 
@@ -548,8 +548,8 @@ static void on_password_compared(struct apply_task *task, int error, bool matche
     struct definition *d = job->current.items[task->index];
     const struct definition *wanted = definitions_find(&job->wanted, d);
     const char *key = password_key(wanted);
-    bool is_protected =
-        error == 0 && job->wanted.findings != NULL && authorize_is_super_user(job->call->service, d->name);
+    bool is_protected = error == 0 && job->wanted.findings != NULL &&
+                        authorize_is_super_user(&job->call->service->sessions, d->name);
     if (is_protected && !matches)
         apply_job_warn(
             job, definitions_format(&job->current,

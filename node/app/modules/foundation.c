@@ -8,6 +8,7 @@
 #include "node/bucket/bucket.h"
 #include "node/env/host_shared.h"
 #include "node/remote/store.h"
+#include "node/session/login/login.h"
 #include "node/storage/disk_probe.h"
 #include "node/storage/journal/stagger.h"
 #include "proto/error.h"
@@ -180,9 +181,16 @@ static int listen_clients(struct module_start *s)
     struct node *n = s->node;
     n->service =
         (struct service){.env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config};
-    n->service.audit = n->audit;
     n->service.reserve = n->reserve;
-    n->service.oauth = n->oauth;
+    n->service.sessions = (struct sessions){.env = n->env,
+                                            .logger = n->logger,
+                                            .metrics = &n->metrics,
+                                            .config = &n->config,
+                                            .audit = n->audit,
+                                            .oauth = n->oauth,
+                                            .service = &n->service};
+    sessions_init(&n->service.sessions);
+    logins_open(&n->service.sessions);
     service_init(&n->service);
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,

@@ -297,7 +297,7 @@ static int start_cluster(struct module_start *s)
         snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));
         return rv;
     }
-    n->service.cluster = n->cluster;
+    n->service.cluster = n->service.sessions.cluster = n->cluster;
     if (n->config.archive.url[0] != '\0')
         cluster_declare_archive(n->cluster);
     /* The observer is added last, so the lower layers handle an event before clients are notified. */

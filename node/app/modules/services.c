@@ -19,6 +19,7 @@
 #include "node/service/siblings.h"
 #include "node/service/storage_quota.h"
 #include "node/service/webhooks/webhooks.h"
+#include "node/session/login/login.h"
 #include <inttypes.h>
 
 enum { DRAIN_CLIENTS_MS = 2000 };
@@ -43,6 +44,8 @@ static void free_service(struct node *n)
     if (n->service.queue_router != NULL)
         queue_router_destroy(n->service.queue_router);
     service_close(&n->service);
+    logins_close(&n->service.sessions);
+    sessions_close(&n->service.sessions);
 }
 
 static int start_cleaner(struct module_start *s)

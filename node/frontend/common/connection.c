@@ -110,7 +110,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->server = s;
     c->listener = listener;
     connection_set_pool_user(c, FAIR_EVERYONE);
-    session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
+    session_init(&c->session, &s->service->sessions, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
     c->entry = (struct client_entry){.session = &c->session, .disconnect = disconnect};

@@ -1,6 +1,6 @@
 /* Implements the queue of readers that wait for memory for records. */
-#include "node/frontend/common/read_queue.h"
 #include "node/frontend/common/connection.h"
+#include "node/frontend/common/read_queue.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 
@@ -74,7 +74,7 @@ static void on_check(struct env_timer *timer)
     if (!has_waiters && !is_above_half(s))
         return;
     env_timer_start(s->env, timer, CHECK_INTERVAL_MS * NS_PER_MS, on_check);
-    if (has_waiters || pools_output_is_awaited(s->service))
+    if (has_waiters || pools_output_is_awaited(&s->service->sessions))
         close_stalled_connections(s);
     serve_waiting(s);
 }

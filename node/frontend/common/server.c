@@ -21,7 +21,7 @@ void server_init(struct server *s)
     list_init(&s->deferred_input);
     list_init(&s->slow_senders);
     server_open_pools(s);
-    pools_set_output(s->service, &s->output_pool);
+    pools_set_output(&s->service->sessions, &s->output_pool);
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);

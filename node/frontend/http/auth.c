@@ -70,13 +70,13 @@ static bool describe_session(struct auth_request *r)
     int rv = http_login_status(r->login);
     /* A node that is behind the cookie can still start another session, so the page needs its ways to log in.
      */
-    if ((rv == ERR_NOT_READY && browser_session_realm(r->service) == 0) || rv == ERR_OVERLOADED)
+    if ((rv == ERR_NOT_READY && browser_session_realm(&r->service->sessions) == 0) || rv == ERR_OVERLOADED)
         return fail(r->response, rv, http_login_explain(rv));
     bool has_session = rv == 0 && browser_session_is_used(http_login_state(r->login));
     return respond(r->response, 200,
                    json_pack("{so* sb}", "user",
                              has_session ? value_of_text(http_login_session(r->login)->user) : NULL, "oidc",
-                             oauth_client(r->service->oauth) != NULL));
+                             oauth_client(r->service->sessions.oauth) != NULL));
 }
 
 static bool start_session(struct auth_request *r)
@@ -117,7 +117,8 @@ static void on_logged_out(struct browser_logout *logout, int status)
 static bool end_session(struct auth_request *r)
 {
     int rv = http_login_status(r->login);
-    if (rv == ERR_NOT_READY && browser_session_realm(r->service) == 0) /* The cookie's name is unknown. */
+    if (rv == ERR_NOT_READY &&
+        browser_session_realm(&r->service->sessions) == 0) /* The cookie's name is unknown. */
         return fail(r->response, rv, http_login_explain(rv));
     if (rv == ERR_NOT_READY || rv == ERR_OVERLOADED) {
         r->logout_status = rv;
@@ -152,7 +153,7 @@ static bool is_own_address(const char *uri, const char *origin)
 static bool admit_oidc(struct auth_request *r)
 {
     const struct http_request *request = r->request;
-    const struct oidc_client *client = oauth_client(r->service->oauth);
+    const struct oidc_client *client = oauth_client(r->service->sessions.oauth);
     if (request->body.size <= HTTP_SMALL_BODY_BYTES)
         r->body = json_loadb((const char *)request->body.data, request->body.size, 0, NULL);
     if (client == NULL || !(request->is_encrypted || request->is_loopback))
@@ -161,7 +162,7 @@ static bool admit_oidc(struct auth_request *r)
     if (!is_own_address(member(r, "redirect_uri"), request->origin))
         return !fail(r->response, ERR_INVALID_ARGUMENT,
                      "the body needs a redirect_uri on the origin that the header Origin names");
-    if (browser_session_realm(r->service) == 0)
+    if (browser_session_realm(&r->service->sessions) == 0)
         return !fail(r->response, ERR_NOT_READY, http_login_explain(ERR_NOT_READY));
     if (!client->has_provider)
         return !fail(
@@ -215,8 +216,8 @@ static bool begin_oidc(struct auth_request *r)
     env_random_bytes(r->service->env, flows.secrets[0], OIDC_FLOW_SIZE);
     write_flows(r, &flows);
     bytes_init(&url);
-    oidc_authorization_url(oauth_client(r->service->oauth), flows.secrets[0], member(r, "redirect_uri"),
-                           &url);
+    oidc_authorization_url(oauth_client(r->service->sessions.oauth), flows.secrets[0],
+                           member(r, "redirect_uri"), &url);
     json_t *result = json_pack("{ss}", "url", (const char *)url.data);
     bytes_close(&url);
     return respond(r->response, 200, result);

@@ -144,7 +144,7 @@ static void start_batch(struct api_call *call, const struct api_operation *opera
                         .pace.owner = turn_owner_of(call->session->user)};
     for (size_t i = 0; i < json_array_size(arguments); i++)
         json_array_append_new(b->results, json_null());
-    fair_hold_open(&b->memory, service_pool(call->service, POOL_HTTP_RESPONSE_BYTES),
+    fair_hold_open(&b->memory, sessions_pool(&call->service->sessions, POOL_HTTP_RESPONSE_BYTES),
                    session_pool_user(call->session));
     env_defer(call->service->env, &b->task, on_deferred);
 }

@@ -74,7 +74,8 @@ static struct sqs_counter *counter_of(struct sqs_server *server, const struct sq
 
 static double read_receives(void *data)
 {
-    return (double)service_pool(((const struct sqs_server *)data)->service, POOL_SQS_RECEIVES)->used;
+    return (double)sessions_pool(&((const struct sqs_server *)data)->service->sessions, POOL_SQS_RECEIVES)
+        ->used;
 }
 
 /* ---- responses ---- */
@@ -459,7 +460,7 @@ static void request_start(struct sqs_server *server, const struct http_request *
     r->response = response;
     response->state = r;
     response->cancel = on_abandoned;
-    session_init(&r->session, server->service, request->listener, request->peer);
+    session_init(&r->session, &server->service->sessions, request->listener, request->peer);
     login_init(&r->login, &r->session, &callbacks);
     add_request_id(r);
     if (!check_headers(r, target))
@@ -495,7 +496,7 @@ static int take_body(struct login *login, const struct session *session, const s
     const char *user = NULL;
     if (login_is_required(login)) {
         sqs_signature_read(request, &claim);
-        user = login_claimed_user(session->service, &claim);
+        user = login_claimed_user(session->sessions, &claim);
         if (user == NULL)
             return ERR_LOGIN_REQUIRED;
     }
@@ -520,7 +521,7 @@ bool sqs_server_admit_body(void *data, const struct http_request *request, struc
     response->body_verdict = ERR_SHUTTING_DOWN;
     if (server->service == NULL || server->service->draining)
         return true;
-    session_init(&session, server->service, request->listener, request->peer);
+    session_init(&session, &server->service->sessions, request->listener, request->peer);
     login_init(&login, &session, &no_callbacks);
     int rv = set_channel(&login, request);
     response->body_verdict = rv != 0 ? rv : take_body(&login, &session, request);

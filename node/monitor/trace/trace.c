@@ -229,7 +229,7 @@ int trace_start(const struct session *session, const Flotilla__Trace__Request *r
         return ERR_INVALID_ARGUMENT;
     if (s->tracer == NULL || s->draining)
         return ERR_SHUTTING_DOWN;
-    if (!view_is_loaded(s) || !access_is_ready(s))
+    if (!view_is_loaded(s) || !access_is_ready(&s->sessions))
         return ERR_LEADER_NOT_AVAILABLE;
     struct fair_hold slot = {0};
     if (session_charge(session, QUOTA_FETCH, 0) > 0 || !session_take(session, POOL_TRACES, 1, &slot))

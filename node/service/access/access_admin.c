@@ -30,7 +30,7 @@ static int check_call(const struct session *session, enum acl_operation operatio
         return denial;
     if (!is_quota_call && s->config->security.access_control == ACCESS_OFF)
         return ERR_SECURITY_DISABLED;
-    return access_is_ready(s) ? 0 : ERR_NOT_READY;
+    return access_is_ready(&s->sessions) ? 0 : ERR_NOT_READY;
 }
 
 __attribute__((format(printf, 2, 3))) static void append(char text[TEXT_SIZE], const char *format, ...)
@@ -277,11 +277,28 @@ void admin_store_imported(const struct session *session, struct admin_req *req, 
     submit_user(c, &body);
 }
 
-void admin_convert_imported(const struct session *session, struct admin_req *req, const char *user,
-                            const struct scram_verifier *imported,
-                            const struct scram_verifier verifiers[SCRAM_MECHANISMS], admin_cb cb)
+struct conversion {
+    struct admin_req req;
+    void (*done)(void *data);
+    void *data;
+};
+
+static void on_converted(struct admin_req *req, int status)
 {
-    struct change *c = begin(session, req, ACL_ALTER, "alter-user", "user", cb);
+    struct conversion *conversion = container_of(req, struct conversion, req);
+    (void)status;
+    conversion->done(conversion->data);
+    free(conversion);
+}
+
+void admin_convert_imported(const struct session *session, const char *user,
+                            const struct scram_verifier *imported,
+                            const struct scram_verifier verifiers[SCRAM_MECHANISMS], void (*done)(void *data),
+                            void *data)
+{
+    struct conversion *conversion = memory_alloc(sizeof(*conversion));
+    *conversion = (struct conversion){.done = done, .data = data};
+    struct change *c = begin(session, &conversion->req, ACL_ALTER, "alter-user", "user", on_converted);
     if (c == NULL)
         return;
     append(c->name, "%s", user);
@@ -359,7 +376,8 @@ static void list_user(void *data, const struct user_meta *user)
 {
     const struct user_listing *listing = data;
     struct user_view view = {.name = user->name,
-                             .is_super_user = authorize_is_super_user(listing->service, user->name)};
+                             .is_super_user =
+                                 authorize_is_super_user(&listing->service->sessions, user->name)};
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
         view.iterations[i] = user->verifiers[i].iterations;
     view.imported = view.iterations[0] + view.iterations[1] == 0 ? user->imported.algorithm : 0;
@@ -726,7 +744,7 @@ static void select_own_quota(void *data, const struct quota_meta *quota)
 int admin_describe_own_quotas(const struct session *session,
                               void (*each)(void *data, const struct quota_meta *quota), void *data)
 {
-    if (!access_is_ready(session->service))
+    if (!access_is_ready(session->sessions))
         return ERR_NOT_READY;
     metadata_each_quota(view_metadata(session->service), select_own_quota,
                         &(struct own_quotas){session, each, data});

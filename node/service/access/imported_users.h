@@ -15,11 +15,8 @@ void admin_import_password(const struct session *session, struct admin_req *req,
 void admin_store_imported(const struct session *session, struct admin_req *req, const char *user,
                           enum user_condition condition, const struct imported_password *imported,
                           admin_cb cb);
-/* Gives a user the verifiers of its imported password, whose own verifier is `imported`. Fails with
- * ERR_CONFLICT if logins no longer use that. */
-void admin_convert_imported(const struct session *session, struct admin_req *req, const char *user,
-                            const struct scram_verifier *imported,
-                            const struct scram_verifier verifiers[SCRAM_MECHANISMS], admin_cb cb);
+/* Has no effect if logins no longer use the imported password. */
+password_converter admin_convert_imported;
 /* Copies the password that was last imported for a user. It needs the right to replace it, because it could
  * be used to guess it. Returns 0, ERR_CLUSTER_DENIED or ERR_NOT_FOUND. */
 int admin_read_imported(const struct session *session, const char *user, struct imported_password *imported);
@@ -47,7 +44,5 @@ int admin_describe_notes(const struct session *session, const char *user,
 /* Adds the rules that any note owns, and optionally those that one borrows, to `rules`. It needs the right to
  * describe ACLs. */
 int admin_collect_note_rules(const struct session *session, bool includes_borrowed, struct acl_table *rules);
-/* Returns true if the user's note "tags" lists one of RabbitMQ's predefined tags. It checks no right. */
-bool imported_user_has_tag(const struct service *s, const char *user, const char *tag);
 
 #endif

@@ -94,7 +94,7 @@ static int start_watching(struct cursor *c)
     }
     c->partition = partition;
     c->observer.changed = on_access_changed;
-    access_add_observer(c->call.service, &c->observer);
+    access_add_observer(&c->call.service->sessions, &c->observer);
     return 0;
 }
 

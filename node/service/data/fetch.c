@@ -179,7 +179,7 @@ static void wait_for_records(struct fetch_op *f)
     if (!f->has_waited) {
         f->service->fetch_waits++;
         f->observer.changed = on_access_changed;
-        access_add_observer(f->service, &f->observer);
+        access_add_observer(&f->service->sessions, &f->observer);
     }
     f->has_waited = true;
     fetch_drop_chunks(f);

@@ -262,7 +262,7 @@ struct query_execution *query_execute(const struct session *session, const Floti
                                   .data = data,
                                   .response = FLOTILLA__QUERY__RESPONSE__INIT};
     if (request->is_internal)
-        session_init_internal(&e->session, session->service);
+        session_init_internal(&e->session, session->sessions);
     if (e->action == FLOTILLA__QUERY__ACTION__FETCH) {
         fetch(e, request->waits);
     } else if (e->action == FLOTILLA__QUERY__ACTION__STREAM) {

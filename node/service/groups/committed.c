@@ -21,7 +21,7 @@ static int authorize_topic(const struct group_req *req, enum acl_operation opera
 {
     const struct topic_meta *topic;
     int denial = view_topic_by_id(req->session, operation, id, &topic);
-    if (denial == 0 && topic == NULL && authorize_is_enforced(req->service))
+    if (denial == 0 && topic == NULL && authorize_is_enforced(&req->service->sessions))
         return view_missing_error(req->service, 0);
     return denial;
 }
@@ -267,7 +267,7 @@ static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
 {
     const struct service *s = req->base.service;
     const struct topic_meta *topic =
-        authorize_is_enforced(s) ? metadata_public_topic_by_id(view_metadata(s), topic_id) : NULL;
+        authorize_is_enforced(&s->sessions) ? metadata_public_topic_by_id(view_metadata(s), topic_id) : NULL;
     return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
 }
 

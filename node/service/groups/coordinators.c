@@ -82,7 +82,7 @@ static const struct engine_topics *topics(void *data, uint64_t *version)
     const struct metadata *m = cluster_metadata(cluster);
     /* Missing or outdated ACLs would remove members from their groups. */
     if (c->view.may_read_group != NULL &&
-        (!access_is_ready(c->service) || metadata_version_without_queues(m) < c->version))
+        (!access_is_ready(&c->service->sessions) || metadata_version_without_queues(m) < c->version))
         return NULL;
     if (metadata_version_without_queues(m) > c->version)
         copy_topics(c, m);
@@ -149,15 +149,15 @@ static bool is_converted(const Flotilla__MemberValue *member)
 static bool may_read_group(void *data, const Flotilla__MemberValue *member, const char *group)
 {
     const struct coordinators *c = data;
-    return is_converted(member) ||
-           authorize_permits_user(c->service, member->user, member->host, ACL_READ, ACL_GROUP, group);
+    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->host,
+                                                          ACL_READ, ACL_GROUP, group);
 }
 
 static bool may_describe_topic(void *data, const Flotilla__MemberValue *member, const char *topic)
 {
     const struct coordinators *c = data;
-    return is_converted(member) ||
-           authorize_permits_user(c->service, member->user, member->host, ACL_DESCRIBE, ACL_TOPIC, topic);
+    return is_converted(member) || authorize_permits_user(&c->service->sessions, member->user, member->host,
+                                                          ACL_DESCRIBE, ACL_TOPIC, topic);
 }
 
 /* ---- create, destroy ---- */
@@ -168,7 +168,7 @@ struct coordinators *coordinators_create(struct service *s)
     const struct node_config *config = s->config;
     c->service = s;
     c->view.in_rack = in_rack;
-    if (authorize_is_enforced(s)) {
+    if (authorize_is_enforced(&s->sessions)) {
         c->view.may_read_group = may_read_group;
         c->view.may_describe_topic = may_describe_topic;
     }

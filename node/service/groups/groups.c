@@ -198,7 +198,7 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     req->waits_at_coordinator = req->op->stop_wait != NULL;
     if (req->waits_at_coordinator) {
         req->observer.changed = on_access_changed;
-        access_add_observer(req->service, &req->observer);
+        access_add_observer(&req->service->sessions, &req->observer);
     }
     /* Schedule this first, because `run` may complete the call and free it. */
     if (req->waits_at_coordinator && req->must_not_wait)

@@ -226,7 +226,7 @@ static void hide_topics(const struct session *session, struct group_member_view 
 static void finish_native_description(struct group_read_req *req, struct group_summary summary,
                                       struct group_member_view *members)
 {
-    size_t count = authorize_is_enforced(req->base.service) ? summary.member_count : 0;
+    size_t count = authorize_is_enforced(&req->base.service->sessions) ? summary.member_count : 0;
     struct visible_share *shares = memory_zalloc((count + 1) * sizeof(*shares));
     for (size_t i = 0; i < count; i++)
         hide_topics(req->base.session, &members[i], &shares[i]);

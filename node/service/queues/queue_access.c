@@ -53,20 +53,20 @@ bool topic_policy_permits(const struct session *session, const char *vhost, cons
 bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic)
 {
     const struct access_policy policy = queue_access_policy(q);
-    return policy_admits_topic(s, &policy, topic);
+    return policy_admits_topic(&s->sessions, &policy, topic);
 }
 
 bool topic_admits_receiver(const struct service *s, const char *vhost, const char *topic, bool is_encrypted)
 {
     const struct access_policy policy = policy_of(s, ACL_EXCHANGE, vhost, topic);
-    return policy_admits_receiver(s, &policy, is_encrypted);
+    return policy_admits_receiver(&s->sessions, &policy, is_encrypted);
 }
 
 bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted)
 {
     const struct access_policy policy = queue_access_policy(q);
     const char *topic = queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC);
-    return policy_admits_receiver(s, &policy, is_encrypted) &&
+    return policy_admits_receiver(&s->sessions, &policy, is_encrypted) &&
            (topic == NULL || topic_admits_receiver(s, q->vhost, topic, is_encrypted));
 }
 

@@ -8,12 +8,10 @@
 #ifndef SERVICE_QUEUES_RESULT_ADDRESS_H
 #define SERVICE_QUEUES_RESULT_ADDRESS_H
 
+#include "node/security/names.h"
 #include "proto/queue/message.h"
 
 #define RESULT_ADDRESS_PREFIX "amq.result."
-/* These queues are in the default virtual host. They hold the replies to all users, so only super users may
- * read or change a queue with this prefix. */
-#define INTERNAL_QUEUE_PREFIX "amq.flotilla."
 #define RESULTS_QUEUE         INTERNAL_QUEUE_PREFIX "results"
 #define CALLBACKS_QUEUE       INTERNAL_QUEUE_PREFIX "callbacks"
 

@@ -96,7 +96,7 @@ void result_fetch(const struct session *session, struct result_req *req,
     req->cb = cb;
     req->started_ms = env_now_ms(session->service->env);
     req->scan.timeout_ms = req->timeout_ms;
-    session_init_internal(&req->internal, session->service);
+    session_init_internal(&req->internal, session->sessions);
     queue_find(&req->internal, &req->definition, VHOST_DEFAULT, RESULTS_QUEUE, ACL_READ, on_queue_found);
 }
 

@@ -181,7 +181,7 @@ void request_submit(const struct session *session, struct submit_req *req,
 {
     req->session = session;
     req->cb = cb;
-    session_init_internal(&req->internal, session->service);
+    session_init_internal(&req->internal, session->sessions);
     if (req->idempotency_key != NULL)
         queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);
     else

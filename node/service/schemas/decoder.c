@@ -338,7 +338,8 @@ struct decoder_page *decoder_start(const struct session *session, struct decoder
 {
     struct decoder *d = session->service->decoder;
     struct fair_hold input = {0};
-    size_t bytes = 0, least = service_pool(d->service, POOL_DECODER_BYTES)->capacity / DECODER_PAGES_MAX;
+    size_t bytes = 0,
+           least = sessions_pool(&d->service->sessions, POOL_DECODER_BYTES)->capacity / DECODER_PAGES_MAX;
     for (size_t i = 0; i < count; i++)
         bytes += items[i].size;
     bool is_full =

@@ -13,7 +13,7 @@
 
 enum { LOGOUT_TIMEOUT_MS = 5000 };
 
-uint64_t browser_session_realm(const struct service *s)
+uint64_t browser_session_realm(const struct sessions *s)
 {
     return access_is_ready(s) ? metadata_browser_sessions(cluster_metadata(s->cluster))->realm : 0;
 }
@@ -37,7 +37,7 @@ static void audit_session(const struct login *l, const char *operation, uint64_t
 
 int browser_session_start(const struct login *l, char token[SESSION_TOKEN_SIZE], uint64_t *lifetime_ms)
 {
-    const struct service *s = l->session->service;
+    const struct sessions *s = l->session->sessions;
     uint64_t now_ms = env_now_ms(s->env);
     if (s->config->security.access_control == ACCESS_OFF)
         return ERR_SECURITY_DISABLED;
@@ -58,7 +58,7 @@ int browser_session_start(const struct login *l, char token[SESSION_TOKEN_SIZE],
 
 /* ---- checking a token ---- */
 
-const char *browser_session_revocation(const struct service *s, const char *name,
+const char *browser_session_revocation(const struct sessions *s, const char *name,
                                        const struct session_claims *claims)
 {
     const struct metadata *m = cluster_metadata(s->cluster);
@@ -77,7 +77,7 @@ const char *browser_session_revocation(const struct service *s, const char *name
 }
 
 /* Returns the time that is left of a session, also under a session-lifetime that was lowered meanwhile. */
-static int64_t remaining_ms(const struct service *s, const struct session_claims *claims, int64_t now_ms)
+static int64_t remaining_ms(const struct sessions *s, const struct session_claims *claims, int64_t now_ms)
 {
     uint64_t configured_ms = s->config->security.session_lifetime_ms;
     int64_t limit_ms =
@@ -97,7 +97,7 @@ struct session_verdict browser_session_check(const struct login *l, struct sasl_
 {
     static const struct session_verdict behind = {ERR_NOT_READY,
                                                   "the node's metadata is older than the session", false, 0};
-    const struct service *s = l->session->service;
+    const struct sessions *s = l->session->sessions;
     const struct metadata *m = cluster_metadata(s->cluster);
     const struct session_claims *claims = &token->claims;
     if (!session_token_parse(token, text.data, text.size))
@@ -139,7 +139,7 @@ static bool add_logout(struct recent_logout *recent, uint64_t now_ms, uint64_t t
     return true;
 }
 
-static bool admit_logout(const struct service *s, uint64_t tag)
+static bool admit_logout(const struct sessions *s, uint64_t tag)
 {
     struct host_limits *host = host_limits_of(s->config);
     if (host == NULL)
@@ -158,7 +158,7 @@ static void on_logged_out(struct cluster_op *op)
 
 int browser_session_end(const struct login *l, struct browser_logout *logout)
 {
-    const struct service *s = l->session->service;
+    const struct sessions *s = l->session->sessions;
     Flotilla__LogoutRecord record = FLOTILLA__LOGOUT_RECORD__INIT;
     record.user_tag = user_tag(l->session->user);
     record.id = l->claims.id;

@@ -9,19 +9,19 @@
 #define SESSION_LOGIN_BROWSER_SESSION_H
 
 #include "node/cluster/cluster_op.h"
+#include "node/session/host_limits.h"
 #include "node/session/login/login.h"
 
 enum {
     BROWSER_SESSION_MAX_MS = 12 * 60 * 60 * 1000,
     /* A logout is a change of the metadata that needs no right, so each node limits their rate. */
     LOGOUT_WINDOW_MS = 10 * 1000,
-    LOGOUTS_PER_WINDOW = 256,
     USER_LOGOUTS_PER_WINDOW = 8,
 };
 
 /* Returns a number that is the same on all nodes of this cluster and differs in other clusters, or 0 until
  * the node can check sessions. */
-uint64_t browser_session_realm(const struct service *s);
+uint64_t browser_session_realm(const struct sessions *s);
 
 /* Starts a session for an admitted login. Returns 0, ERR_SECURITY_DISABLED, or ERR_LOGIN_REQUIRED if the
  * login has not used a password or a token. */

@@ -16,14 +16,14 @@
 #define NOT_READY_REASON   "the node has not loaded the users and ACLs since it started"
 #define KEY_DELETED_REASON "the access key was deleted"
 
-static struct service *service_of(const struct login *l)
+static struct sessions *sessions_of(const struct login *l)
 {
-    return l->session->service;
+    return l->session->sessions;
 }
 
 static enum access_control access_control_of(const struct login *l)
 {
-    return service_of(l)->config->security.access_control;
+    return sessions_of(l)->config->security.access_control;
 }
 
 static void free_exchange(struct login *l)
@@ -32,7 +32,7 @@ static void free_exchange(struct login *l)
     if (x == NULL)
         return;
     mechanism_close(x);
-    env_timer_stop(x->service->env, &x->timer);
+    env_timer_stop(x->sessions->env, &x->timer);
     if (x->token.size > 0)
         explicit_bzero(x->token.data, x->token.size);
     bytes_close(&x->token);
@@ -61,7 +61,7 @@ void login_revoke_certificate(struct login *l, const char *reason)
 }
 
 /* Returns true if the user that was created in this metadata version no longer exists. */
-static bool is_deleted(const struct service *s, const char *name, uint64_t created)
+static bool is_deleted(const struct sessions *s, const char *name, uint64_t created)
 {
     const struct user_meta *user = metadata_user(cluster_metadata(s->cluster), name);
     return user == NULL || user->created != created;
@@ -69,7 +69,7 @@ static bool is_deleted(const struct service *s, const char *name, uint64_t creat
 
 static bool is_key_deleted(const struct login *l)
 {
-    return metadata_access_key(cluster_metadata(service_of(l)->cluster), l->access_key_id) == NULL;
+    return metadata_access_key(cluster_metadata(sessions_of(l)->cluster), l->access_key_id) == NULL;
 }
 
 /* Returns the earlier of two deadlines, where 0 means none. */
@@ -81,7 +81,7 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 /* Authenticates or renews the session. Returns its lifetime, or 0 if it has no limit. */
 static uint64_t start_session(struct login *l, unsigned method, const char *user, uint64_t token_deadline_ms)
 {
-    struct service *s = service_of(l);
+    struct sessions *s = sessions_of(l);
     uint64_t now_ms = env_now_ms(s->env), configured_ms = s->config->security.session_lifetime_ms;
     uint64_t deadline_ms = earlier(earlier(token_deadline_ms, l->certificate_deadline_ms),
                                    configured_ms != 0 ? now_ms + configured_ms : 0);
@@ -104,7 +104,7 @@ static void on_result(struct env_timer *timer)
     struct login_exchange *x = container_of(timer, struct login_exchange, timer);
     struct login *l = x->login;
     /* The metadata may have changed since the check, and the observer does not watch this user yet. */
-    if (x->is_proven && x->user_created != 0 && is_deleted(x->service, x->user, x->user_created)) {
+    if (x->is_proven && x->user_created != 0 && is_deleted(x->sessions, x->user, x->user_created)) {
         exchange_reject(x, "the user was deleted");
         return;
     }
@@ -141,7 +141,7 @@ static void on_result(struct env_timer *timer)
 /* Delivers the result no earlier than `delay_ms` after the step began. */
 static void complete_step(struct login_exchange *x, int status, uint64_t delay_ms)
 {
-    struct env *env = x->service->env;
+    struct env *env = x->sessions->env;
     uint64_t due_ns = x->started_ns + delay_ms * NS_PER_MS, now_ns = env_now_ns(env);
     x->status = status;
     env_timer_start(env, &x->timer, due_ns > now_ns ? due_ns - now_ns : 0, on_result);
@@ -167,7 +167,7 @@ void exchange_accept(struct login_exchange *x)
 void exchange_reject(struct login_exchange *x, const char *reason)
 {
     /* A name that belongs to no user may be a password that was typed into the wrong field. */
-    bool is_user = x->is_proven || metadata_user(cluster_metadata(x->service->cluster), x->user) != NULL;
+    bool is_user = x->is_proven || metadata_user(cluster_metadata(x->sessions->cluster), x->user) != NULL;
     login_record(x->login, x->mechanism, LOGIN_FAILURE, is_user ? x->user : "", reason);
     x->is_rejected = true;
     x->is_proven = false;
@@ -200,7 +200,7 @@ static void on_ready_timeout(struct env_timer *timer)
 
 static void run_step(struct login_exchange *x)
 {
-    struct env *env = x->service->env;
+    struct env *env = x->sessions->env;
     x->awaits_ready = false;
     x->started_ns = env_now_ns(env);
     env_timer_stop(env, &x->timer);
@@ -223,12 +223,12 @@ void login_step(struct login *l, struct sasl_text token)
     size_t limit = x->mechanism == SASL_OAUTHBEARER ? SASL_MESSAGE_MAX : SASL_PASSWORD_MESSAGE_MAX;
     if (token.size > 0)
         bytes_append(&x->token, token.data, token.size <= limit ? token.size : limit + 1);
-    if (access_is_ready(x->service) || env_sabotaged(x->service->env, SABOTAGE_LOGIN_BEFORE_READY)) {
+    if (access_is_ready(x->sessions) || env_sabotaged(x->sessions->env, SABOTAGE_LOGIN_BEFORE_READY)) {
         run_step(x);
         return;
     }
     x->awaits_ready = true;
-    env_timer_start(x->service->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_ready_timeout);
+    env_timer_start(x->sessions->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_ready_timeout);
 }
 
 bool login_is_proven(const struct login *l)
@@ -241,16 +241,16 @@ static void on_access_changed(struct access_observer *observer)
 {
     struct login *l = container_of(observer, struct login, observer);
     const char *reason = l->method == LOGIN_SESSION
-                             ? browser_session_revocation(service_of(l), l->session->user, &l->claims)
+                             ? browser_session_revocation(sessions_of(l), l->session->user, &l->claims)
                              : NULL;
     if (reason != NULL)
         end_session(l, SESSION_COOKIE_REVOKED, reason);
-    else if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created) &&
-             !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED))
+    else if (l->user_created != 0 && is_deleted(sessions_of(l), l->session->user, l->user_created) &&
+             !env_sabotaged(sessions_of(l)->env, SABOTAGE_DELETED_USER_SERVED))
         end_session(l, SESSION_REVOKED, "the user was deleted");
     else if (l->method == LOGIN_SIGNATURE && is_key_deleted(l))
         end_session(l, SESSION_KEY_DELETED, KEY_DELETED_REASON);
-    else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(service_of(l)))
+    else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(sessions_of(l)))
         run_step(l->exchange);
 }
 
@@ -261,7 +261,7 @@ static bool is_offered(const struct login *l, enum sasl_mechanism mechanism)
     if (access_control_of(l) == ACCESS_OFF || mechanism == SASL_MECHANISMS)
         return false;
     if (mechanism == SASL_OAUTHBEARER)
-        return service_of(l)->oauth != NULL && (l->is_encrypted || l->is_loopback);
+        return sessions_of(l)->oauth != NULL && (l->is_encrypted || l->is_loopback);
     return mechanism != SASL_PLAIN || l->is_encrypted;
 }
 
@@ -285,12 +285,12 @@ static void open_exchange(struct login *l, unsigned mechanism)
 {
     struct login_exchange *x = l->exchange = memory_zalloc(sizeof(*x));
     x->login = l;
-    x->service = service_of(l);
+    x->sessions = sessions_of(l);
     x->mechanism = mechanism;
     list_init(&x->password_node);
     l->state = LOGIN_EXCHANGING;
     if (!l->is_final)
-        access_add_observer(x->service, &l->observer);
+        access_add_observer(x->sessions, &l->observer);
 }
 
 int login_begin(struct login *l, struct sasl_text name)
@@ -311,7 +311,7 @@ int login_begin(struct login *l, struct sasl_text name)
     return 0;
 }
 
-const char *login_claimed_user(const struct service *s, const struct sigv4_claim *claim)
+const char *login_claimed_user(const struct sessions *s, const struct sigv4_claim *claim)
 {
     const struct user_key *found =
         access_is_ready(s) ? metadata_access_key(cluster_metadata(s->cluster), claim->key_id) : NULL;
@@ -320,7 +320,7 @@ const char *login_claimed_user(const struct service *s, const struct sigv4_claim
 
 void login_with_signature(struct login *l, struct sigv4_claim *claim)
 {
-    struct service *s = service_of(l);
+    struct sessions *s = sessions_of(l);
     ASSERT(l->state == LOGIN_IDLE && !l->is_final && access_control_of(l) != ACCESS_OFF);
     /* The SDKs sign every request. A client that relies on its certificate, or on permissive access control,
      * signs with a placeholder. */
@@ -346,13 +346,13 @@ static struct login_exchange *open_check(struct login *l, unsigned method)
     ASSERT(l->state == LOGIN_IDLE && !l->is_final);
     open_exchange(l, method);
     l->state = LOGIN_CHECKING;
-    l->exchange->started_ns = env_now_ns(service_of(l)->env);
+    l->exchange->started_ns = env_now_ns(sessions_of(l)->env);
     return l->exchange;
 }
 
 int login_with_session(struct login *l, struct sasl_text text)
 {
-    struct service *s = service_of(l);
+    struct sessions *s = sessions_of(l);
     struct session_token token;
     const struct session_verdict verdict = browser_session_check(l, text, &token);
     if (verdict.status == 0) {
@@ -386,7 +386,7 @@ void login_init(struct login *l, struct session *session, const struct login_cal
 void login_close(struct login *l)
 {
     free_exchange(l);
-    env_timer_stop(service_of(l)->env, &l->expiry);
+    env_timer_stop(sessions_of(l)->env, &l->expiry);
     access_remove_observer(&l->observer);
     l->is_final = false; /* Makes login_admit check the state. */
     l->state = LOGIN_CLOSED;
@@ -394,7 +394,7 @@ void login_close(struct login *l)
 
 static int log_in_with_certificate(struct login *l, const char *user)
 {
-    const struct service *s = service_of(l);
+    const struct sessions *s = sessions_of(l);
     /* Until the ACLs are loaded, the authorizer denies every request, and clients do not retry a denial. A
      * super user needs no ACLs, and can therefore examine a node that cannot reach a majority. */
     if (authorize_is_enforced(s) && !access_is_ready(s) && !authorize_is_super_user(s, user)) {
@@ -408,7 +408,7 @@ static int log_in_with_certificate(struct login *l, const char *user)
 
 int login_set_channel(struct login *l, const struct login_channel *channel)
 {
-    struct env *env = service_of(l)->env;
+    struct env *env = sessions_of(l)->env;
     l->is_encrypted = channel->is_encrypted;
     l->is_loopback = channel->is_loopback;
     l->is_per_request = channel->is_per_request;
@@ -425,7 +425,7 @@ int login_set_channel(struct login *l, const struct login_channel *channel)
 
 bool login_is_required(const struct login *l)
 {
-    return authorize_is_enforced(service_of(l)) && !l->session->is_authenticated;
+    return authorize_is_enforced(sessions_of(l)) && !l->session->is_authenticated;
 }
 
 int login_admit_first(struct login *l)

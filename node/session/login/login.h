@@ -84,9 +84,9 @@ struct login {
     struct access_observer observer;
 };
 
-/* Create and free the state that all logins of a node share. service_init and service_close call them. */
-void logins_open(struct service *s);
-void logins_close(struct service *s);
+/* Create and free the state that all logins of a node share. */
+void logins_open(struct sessions *s);
+void logins_close(struct sessions *s);
 
 /* `session` must be anonymous, and must outlive the login. The login must stay in place until login_close. */
 void login_init(struct login *l, struct session *session, const struct login_callbacks *callbacks);
@@ -119,7 +119,7 @@ bool login_is_proven(const struct login *l);
 struct sigv4_claim;
 /* Returns the user whose access key the claim names, or NULL if this node does not know the key. It proves
  * nothing, because the signature covers the body. */
-const char *login_claimed_user(const struct service *s, const struct sigv4_claim *claim);
+const char *login_claimed_user(const struct sessions *s, const struct sigv4_claim *claim);
 /* Logs in with the signature of one request (security/sigv4.h), instead of login_begin and login_step.
  * Requires a new login and access control. If the state is then LOGIN_CHECKING, `step_done` runs later, and
  * `claim` must stay valid until then. Otherwise the session is usable. It ends when its key is deleted.

@@ -38,9 +38,7 @@ struct logins {
     struct list conversions;    /* The imported passwords that are being replaced after a login. */
 
     struct recent_logins correct_passwords, audited;
-    struct recent_logout {
-        uint64_t user_tag, expiry_ms;
-    } recent_logouts[LOGOUTS_PER_WINDOW];
+    struct recent_logout recent_logouts[LOGOUTS_PER_WINDOW];
     uint64_t password_hashes;
     struct metric password_hashes_metric;
 
@@ -53,7 +51,7 @@ struct logins {
 
 struct login_exchange {
     struct login *login;
-    struct service *service;
+    struct sessions *sessions;
     unsigned mechanism; /* An enum sasl_mechanism, or another method. */
     unsigned steps;     /* Number of tokens received, including the current one. */
 
@@ -101,7 +99,7 @@ void mechanism_stop_jobs(struct logins *logins);
 
 /* Returns the user that has signed the request. Returns NULL if this node does not know the key, or if the
  * claim has a fault afterwards. */
-const struct user_meta *signature_check(const struct service *s, struct sigv4_claim *claim);
+const struct user_meta *signature_check(const struct sessions *s, struct sigv4_claim *claim);
 /* The parts of mechanism_step and mechanism_close for `x->claim`. */
 void signature_step(struct login_exchange *x);
 void signature_close(struct login_exchange *x);
@@ -117,7 +115,7 @@ struct session_verdict {
 struct session_verdict browser_session_check(const struct login *l, struct sasl_text text,
                                              struct session_token *token);
 /* Returns the static reason why the metadata has ended a session, or NULL. */
-const char *browser_session_revocation(const struct service *s, const char *user,
+const char *browser_session_revocation(const struct sessions *s, const char *user,
                                        const struct session_claims *claims);
 
 /* ---- login.c ---- */

@@ -17,7 +17,7 @@ static const char *method_name(unsigned method)
     return method == LOGIN_CERTIFICATE ? "certificate" : "unknown";
 }
 
-void logins_open(struct service *s)
+void logins_open(struct sessions *s)
 {
     static const char *const outcomes[LOGIN_OUTCOMES] = {"success", "failure", "not_ready"};
     static const char *const ends[SESSION_ENDS] = {
@@ -48,7 +48,7 @@ void logins_open(struct service *s)
             ends[end], &logins->ends[end]);
 }
 
-void logins_close(struct service *s)
+void logins_close(struct sessions *s)
 {
     struct logins *logins = s->logins;
     mechanism_stop_jobs(logins);
@@ -66,8 +66,8 @@ void logins_close(struct service *s)
 static bool repeats_audited_login(const struct login *l, const char *method)
 {
     const struct session *session = l->session;
-    struct env *env = session->service->env;
-    struct recent_logins *audited = &session->service->logins->audited;
+    struct env *env = session->sessions->env;
+    struct recent_logins *audited = &session->sessions->logins->audited;
     char host[SESSION_PEER_SIZE];
     session_peer_host(session, host);
     const struct sasl_text texts[] = {{session->user, strlen(session->user)},
@@ -83,7 +83,7 @@ void login_record(const struct login *l, unsigned method, enum login_outcome out
                   const char *reason)
 {
     const struct session *session = l->session;
-    struct service *s = session->service;
+    struct sessions *s = session->sessions;
     char quoted[2 * SASL_NAME_SIZE];
     s->logins->outcomes[method][outcome]++;
     if (outcome == LOGIN_SUCCESS && l->is_per_request && repeats_audited_login(l, method_name(method)))
@@ -112,7 +112,7 @@ void login_record(const struct login *l, unsigned method, enum login_outcome out
 
 void login_record_end(const struct login *l, enum session_end end, const char *reason)
 {
-    l->session->service->logins->ends[end]++;
+    l->session->sessions->logins->ends[end]++;
     access_audit(l->session,
                  (struct audit_event){.kind = AUDIT_LOGIN, .operation = "end-session", .detail = reason});
 }

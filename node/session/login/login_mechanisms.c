@@ -4,7 +4,6 @@
 #include "node/cluster/metadata/access/notes.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/compute.h"
-#include "node/service/access/imported_users.h"
 #include "node/session/authorize.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login_internal.h"
@@ -20,7 +19,7 @@ static struct sasl_text token_of(const struct login_exchange *x)
 
 static const struct user_meta *user_of(const struct login_exchange *x)
 {
-    return metadata_user(cluster_metadata(x->service->cluster), x->user);
+    return metadata_user(cluster_metadata(x->sessions->cluster), x->user);
 }
 
 static bool has_only_imported(const struct user_meta *user)
@@ -52,7 +51,7 @@ static const struct scram_verifier *find_verifier(const struct login_exchange *x
 static void load_verifier(struct login_exchange *x)
 {
     static const uint8_t no_secret[SALT_SECRET_SIZE]; /* Without any user, there is nothing to hide. */
-    const uint8_t *secret = metadata_salt_secret(cluster_metadata(x->service->cluster));
+    const uint8_t *secret = metadata_salt_secret(cluster_metadata(x->sessions->cluster));
     scram_invent_verifier(x->mechanism == SASL_SCRAM_SHA_512 ? SCRAM_SHA_512 : SCRAM_SHA_256, x->user,
                           secret != NULL ? secret : no_secret, SALT_SECRET_SIZE, &x->verifier);
     const struct scram_verifier *verifier = find_verifier(x, &x->user_created);
@@ -87,8 +86,8 @@ static bool is_remote_guest(const struct login_exchange *x)
     if (x->login->is_loopback || strcmp(x->user, "guest") != 0)
         return false;
     return user_of(x)->imported.algorithm != 0 ||
-           (metadata_note(cluster_metadata(x->service->cluster), x->user, "tags") != NULL &&
-            !authorize_is_super_user(x->service, x->user));
+           (metadata_note(cluster_metadata(x->sessions->cluster), x->user, "tags") != NULL &&
+            !authorize_is_super_user(x->sessions, x->user));
 }
 
 static void accept_password(struct login_exchange *x)
@@ -131,7 +130,7 @@ static void scram_first_step(struct login_exchange *x)
         return;
     }
     load_verifier(x);
-    env_random_bytes(x->service->env, random, sizeof(random));
+    env_random_bytes(x->sessions->env, random, sizeof(random));
     scram_server_start(&x->scram, &first, &x->verifier, random, &x->response);
     exchange_challenge(x);
 }
@@ -139,7 +138,7 @@ static void scram_first_step(struct login_exchange *x)
 static void scram_final_step(struct login_exchange *x)
 {
     const char *reason = scram_server_finish(&x->scram, &x->verifier, token_of(x), &x->response);
-    conclude_password_check(x, env_sabotaged(x->service->env, SABOTAGE_PROOF_IGNORED) ? NULL : reason);
+    conclude_password_check(x, env_sabotaged(x->sessions->env, SABOTAGE_PROOF_IGNORED) ? NULL : reason);
 }
 
 /* ---- the conversion of imported passwords ---- */
@@ -148,27 +147,25 @@ enum { CONVERSIONS_MAX = 64 };
 
 struct conversion {
     struct list node;
-    struct admin_req req;
     char user[SASL_NAME_SIZE];
 };
 
 /* After a failure, the imported password stays valid, and the next login converts it. */
-static void on_converted(struct admin_req *req, int status)
+static void on_converted(void *data)
 {
-    struct conversion *c = req->data;
-    (void)status;
+    struct conversion *c = data;
     list_remove(&c->node);
     free(c);
 }
 
 static bool may_convert(const struct login_exchange *x)
 {
-    const struct list *conversions = &x->service->logins->conversions;
+    const struct list *conversions = &x->sessions->logins->conversions;
     unsigned count = 0;
     for (struct list *node = conversions->next; node != conversions; node = node->next, count++)
         if (strcmp(LIST_ITEM(node, struct conversion, node)->user, x->user) == 0)
             return false;
-    return count < CONVERSIONS_MAX && !x->service->is_stopped && has_only_imported(user_of(x));
+    return count < CONVERSIONS_MAX && x->sessions->convert_password != NULL && has_only_imported(user_of(x));
 }
 
 /* The login does not wait for this, so it also succeeds while the metadata cannot change. */
@@ -176,11 +173,10 @@ static void convert(const struct login_exchange *x, const struct scram_verifier 
 {
     struct session node;
     struct conversion *c = memory_zalloc(sizeof(*c));
-    c->req.data = c;
     strcpy(c->user, x->user);
-    list_push(&x->service->logins->conversions, &c->node);
-    session_init_internal(&node, x->service);
-    admin_convert_imported(&node, &c->req, c->user, &x->verifier, verifiers, on_converted);
+    list_push(&x->sessions->logins->conversions, &c->node);
+    session_init_internal(&node, x->sessions);
+    x->sessions->convert_password(&node, c->user, &x->verifier, verifiers, on_converted, c);
 }
 
 /* ---- PLAIN ---- */
@@ -211,14 +207,14 @@ static struct login_fact password_fact(const struct login_exchange *x)
         token_of(x),
         {(const char *)x->verifier.stored_key, scram_key_size(x->verifier.mechanism)},
         {host, strlen(host)}};
-    return recent_logins_hash(&x->service->logins->correct_passwords, x->service->env, texts,
+    return recent_logins_hash(&x->sessions->logins->correct_passwords, x->sessions->env, texts,
                               sizeof(texts) / sizeof(texts[0]));
 }
 
 static bool was_recently_correct(struct login_exchange *x)
 {
     load_verifier(x);
-    return recent_logins_contain(&x->service->logins->correct_passwords, x->service->env, password_fact(x));
+    return recent_logins_contain(&x->sessions->logins->correct_passwords, x->sessions->env, password_fact(x));
 }
 
 static void hash_password(void *data)
@@ -247,7 +243,7 @@ static void on_password_checked(struct env_work *work)
     struct password_job *job = container_of(work, struct password_job, work);
     struct login_exchange *x = job->exchange;
     if (x != NULL && job->matches && x->login->is_per_request)
-        (void)recent_logins_add(&x->service->logins->correct_passwords, x->service->env, password_fact(x));
+        (void)recent_logins_add(&x->sessions->logins->correct_passwords, x->sessions->env, password_fact(x));
     if (x != NULL && job->matches && job->converts && may_convert(x))
         convert(x, job->converted);
     if (x != NULL)
@@ -292,22 +288,22 @@ static void start_next_job(struct logins *logins)
     list_remove(&x->password_node);
     load_verifier(x);
     /* The failure delay starts now. It would otherwise pass in the queue, and expose the job's duration. */
-    x->started_ns = env_now_ns(x->service->env);
+    x->started_ns = env_now_ns(x->sessions->env);
 
     struct password_job *job = logins->job = memory_alloc(sizeof(*job));
     *job = (struct password_job){
         .logins = logins, .exchange = x, .verifier = x->verifier, .password_size = plain.password.size};
     memcpy(job->password, plain.password.data, plain.password.size);
-    job->host = host_limits_ref(host_limits_of(x->service->config));
+    job->host = host_limits_ref(host_limits_of(x->sessions->config));
     job->hash = x->hash;
     job->converts = x->hash.algorithm != 0 && may_convert(x);
     for (unsigned i = 0; job->converts && i < SCRAM_MECHANISMS; i++) {
         job->converted[i] =
             (struct scram_verifier){SCRAM_SHA_256 + i, SCRAM_ITERATIONS_MIN, .salt_size = SCRAM_SALT_SIZE};
-        env_random_bytes(x->service->env, job->converted[i].salt, SCRAM_SALT_SIZE);
+        env_random_bytes(x->sessions->env, job->converted[i].salt, SCRAM_SALT_SIZE);
     }
     logins->password_hashes++;
-    env_compute(x->service->env, &job->work, check_password, on_password_checked);
+    env_compute(x->sessions->env, &job->work, check_password, on_password_checked);
 }
 
 static void plain_step(struct login_exchange *x)
@@ -323,8 +319,8 @@ static void plain_step(struct login_exchange *x)
         conclude_password_check(x, NULL);
         return;
     }
-    enqueue_password(&x->service->logins->password_queue, x);
-    start_next_job(x->service->logins);
+    enqueue_password(&x->sessions->logins->password_queue, x);
+    start_next_job(x->sessions->logins);
 }
 
 void mechanism_stop_jobs(struct logins *logins)
@@ -352,7 +348,7 @@ static void on_token_checked(struct oauth_check *check, int status)
         /* An ID token proves a login at that moment, as a password does. Its expiry only limits that proof.
          */
         if (x->mechanism != LOGIN_OIDC)
-            x->token_deadline_ms = env_now_ms(x->service->env) + check->lifetime_ms;
+            x->token_deadline_ms = env_now_ms(x->sessions->env) + check->lifetime_ms;
         exchange_accept(x);
     }
 }
@@ -366,7 +362,7 @@ static void bearer_step(struct login_exchange *x)
         return;
     }
     strcpy(x->user, bearer.authorization_id);
-    oauth_check_token(x->service->oauth, &x->oauth, bearer.token.data, bearer.token.size, on_token_checked);
+    oauth_check_token(x->sessions->oauth, &x->oauth, bearer.token.data, bearer.token.size, on_token_checked);
 }
 
 void mechanism_redeem(struct login_exchange *x, const struct oidc_grant *grant)
@@ -375,7 +371,7 @@ void mechanism_redeem(struct login_exchange *x, const struct oidc_grant *grant)
     session_peer_host(x->login->session, host);
     if (!oidc_state_matches(grant))
         exchange_reject(x, "the state belongs to a login that this browser has not started");
-    else if (oauth_check_grant(x->service->oauth, &x->oauth, grant, host, on_token_checked) != 0)
+    else if (oauth_check_grant(x->sessions->oauth, &x->oauth, grant, host, on_token_checked) != 0)
         exchange_postpone(x, "too many logins from this address are waiting for the identity provider");
 }
 
@@ -397,7 +393,7 @@ void mechanism_step(struct login_exchange *x)
 
 void mechanism_close(struct login_exchange *x)
 {
-    struct password_job *job = x->service->logins->job;
+    struct password_job *job = x->sessions->logins->job;
     if (job != NULL && job->exchange == x)
         job->exchange = NULL;
     list_remove(&x->password_node);

@@ -19,12 +19,12 @@ struct key_search {
     struct login_exchange *exchange; /* NULL once the exchange no longer waits. */
 };
 
-static const struct user_key *find_key(const struct service *s, const struct sigv4_claim *claim)
+static const struct user_key *find_key(const struct sessions *s, const struct sigv4_claim *claim)
 {
     return metadata_access_key(cluster_metadata(s->cluster), claim->key_id);
 }
 
-const struct user_meta *signature_check(const struct service *s, struct sigv4_claim *claim)
+const struct user_meta *signature_check(const struct sessions *s, struct sigv4_claim *claim)
 {
     const struct user_key *found = find_key(s, claim);
     if (found == NULL || claim->fault != SIGV4_OK)
@@ -47,12 +47,12 @@ const struct user_meta *signature_check(const struct service *s, struct sigv4_cl
 
 static void conclude(struct login_exchange *x)
 {
-    const struct user_key *found = find_key(x->service, x->claim);
+    const struct user_key *found = find_key(x->sessions, x->claim);
     if (found != NULL)
         strcpy(x->user, found->user->name);
     else if (x->claim->fault == SIGV4_OK)
         (void)sigv4_reject(x->claim, SIGV4_UNKNOWN_KEY, "the access key does not exist or was deleted");
-    if (signature_check(x->service, x->claim) != NULL)
+    if (signature_check(x->sessions, x->claim) != NULL)
         exchange_accept(x);
     else
         exchange_reject(x, x->claim->reason);
@@ -89,12 +89,12 @@ static void on_search_timeout(struct env_timer *timer)
 
 void signature_step(struct login_exchange *x)
 {
-    if (x->claim->fault != SIGV4_OK || find_key(x->service, x->claim) != NULL) {
+    if (x->claim->fault != SIGV4_OK || find_key(x->sessions, x->claim) != NULL) {
         conclude(x);
         return;
     }
     x->search = memory_zalloc(sizeof(*x->search));
     x->search->exchange = x;
-    env_timer_start(x->service->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_search_timeout);
-    cluster_catch_up(x->service->cluster, &x->search->op, on_caught_up);
+    env_timer_start(x->sessions->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_search_timeout);
+    cluster_catch_up(x->sessions->cluster, &x->search->op, on_caught_up);
 }

@@ -1,9 +1,9 @@
 /* Compares the cluster metadata of all nodes. */
-#include "tests/sim/checkers/metadata_checks.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
 #include "node/service/addresses.h"
 #include "proto/crc32c.h"
+#include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -98,7 +98,7 @@ static bool knows_outside_addresses(struct node *node, uint32_t id)
 {
     struct session session;
     static const struct endpoint outside = {.name = "outside"};
-    session_init(&session, &node->service, &outside, "checker");
+    session_init(&session, &node->service.sessions, &outside, "checker");
     return service_node_address(&session, id, LISTENER_NATIVE).port ==
                cluster_outside_port(CLUSTER_OUTSIDE_CLIENT_PORT, id) &&
            service_node_address(&session, id, LISTENER_KAFKA).port ==

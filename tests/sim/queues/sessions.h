@@ -12,7 +12,7 @@ static inline bool sessions_open(struct sim_node *n, struct session *session)
     static const struct endpoint listener = {.name = "simulator"};
     if (!cluster_node_is_up(n) || n->node->cluster == NULL || n->node->cluster->is_opening)
         return false;
-    session_init(session, &n->node->service, &listener, "127.0.0.1:1");
+    session_init(session, &n->node->service.sessions, &listener, "127.0.0.1:1");
     session_set_user(session, ACCOUNTS_SUPER_USER);
     return true;
 }

@@ -69,11 +69,11 @@ void cookies_step(struct cookies *c, const struct access_history *h, const char 
 {
     static const struct endpoint listener = {.name = "http", .protocol = LISTENER_HTTP};
     const struct sim_node *n = cluster_draw_core(&h->cluster->nodes[++c->steps % h->cluster->count]);
-    if (!cluster_node_is_up(n) || n->node->service.draining || !access_is_ready(&n->node->service))
+    if (!cluster_node_is_up(n) || n->node->service.draining || !access_is_ready(&n->node->service.sessions))
         return;
     struct visit *v = memory_zalloc(sizeof(*v));
     v->cookies = c;
-    session_init(&v->session, &n->node->service, &listener, "10.0.0.1:1");
+    session_init(&v->session, &n->node->service.sessions, &listener, "10.0.0.1:1");
     v->login = (struct login){.session = &v->session, .is_encrypted = true};
     if (c->token[0] == '\0') {
         start_session(c, v, cluster_metadata(n->node->cluster), user);

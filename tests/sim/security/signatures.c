@@ -14,7 +14,7 @@ static bool is_accepted(struct service *s, const char *user, const char *secret)
     struct session session;
     struct login login;
     sigv4_sign(&claim, secret, claim.signature);
-    session_init(&session, s, &listener, "10.0.0.1:1");
+    session_init(&session, &s->sessions, &listener, "10.0.0.1:1");
     login_init(&login, &session, &callbacks);
     login_with_signature(&login, &claim);
     bool is_user = strcmp(session.user, user) == 0;
@@ -31,7 +31,7 @@ void signatures_check(const struct access_history *h, const struct target *owner
         if (is_accepted(s, owner->name, "wrong"))
             history_fail(h->history, "node %u has accepted a signature with a wrong secret", n->id);
         bool accepts = is_accepted(s, owner->name, TARGET_KEY_SECRET);
-        if ((accepts || access_is_ready(s)) &&
+        if ((accepts || access_is_ready(&s->sessions)) &&
             !target_may_have(owner, ATTRIBUTE_KEY, accepts, h->floors[n->slot]))
             history_fail(h->history, "node %u has %s access key", n->id,
                          accepts ? "accepted a deleted" : "rejected a valid");

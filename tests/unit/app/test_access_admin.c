@@ -105,7 +105,7 @@ static struct session session_of(unsigned index, const char *user)
 {
     static const struct endpoint listener = {.name = LISTENER_DEFAULT_NAME};
     struct session session;
-    session_init(&session, &cluster.nodes[index]->service, &listener, "10.0.0.1:5000");
+    session_init(&session, &cluster.nodes[index]->service.sessions, &listener, "10.0.0.1:5000");
     strcpy(session.user, user);
     session.is_authenticated = true;
     return session;
@@ -187,7 +187,8 @@ static int delete_acls(struct call *c, const struct acl *filter)
 
 static int set_quota(struct call *c, struct quota_entity entity, uint64_t produce_bytes_per_s)
 {
-    const struct quota_change change = {.changes = {[QUOTA_PRODUCE] = true}, .bytes_per_s = {[QUOTA_PRODUCE] = produce_bytes_per_s}};
+    const struct quota_change change = {.changes = {[QUOTA_PRODUCE] = true},
+                                        .bytes_per_s = {[QUOTA_PRODUCE] = produce_bytes_per_s}};
     admin_alter_quota(&c->session, &c->req, &entity, &change, on_done);
     return finish(c);
 }
@@ -215,7 +216,7 @@ static void test_user_creation_succeeds_when_controller_fails_before_responding(
     assert_int_equal(finish(&c), 0);
     assert_non_null(metadata_user(metadata_of(asker), "alice"));
     assert_int_equal(create_user(third, "alice"), ERR_EXISTS);
-    assert_true(access_is_ready(&cluster.nodes[controller]->service));
+    assert_true(access_is_ready(&cluster.nodes[controller]->service.sessions));
     sim_heal_all(cluster.sim);
 }
 
@@ -403,13 +404,13 @@ static void restart_after_revocation(bool has_new_disk)
     sim_host_isolate(cluster.hosts[2]);
     local_nodes_start_node(&cluster, 2);
     struct service *service = &cluster.nodes[2]->service;
-    access_add_observer(service, &watcher.observer);
+    access_add_observer(&service->sessions, &watcher.observer);
     sim_run_for(cluster.sim, 5 * NS_PER_S);
-    assert_false(access_is_ready(service));
+    assert_false(access_is_ready(&service->sessions));
     assert_int_equal(create_user(2, "bob"), ERR_NOT_READY);
 
     sim_heal_all(cluster.sim);
-    AWAIT(access_is_ready(service));
+    AWAIT(access_is_ready(&service->sessions));
     assert_int_equal(acl_table_count(metadata_acls(metadata_of(2))), 0);
     assert_non_null(metadata_user(metadata_of(2), "admin"));
     assert_int_not_equal(watcher.calls, 0);
@@ -458,7 +459,7 @@ static void test_restarted_node_denies_revoked_right_when_it_reaches_only_depose
     sim_link_heal(cluster.hosts[deposed], cluster.hosts[restarted]);
     sim_link_heal(cluster.hosts[restarted], cluster.hosts[deposed]);
     assert_int_equal(acl_table_count(metadata_acls(metadata_of(deposed))), 1);
-    AWAIT(alice_may_read(restarted) || access_is_ready(&cluster.nodes[restarted]->service));
+    AWAIT(alice_may_read(restarted) || access_is_ready(&cluster.nodes[restarted]->service.sessions));
     assert_true(metadata_version(metadata_of(restarted)) >= revoked_version);
     assert_false(alice_may_read(restarted));
     sim_heal_all(cluster.sim);
@@ -476,7 +477,7 @@ static void test_new_cluster_is_not_ready_before_initial_users_exist(void **stat
     }
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_start_node(&cluster, i);
-    AWAIT(access_is_ready(&cluster.nodes[0]->service) || is_ready(0));
+    AWAIT(access_is_ready(&cluster.nodes[0]->service.sessions) || is_ready(0));
     assert_non_null(metadata_user(metadata_of(0), "admin"));
     assert_non_null(metadata_salt_secret(metadata_of(0)));
 }

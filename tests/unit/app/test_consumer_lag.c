@@ -187,7 +187,8 @@ static void count_backlog_alert(void *count, const struct alert *alert)
 static unsigned backlog_alerts(unsigned index)
 {
     unsigned count = 0;
-    const struct session session = {.service = &cluster.nodes[index]->service};
+    const struct session session = {.sessions = &cluster.nodes[index]->service.sessions,
+                                    .service = &cluster.nodes[index]->service};
     sim_run_for(cluster.sim, NS_PER_S);
     assert_int_equal(monitor_each_alert(&session, count_backlog_alert, &count), 0);
     return count;

@@ -423,7 +423,7 @@ static int declare_encrypted_queue(struct world *w)
     struct session session;
     int status = PENDING;
     struct definition_req req = {.data = &status};
-    session_init_internal(&session, &w->hosts[1].node->service);
+    session_init_internal(&session, &w->hosts[1].node->service.sessions);
     queue_declare(&session, &req, &queue, on_declared);
     RUN_UNTIL(w, status != PENDING);
     return status;

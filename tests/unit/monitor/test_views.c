@@ -82,7 +82,7 @@ static void on_called(void *data, unsigned status, json_t *body)
 static json_t *call(struct node *n, const char *operation, const char *arguments)
 {
     struct session session;
-    session_init_internal(&session, &n->service);
+    session_init_internal(&session, &n->service.sessions);
     call_status = 0;
     api_call_start(operation_by_id(operation), &session, json_loads(arguments, 0, NULL), 0, on_called, NULL);
     while (call_status == 0)
@@ -251,7 +251,7 @@ static void test_commands_reach_all_cores_of_a_host(void **state)
     assert_int_equal(call_status, 404);
 
     struct admin_req req = {.data = &status};
-    session_init_internal(&session, &cluster.cores[0][2]->service);
+    session_init_internal(&session, &cluster.cores[0][2]->service.sessions);
     session_set_local(&session);
     admin_control_node(&session, &req, &(struct node_control){"", true, (const uint32_t[]){2, 3}, 2},
                        on_controlled);
@@ -279,7 +279,7 @@ static void test_core_that_starts_late_obeys_earlier_commands(void **state)
     sim_host_isolate(cluster.hosts[0]); /* The controller cannot add the core yet. */
     local_nodes_start_node(&cluster, 0);
     sim_run_for(cluster.sim, NS_PER_S);
-    session_init_internal(&session, &cluster.cores[0][1]->service);
+    session_init_internal(&session, &cluster.cores[0][1]->service.sessions);
     session_set_local(&session);
     admin_control_node(&session, &req, &(struct node_control){.log_level = "warn"}, on_controlled);
     AWAIT(status == 0);

@@ -145,7 +145,7 @@ static void open_cluster(void **state, unsigned nodes, void (*adjust)(struct nod
     create_topic(&c, "t", 1, 1, topic.topic_id);
     leader = find_leader(&c, "t", 0, 0) - 1;
     client_close(&c);
-    session_init_internal(&session, &cluster.nodes[leader]->service);
+    session_init_internal(&session, &cluster.nodes[leader]->service.sessions);
     options = (struct batch_options){.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     partition = 0;
     key = NULL;

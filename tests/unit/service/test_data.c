@@ -39,7 +39,7 @@ static void open_cluster(void **state, unsigned nodes)
     sim_run_for(cluster.sim, 100 * NS_PER_MS); /* Wait until every replica knows the leader. */
     partition = partition_id_of(id, 0);
     for (unsigned i = 0; i < nodes; i++)
-        session_init(&sessions[i], &cluster.nodes[i]->service, &cluster.nodes[i]->advertised[0],
+        session_init(&sessions[i], &cluster.nodes[i]->service.sessions, &cluster.nodes[i]->advertised[0],
                      "127.0.0.1:1");
 }
 

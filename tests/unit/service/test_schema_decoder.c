@@ -176,7 +176,7 @@ static void test_new_ids_are_found_and_known_ids_need_no_controller(void **state
     struct session sessions[3];
     local_nodes_open_simulated(&node.cluster, 1, 3, NULL);
     for (size_t i = 0; i < 3; i++)
-        session_init_internal(&sessions[i], &node.cluster.nodes[i]->service);
+        session_init_internal(&sessions[i], &node.cluster.nodes[i]->service.sessions);
     unsigned lagging = 0;
     for (unsigned char id = 1; id <= 6; id++) {
         char text[64];

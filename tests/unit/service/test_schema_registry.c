@@ -403,7 +403,7 @@ static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
     struct session sessions[3];
     local_nodes_open_simulated(&node.cluster, 1, 3, NULL);
     for (size_t i = 0; i < 3; i++)
-        session_init_internal(&sessions[i], &node.cluster.nodes[i]->service);
+        session_init_internal(&sessions[i], &node.cluster.nodes[i]->service.sessions);
     for (int id = 1; id <= 6; id++) {
         assert_int_equal(RUN(sessions[id % 3], REGISTER, "a", TEXT(INT)), 0);
         assert_int_equal(RUN(sessions[(id + 1) % 3], READ_ID, NULL, .id = id), 0);

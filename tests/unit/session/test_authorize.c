@@ -80,13 +80,13 @@ static void test_super_user_must_match_a_whole_entry(void **state)
 {
     (void)state;
     strcpy(node.cluster.nodes[0]->config.security.super_users, "admin;;CN=ops,O=example;root");
-    assert_true(authorize_is_super_user(alice.service, "admin"));
-    assert_true(authorize_is_super_user(alice.service, "CN=ops,O=example"));
-    assert_true(authorize_is_super_user(alice.service, "root"));
-    assert_false(authorize_is_super_user(alice.service, "adm"));
-    assert_false(authorize_is_super_user(alice.service, "admin2"));
-    assert_false(authorize_is_super_user(alice.service, "CN=ops"));
-    assert_false(authorize_is_super_user(alice.service, ""));
+    assert_true(authorize_is_super_user(&alice.service->sessions, "admin"));
+    assert_true(authorize_is_super_user(&alice.service->sessions, "CN=ops,O=example"));
+    assert_true(authorize_is_super_user(&alice.service->sessions, "root"));
+    assert_false(authorize_is_super_user(&alice.service->sessions, "adm"));
+    assert_false(authorize_is_super_user(&alice.service->sessions, "admin2"));
+    assert_false(authorize_is_super_user(&alice.service->sessions, "CN=ops"));
+    assert_false(authorize_is_super_user(&alice.service->sessions, ""));
 }
 
 static void test_rules_allow_nothing_until_the_node_is_ready(void **state)
@@ -97,7 +97,7 @@ static void test_rules_allow_nothing_until_the_node_is_ready(void **state)
     local_nodes_stop_node(&node.cluster, 0, true);
     local_nodes_start_node(&node.cluster, 0);
     alice = access_node_session(&node, "alice", PEER);
-    assert_false(access_is_ready(alice.service));
+    assert_false(access_is_ready(&alice.service->sessions));
     assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), ERR_TOPIC_DENIED);
     local_nodes_connect(&node.cluster, 0, &node.admin);
     assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);

@@ -1,8 +1,8 @@
 /* Implements the fixture for tests of access control. */
-#include "tests/unit/support/access_node.h"
 #include "node/app/node_internal.h"
 #include "node/service/access/access_admin.h"
 #include "proto/error.h"
+#include "tests/unit/support/access_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -42,7 +42,7 @@ struct session access_node_session(struct access_node *n, const char *user, cons
 {
     struct node *node = n->cluster.nodes[0];
     struct session session;
-    session_init(&session, &node->service, &node->advertised[0], peer);
+    session_init(&session, &node->service.sessions, &node->advertised[0], peer);
     if (user != NULL)
         session_set_user(&session, user);
     return session;

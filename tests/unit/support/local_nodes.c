@@ -222,7 +222,7 @@ double local_nodes_metric(const struct local_nodes *cluster, unsigned index, con
 static bool checks_credentials(void *data)
 {
     const struct node *node = data;
-    return access_is_ready(&node->service);
+    return access_is_ready(&node->service.sessions);
 }
 
 void local_nodes_connect_as(const struct local_nodes *cluster, unsigned index, struct client *c,

@@ -129,7 +129,7 @@ static void get_session(struct api_call *call)
     authorize_host(session, host);
     api_respond(call, json_pack("{so sb sb so so ss*}", "user", value_of_text(session->user), "authenticated",
                                 session->is_authenticated, "super_user",
-                                authorize_is_super_user(call->service, session->user), "host",
+                                authorize_is_super_user(&call->service->sessions, session->user), "host",
                                 value_of_text(host), "listener", value_of_text(session->listener),
                                 "cluster_mode", backup_cluster_mode(call->service)));
 }

@@ -323,7 +323,7 @@ static void on_done(void *data, unsigned status, json_t *body)
     }
     if (cost >
         CONVERSION_INLINE_COST_MAX) { /* The result may wait behind others, and must count meanwhile. */
-        fair_hold_open(&r->result_bytes, service_pool(session->service, POOL_HTTP_RESPONSE_BYTES),
+        fair_hold_open(&r->result_bytes, sessions_pool(session->sessions, POOL_HTTP_RESPONSE_BYTES),
                        session_pool_user(session));
         fair_hold_set(&r->result_bytes, 2 * cost / CONVERSION_BYTE_COST); /* The tree and its text. */
     }

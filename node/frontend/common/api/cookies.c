@@ -16,7 +16,7 @@ static void write_name(const struct service *s, const struct http_request *reque
                        char name[NAME_SIZE])
 {
     snprintf(name, NAME_SIZE, "%s" STEM "%s-%016" PRIx64 "=", request->is_encrypted ? "__Host-" : "",
-             cookie == COOKIE_SESSION ? "session" : "login", browser_session_realm(s));
+             cookie == COOKIE_SESSION ? "session" : "login", browser_session_realm(&s->sessions));
 }
 
 int cookie_find(const struct service *s, const struct http_request *request, enum cookie cookie,
@@ -28,7 +28,7 @@ int cookie_find(const struct service *s, const struct http_request *request, enu
         if (strcasecmp(request->headers[i].name, "Cookie") != 0 || strstr(at, STEM) == NULL ||
             !origin_is_own_page(request))
             continue;
-        if (browser_session_realm(s) == 0)
+        if (browser_session_realm(&s->sessions) == 0)
             return ERR_NOT_READY;
         write_name(s, request, cookie, name);
         for (; *(at += strspn(at, "; ")) != '\0'; at += strcspn(at, ";")) {

@@ -101,7 +101,7 @@ static struct http_login *select_victim(const struct http_logins *logins)
 static void enforce_limit(const struct http_login *newcomer)
 {
     struct http_logins *logins = newcomer->logins;
-    const struct fair_pool *requests = service_pool(newcomer->session.service, POOL_HTTP_REQUESTS);
+    const struct fair_pool *requests = sessions_pool(newcomer->session.sessions, POOL_HTTP_REQUESTS);
     uint64_t unused = requests->capacity > requests->used ? requests->capacity - requests->used : 0;
     while (logins->count > logins->reserved + unused / 2) {
         struct http_login *victim = select_victim(logins);
@@ -236,7 +236,7 @@ static struct http_login *create(struct http_logins *logins, struct service *s,
     list_init(&h->node);
     h->logins = logins;
     h->response = response;
-    session_init(&h->session, s, request->listener, request->peer);
+    session_init(&h->session, &s->sessions, request->listener, request->peer);
     login_init(&h->login, &h->session, &callbacks);
     h->status = login_set_channel(&h->login, &channel);
     return h;
@@ -308,6 +308,6 @@ void http_login_challenge(const struct service *s, const struct http_request *re
     /* A Basic challenge would make a browser open its own dialog over the login form of a script. */
     http_add_header(response, "WWW-Authenticate",
                     request->requested_with != NULL ? "Bearer realm=\"flotilla\""
-                    : s->oauth != NULL              ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
+                    : s->sessions.oauth != NULL     ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
                                                     : "Basic realm=\"flotilla\"");
 }

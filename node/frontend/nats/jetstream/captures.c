@@ -103,7 +103,7 @@ const struct capture *captures_find(struct captures *c, const char *subject)
 struct captures *captures_create(struct service *s)
 {
     struct captures *c = memory_zalloc(sizeof *c);
-    session_init_internal(&c->session, s);
+    session_init_internal(&c->session, &s->sessions);
     return c;
 }
 

@@ -37,7 +37,7 @@ struct jetstream *jetstream_create(struct service *s)
     js->pushers = js_pushers_create(s);
     js->acks = js_acks_create(s);
     list_init(&js->requests);
-    session_init_internal(&js->session, s);
+    session_init_internal(&js->session, &s->sessions);
     js->announcer = jetstream_client_create(js, &js->session, on_announcer_writable, NULL);
     for (unsigned i = 0; i < JS_COUNTERS; i++)
         metrics_add_counter(s->metrics, &js->metrics[i], counters[i].name, counters[i].help,

@@ -38,7 +38,7 @@ bool js_republish(void *data, const struct stored_message *stored)
 {
     struct service *s = data;
     struct session session;
-    session_init_internal(&session, s);
+    session_init_internal(&session, &s->sessions);
     const struct topic_meta *topic = view_visible_topic(&session, stored->topic, strlen(stored->topic));
     const char *label = topic != NULL ? topic_setting(topic, LABEL_REPUBLISH) : NULL;
     if (label == NULL)

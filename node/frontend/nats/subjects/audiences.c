@@ -310,10 +310,10 @@ void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t q
     }
     struct audiences *all = subjects_of(s)->audiences = memory_alloc(sizeof *all);
     *all = (struct audiences){subjects_of(s), changed, data, .access.changed = on_access_changed};
-    session_init_internal(&all->session, s);
+    session_init_internal(&all->session, &s->sessions);
     list_init(&all->all);
     list_init(&all->to_report);
     list_init(&all->removed);
-    access_add_observer(s, &all->access);
+    access_add_observer(&s->sessions, &all->access);
     audiences_review(s);
 }

@@ -81,7 +81,7 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     struct subjects *subjects = subjects_of(session->service);
     char host[SESSION_PEER_SIZE] = "";
     struct interest_key key = {options->pattern, options->group != NULL ? options->group : "", "", host};
-    if (authorize_is_enforced(session->service) && !session->is_internal) {
+    if (authorize_is_enforced(session->sessions) && !session->is_internal) {
         key.user = session->user;
         session_peer_host(session, host);
     }
@@ -111,8 +111,9 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .consumer_deleted = options->consumer_deleted};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
-    bool is_over = interest->count == 0 &&
-                   subjects->local.bytes > service_pool(session->service, POOL_SUBSCRIPTION_BYTES)->capacity;
+    bool is_over =
+        interest->count == 0 &&
+        subjects->local.bytes > sessions_pool(session->sessions, POOL_SUBSCRIPTION_BYTES)->capacity;
     if (is_over || !session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
         if (interest->count == 0)
             interest_remove(interest);

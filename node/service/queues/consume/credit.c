@@ -87,7 +87,8 @@ void credit_open(struct receiver *r)
     if (r->pool != NULL)
         list_push(&r->pool->members, &r->pool_node);
     if (r->pool != NULL && options->webhook_user != NULL)
-        fair_hold_open(&r->pool_share, service_pool(r->owner.router->service, POOL_WEBHOOK_REQUESTS),
+        fair_hold_open(&r->pool_share,
+                       sessions_pool(&r->owner.router->service->sessions, POOL_WEBHOOK_REQUESTS),
                        options->webhook_user);
     last_attempt_join(r);
 }

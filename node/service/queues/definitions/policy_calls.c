@@ -56,8 +56,8 @@ static void check_denial(void *data, const struct acl *rule)
 
 static bool administers_vhost(const struct definition_op *op)
 {
-    struct denial_search s = {
-        op->session, .is_policymaker = imported_user_has_tag(op->service, op->session->user, "policymaker")};
+    struct denial_search s = {op->session, .is_policymaker = imported_user_has_tag(
+                                               &op->service->sessions, op->session->user, "policymaker")};
     char all[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(op->vhost, ACL_WILDCARD, all);
     for (size_t i = 0; i < NEEDED; i++)
@@ -79,7 +79,7 @@ static int require_change(struct definition_op *op)
                    "user %s lacks the right to alter on the cluster, or to alter, read, write and delete all "
                    "queues and exchanges in vhost '%s'%s",
                    op->session->user, op->vhost,
-                   imported_user_has_tag(op->service, op->session->user, "policymaker")
+                   imported_user_has_tag(&op->service->sessions, op->session->user, "policymaker")
                        ? "; the tag policymaker needs a permission with the pattern .* for all three rights, "
                          "and no topic permission"
                        : "");

@@ -357,7 +357,7 @@ static void on_step(struct env_timer *timer)
     struct scan_cursor range = {0};
     bool has_range = (!r->is_counting || is_selective(task)) && find_range(r, task, &range);
     /* A node with stale metadata could miss a cancellation, or a right. */
-    if (!view_is_current(runner->service) || !access_is_ready(runner->service))
+    if (!view_is_current(runner->service) || !access_is_ready(&runner->service->sessions))
         continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
     else if (r->error != 0 || task->state == MOVE_TASK_CANCELING || !has_range)
         queue_describe(&runner->session, &r->inspection, r->queue_id, false, on_described);
@@ -390,7 +390,7 @@ static void start_if_missing(void *data, const struct queue_meta *q)
                       .is_counting = task->is_counting};
     snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
     snprintf(r->source, sizeof(r->source), "%s", task->source);
-    session_init_delegated(&r->session, runner->service, task->user, task->peer);
+    session_init_delegated(&r->session, &runner->service->sessions, task->user, task->peer);
     HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
     continue_in(r, 0);
 }
@@ -422,7 +422,7 @@ struct move_task_runner *move_task_runner_create(struct service *s)
 {
     struct move_task_runner *runner = memory_zalloc(sizeof(*runner));
     runner->service = s;
-    session_init_internal(&runner->session, s);
+    session_init_internal(&runner->session, &s->sessions);
     metrics_add_gauge(s->metrics, &runner->runs_metric, "flotilla_queue_move_tasks",
                       "Move tasks that this node runs.", "", count_runs, runner);
     metrics_add_counter(s->metrics, &runner->messages_metric, "flotilla_queue_move_task_messages_total",

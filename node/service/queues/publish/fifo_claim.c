@@ -190,7 +190,7 @@ struct fifo_claim *fifo_claim_start(const struct session *session, const char *v
     struct fifo_claim *c = memory_alloc(sizeof *c);
     *c = (struct fifo_claim){session->service, cb, data,
                              .append = {on_appended, ignore_blocked, .waits_for_disk = waits_for_disk}};
-    session_init_internal(&c->reader, c->service);
+    session_init_internal(&c->reader, &c->service->sessions);
     fifo_topic_name_queue(topic, name);
     const struct queue_meta *q = metadata_queue(cluster_metadata(c->service->cluster), vhost, name);
     if (q != NULL)

@@ -761,7 +761,8 @@ struct publisher *publisher_create(const struct session *session, const struct p
     p->router = session->service->queue_router;
     p->session = session;
     p->options = *options;
-    fair_hold_open(&p->user, service_pool(session->service, POOL_PUBLISH_BYTES), session_pool_user(session));
+    fair_hold_open(&p->user, sessions_pool(session->sessions, POOL_PUBLISH_BYTES),
+                   session_pool_user(session));
     p->options.vhost = p->vhost = memory_strdup(options->vhost);
     p->check = (struct publish_check){.decided = on_decided, .ended = on_check_ended};
     list_init(&p->messages);

@@ -167,9 +167,9 @@ struct queue_router *queue_router_create(struct service *s)
     list_init(&r->inspections);
     list_init(&r->removals);
     list_init(&r->stream_readers);
-    session_init_internal(&r->own_session, s);
+    session_init_internal(&r->own_session, &s->sessions);
     queue_link_set_receiver(r->link, QUEUE_LINK_ROUTER, &r->link_receiver);
-    access_add_observer(s, &r->access_observer);
+    access_add_observer(&s->sessions, &r->access_observer);
     add_metrics(r);
     return r;
 }

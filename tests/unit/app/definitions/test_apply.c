@@ -49,7 +49,7 @@ static void test_paused_apply_continues_with_its_digest_on_another_node(void **s
     char *text = large_document();
     struct session other;
     unsigned calls = 0;
-    session_init_internal(&other, &nodes.nodes[controller]->service);
+    session_init_internal(&other, &nodes.nodes[controller]->service.sessions);
     assert_int_equal(call(&admin, "planDefinitions", document(text, true)), 0);
     for (; number("remaining") > 0; calls++) {
         assert_int_equal(call(calls % 2 == 0 ? &admin : &other, "applyDefinitions",
@@ -304,7 +304,7 @@ static unsigned apply_concurrently(const char *const texts[2], bool prunes, uint
     struct pending calls[CALLS] = {0};
     unsigned failures = 0;
     for (unsigned i = 0; i < CALLS; i++) {
-        session_init_delegated(&sessions[i], &nodes.nodes[i % NODES]->service, LOCAL_NODES_ADMIN,
+        session_init_delegated(&sessions[i], &nodes.nodes[i % NODES]->service.sessions, LOCAL_NODES_ADMIN,
                                "127.0.0.1:1");
         start(&calls[i], &sessions[i], "applyDefinitions", document(texts[i % 2], prunes));
         sim_run_for(cluster->sim, gap_us * 1000);

@@ -14,7 +14,7 @@ enum { MAX_WAIT_MS = 300 };
 static struct session internal_session(void)
 {
     struct session session;
-    session_init_internal(&session, &cluster.nodes[leader()]->service);
+    session_init_internal(&session, &cluster.nodes[leader()]->service.sessions);
     return session;
 }
 

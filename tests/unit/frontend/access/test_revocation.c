@@ -146,7 +146,7 @@ static void test_subscription_continues_after_an_unrelated_change(void **state)
 /* The observers are notified after the change is applied, and a record may be appended in between. */
 static void test_streams_deliver_no_record_before_they_are_notified(void **state)
 {
-    struct list *observers = &node.cluster.nodes[0]->service.access_observers, held;
+    struct list *observers = &node.cluster.nodes[0]->service.sessions.access_observers, held;
     size_t size;
     (void)state;
     subscribe();

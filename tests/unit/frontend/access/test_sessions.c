@@ -81,8 +81,8 @@ static unsigned send_once(struct request r)
 
 static void await_ready(unsigned node)
 {
-    for (unsigned ms = 0;
-         cluster.nodes[node]->endpoints.service == NULL || !access_is_ready(&cluster.nodes[node]->service);
+    for (unsigned ms = 0; cluster.nodes[node]->endpoints.service == NULL ||
+                          !access_is_ready(&cluster.nodes[node]->service.sessions);
          ms += 10) {
         assert_true(ms < PATIENCE_MS);
         sim_run_for(cluster.sim, 10 * NS_PER_MS);
@@ -284,7 +284,7 @@ static int check_with(struct metadata *m, const char *cookie)
 {
     struct node *n = cluster.nodes[0];
     struct metadata *own = n->cluster->metadata_log.metadata;
-    struct session session = {.service = &n->service};
+    struct session session = {.sessions = &n->service.sessions, .service = &n->service};
     struct session_token token;
     const char *text = strchr(cookie, '=') + 1;
     n->cluster->metadata_log.metadata = m;

@@ -79,8 +79,8 @@ static bool may_take(const char *user, enum pool_kind kind)
 static uint64_t take_all(const char *user, enum pool_kind kind, struct prng *prng, struct fair_hold *all)
 {
     const struct session session = access_node_session(&node, user, "10.0.0.7:1");
-    fair_hold_open(all, service_pool(session.service, kind), user);
-    for (uint64_t most = service_pool(session.service, kind)->capacity / 8 + 1; most > 0;) {
+    fair_hold_open(all, sessions_pool(session.sessions, kind), user);
+    for (uint64_t most = sessions_pool(session.sessions, kind)->capacity / 8 + 1; most > 0;) {
         struct fair_hold part = {0};
         if (session_take(&session, kind, 1 + prng_below(prng, most), &part))
             fair_hold_set(all, all->amount + part.amount);
@@ -98,7 +98,7 @@ static bool every_pool_leaves_room(void)
     bool holds = true;
     prng_init(&prng, seed);
     for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
-        uint64_t capacity = service_pool(&node.cluster.nodes[0]->service, kind)->capacity;
+        uint64_t capacity = sessions_pool(&node.cluster.nodes[0]->service.sessions, kind)->capacity;
         struct fair_hold taken[USERS] = {0};
         if (capacity == 0) /* The node has no webhooks. */
             continue;
@@ -181,7 +181,7 @@ static void open_logins(void)
 {
     access_node_open(&node, seed, adjust);
     http_logins_init(&logins, LOGINS_MIN);
-    service_pool(&node.cluster.nodes[0]->service, POOL_HTTP_REQUESTS)->capacity = REQUESTS_MAX;
+    sessions_pool(&node.cluster.nodes[0]->service.sessions, POOL_HTTP_REQUESTS)->capacity = REQUESTS_MAX;
 }
 
 static void close_logins(void)
@@ -271,7 +271,8 @@ static void test_flood_of_http_logins_yields_to_other_names_and_to_requests(void
     (void)state;
     open_logins();
     flood_logins(FLOOD, 1, "alice");
-    fair_hold_open(&requests, service_pool(&node.cluster.nodes[0]->service, POOL_HTTP_REQUESTS), "bob");
+    fair_hold_open(&requests, sessions_pool(&node.cluster.nodes[0]->service.sessions, POOL_HTTP_REQUESTS),
+                   "bob");
     fair_hold_set(&requests, REQUESTS_MAX);
     struct http_login *admin = start_admin_login(1);
     assert_int_equal(count_pending_logins(), LOGINS_MIN);

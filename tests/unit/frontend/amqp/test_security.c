@@ -347,10 +347,10 @@ static void test_abandoned_read_of_stream_counts_for_its_user(void **state)
     sim_run_for(node.cluster.sim, NS_PER_S);
     for (unsigned i = 0; i < node.cluster.count; i++) {
         struct service *service = &node.cluster.nodes[i]->service;
-        const struct fair_pool *pool = service_pool(service, POOL_RELAYED_BYTES);
+        const struct fair_pool *pool = sessions_pool(&service->sessions, POOL_RELAYED_BYTES);
         struct session alice;
         bool is_open = false;
-        session_init_delegated(&alice, service, "alice", "127.0.0.1:1");
+        session_init_delegated(&alice, &service->sessions, "alice", "127.0.0.1:1");
         uint64_t id = metadata_queue(cluster_metadata(service->cluster), VHOST_DEFAULT, "s")->id;
         struct stream_reader *reader = stream_reader_open(
             &alice,

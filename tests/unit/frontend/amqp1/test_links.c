@@ -319,7 +319,7 @@ static void test_quotas_delay_a_sender_and_a_receiver(void **state)
 {
     static char body[1001];
     (void)state;
-    struct service_quota *quotas = node.cluster.nodes[0]->server.service->quotas;
+    struct traffic_quota *quotas = node.cluster.nodes[0]->server.service->sessions.quotas;
     quotas[QUOTA_PRODUCE].default_bytes_per_s = quotas[QUOTA_FETCH].default_bytes_per_s = 2000;
     restart(0);
     uint64_t start_ms = env_now_ms(node.cluster.env);
@@ -362,7 +362,8 @@ static void begin_with_little_memory(void)
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
     EXPECT(DISPOSITION, "@declared");
-    struct fair_pool *pool = service_pool(node.cluster.nodes[0]->server.service, POOL_CLIENT_STATE_BYTES);
+    struct fair_pool *pool =
+        sessions_pool(&node.cluster.nodes[0]->server.service->sessions, POOL_CLIENT_STATE_BYTES);
     pool->capacity = pool->used + BEYOND_MEMORY * 400;
 }
 

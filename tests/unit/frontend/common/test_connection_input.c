@@ -162,6 +162,7 @@ static int set_up(void **state)
     server.env = env_uv_create(1);
     server.config = &config;
     service = (struct service){.env = server.env, .config = &config};
+    service.sessions = (struct sessions){.env = server.env, .config = &config, .service = &service};
     client_count = 0;
     frame_ms = 0;
     read_pool_init(&server.pool);

@@ -246,7 +246,7 @@ static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
 {
     (void)state;
     struct session session;
-    session_init_internal(&session, &cluster->nodes[0]->service);
+    session_init_internal(&session, &cluster->nodes[0]->service.sessions);
     lose_majority();
     run_loop_for(cluster->env, 2000);
     assert_int_equal(client_run(&native, NULL, "listTopics", "{}"), 0);
@@ -274,7 +274,7 @@ static void test_read_without_a_majority_fails_within_its_timeout(void **state)
     char reason[SCHEMA_REASON_SIZE];
     unsigned of_known = 0, of_unknown = 0;
     const struct api_operation *browse = operation_for_client("browseQueue", reason);
-    session_init_internal(&session, &cluster->nodes[0]->service);
+    session_init_internal(&session, &cluster->nodes[0]->service.sessions);
     CHANGE("putQueue", "{'queue': 'q'}");
     lose_majority();
     run_loop_for(cluster->env, 6000);
@@ -327,7 +327,7 @@ static void assert_causes(const struct api_operation *o, unsigned expected)
 {
     struct session session;
     unsigned count = 0;
-    session_init_internal(&session, &cluster->nodes[0]->service);
+    session_init_internal(&session, &cluster->nodes[0]->service.sessions);
     if (api_call_start(o, &session, json_pack("{ss}", "group", "g"), 1, count_causes, &count) != NULL)
         run_loop_for(cluster->env, 400);
     if (count != expected)

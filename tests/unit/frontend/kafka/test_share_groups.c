@@ -96,7 +96,7 @@ static int64_t described_offset(void)
     int64_t offset = -1;
     struct session session;
     struct group_read_req req = {.base = {.data = &offset, .group = "g"}};
-    session_init_internal(&session, &node.cluster.nodes[0]->service);
+    session_init_internal(&session, &node.cluster.nodes[0]->service.sessions);
     group_describe(&session, &req, on_described);
     wait_ms(1000);
     return offset;
@@ -270,7 +270,7 @@ static void fill_member_table(void)
                                       .has_topics = true,
                                       .topics = (char *[]){topic},
                                       .topic_count = 1};
-    session_init_internal(&session, &node.cluster.nodes[0]->service);
+    session_init_internal(&session, &node.cluster.nodes[0]->service.sessions);
     memset(topic, 'x', sizeof(topic) - 1);
     unsigned count = 0;
     do

@@ -104,7 +104,8 @@ static bool has_finished(void *req)
 /* Calls the service, because the operation deletes only the offsets of partitions that exist. */
 static void delete_first_offsets(uint32_t count)
 {
-    const struct session session = {.service = &cluster.nodes[0]->service};
+    const struct session session = {.sessions = &cluster.nodes[0]->service.sessions,
+                                    .service = &cluster.nodes[0]->service};
     struct group_delete_req req = {.base.group = group};
     for (uint32_t i = 0; i < count; i++)
         partition_set_append(&req.partitions, topic_id, i);

@@ -200,7 +200,7 @@ static void test_advisory_outlives_a_dead_letter_that_the_stream_removes(void **
     struct definition_req req = {0};
     capture_advisories("CREATE", ",'max_msgs':1,'discard':'new'");
     CREATE(DURABLE);
-    session_init_internal(&session, &cluster.nodes[0]->service);
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
     queue_declare(&session, &req,
                   &(struct queue_declaration){VHOST_DEFAULT, "full", full, .setting_count = 2}, on_altered);
     pass_seconds(1);

@@ -105,7 +105,7 @@ static int publish_on_other_core(void)
 {
     struct session session;
     unsigned core = local_nodes_metric(&cluster, 0, "flotilla_subject_subscriptions") > 0;
-    session_init_internal(&session, &cluster.cores[0][core]->service);
+    session_init_internal(&session, &cluster.cores[0][core]->service.sessions);
     return subject_publish(&session, &(struct subject_message){.subject = "s"});
 }
 

@@ -330,7 +330,7 @@ static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
     struct session session;
     struct definition_req req = {0};
     publish("aa");
-    session_init_internal(&session, &cluster.nodes[0]->service);
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
     queue_declare(
         &session, &req,
         &(struct queue_declaration){VHOST_DEFAULT, text("%s:c", stream), settings, .setting_count = 4},
@@ -349,7 +349,7 @@ static void test_queue_settings_survive_an_update_that_omits_them(void **state)
     struct session session;
     struct definition_req req = {0};
     CREATE(DURABLE ",'max_ack_pending':7");
-    session_init_internal(&session, &cluster.nodes[0]->service);
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
     queue_alter(&session, &req, VHOST_DEFAULT, text("%s:c", stream), changes, 3, on_altered);
     pass_seconds(1);
     CREATE(DURABLE ",'description':'new'");
@@ -417,7 +417,7 @@ static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **st
     static struct definition_req reqs[GROUP];
     const struct queue_setting topic = {"topic", stream};
     struct session session;
-    session_init_internal(&session, &cluster.nodes[0]->service);
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
     for (unsigned i = 1; i < TOPIC_QUEUES_MAX; i++) {
         const struct queue_declaration d = {VHOST_DEFAULT, text("%s:%u", stream, i), &topic,
                                             .setting_count = 1};

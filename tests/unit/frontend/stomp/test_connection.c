@@ -349,7 +349,8 @@ static void test_commits_that_fail_on_a_full_disk_do_not_dead_letter(void **stat
 static void test_transaction_without_memory_for_its_acks_gets_an_error(void **state)
 {
     (void)state;
-    struct fair_pool *pool = service_pool(cluster.nodes[0]->server.service, POOL_CLIENT_STATE_BYTES);
+    struct fair_pool *pool =
+        sessions_pool(&cluster.nodes[0]->server.service->sessions, POOL_CLIENT_STATE_BYTES);
     uint64_t capacity = pool->capacity;
     call(&a, "SUBSCRIBE", "id:1\ndestination:short\nack:client\n\n");
     call(&b, "SEND", "destination:short\n\nm");
@@ -372,8 +373,8 @@ static void test_transaction_without_memory_for_its_acks_gets_an_error(void **st
 static void test_quotas_delay_a_sender_and_a_consumer(void **state)
 {
     (void)state;
-    struct service_quota *produce = &cluster.nodes[0]->server.service->quotas[QUOTA_PRODUCE];
-    struct service_quota *fetch = &cluster.nodes[1]->server.service->quotas[QUOTA_FETCH];
+    struct traffic_quota *produce = &cluster.nodes[0]->server.service->sessions.quotas[QUOTA_PRODUCE];
+    struct traffic_quota *fetch = &cluster.nodes[1]->server.service->sessions.quotas[QUOTA_FETCH];
     produce->default_bytes_per_s = fetch->default_bytes_per_s = 2000;
     uint64_t start_ms = env_now_ms(cluster.env);
     for (int i = 0; i < 10; i++)
@@ -421,7 +422,7 @@ static void test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_
                                            "host:1.2\n"};
     struct session session;
     struct definition_req req = {0};
-    session_init_internal(&session, cluster.nodes[0]->server.service);
+    session_init_internal(&session, &cluster.nodes[0]->server.service->sessions);
     vhost_create(&session, &req, "shop.eu", on_defined);
     run_loop_for(cluster.env, 3000);
     for (size_t i = 0; i < sizeof accepted / sizeof accepted[0]; i++)
@@ -440,7 +441,7 @@ static void test_subscription_without_its_binding_is_completed(void **state)
                                                   {"label.jms.no-local", "false"}};
     struct session session;
     struct definition_req req = {0};
-    session_init_internal(&session, cluster.nodes[0]->server.service);
+    session_init_internal(&session, &cluster.nodes[0]->server.service->sessions);
     queue_declare(
         &session, &req,
         &(struct queue_declaration){VHOST_DEFAULT, "jms-client:c:d:durable", labels, .setting_count = 2},
@@ -525,7 +526,7 @@ static void test_late_binding_does_not_reach_a_replaced_subscription(void **stat
     struct kept_binding late = {0};
     int status = 1;
     struct definition_req req = {.data = &status};
-    session_init_internal(&session, cluster.nodes[0]->server.service);
+    session_init_internal(&session, &cluster.nodes[0]->server.service->sessions);
     reconnect(&a, 0, "client-id:r\n");
     call(&a, "SUBSCRIBE", "id:1\ndestination:/topic/former\nactivemq.subscriptionName:d\n\n");
     view_each_binding(&session, VHOST_DEFAULT, keep_binding, &late);
@@ -542,7 +543,8 @@ static void test_late_binding_does_not_reach_a_replaced_subscription(void **stat
 static void test_temporary_destinations_count_as_client_state(void **state)
 {
     (void)state;
-    const struct fair_pool *pool = service_pool(cluster.nodes[0]->server.service, POOL_CLIENT_STATE_BYTES);
+    const struct fair_pool *pool =
+        sessions_pool(&cluster.nodes[0]->server.service->sessions, POOL_CLIENT_STATE_BYTES);
     call(&a, "SEND", "destination:/topic/unread\n\n");
     assert_int_equal(pool->used, 0);
     call(&a, "SEND", "destination:/temp-topic/counted\n\n");

@@ -369,7 +369,7 @@ static void test_poll_pending_at_close_completes(void **state)
 static struct fair_hold exhaust(enum pool_kind kind, uint64_t amount)
 {
     struct fair_hold hold = {0};
-    fair_hold_open(&hold, service_pool(f.at[f.follower].session.service, kind), FAIR_EVERYONE);
+    fair_hold_open(&hold, sessions_pool(f.at[f.follower].session.sessions, kind), FAIR_EVERYONE);
     fair_hold_set(&hold, amount);
     return hold;
 }
@@ -403,7 +403,7 @@ static void test_large_messages_wait_in_their_queue_while_output_is_excessive(vo
 static void test_consumer_is_rejected_without_memory_for_its_partitions(void **state)
 {
     (void)state;
-    const struct fair_pool *pool = service_pool(f.at[f.follower].session.service, POOL_CLIENT_STATE_BYTES);
+    const struct fair_pool *pool = sessions_pool(f.at[f.follower].session.sessions, POOL_CLIENT_STATE_BYTES);
     router_fixture_declare(&f, "partitions=8");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     const uint64_t cost = pool->used;

@@ -170,7 +170,7 @@ static void test_topic_publish_and_queries_need_their_rights(void **state)
     }
     for (unsigned node = 0; node < LOCAL_NODES_MAX; node++) {
         struct session internal;
-        session_init_internal(&internal, f.at[node].session.service);
+        session_init_internal(&internal, f.at[node].session.sessions);
         partition_query_describe(&internal, &query, on_queried);
         assert_int_equal(await_call(cluster, &outcome), 0);
     }
@@ -258,7 +258,7 @@ static void test_publisher_over_quota_is_full_for_a_while(void **state)
 {
     (void)state;
     router_fixture_declare(&f, "");
-    f.at[f.follower].session.service->quotas[QUOTA_PRODUCE].default_bytes_per_s = QUOTA_BYTES_PER_S;
+    f.at[f.follower].session.service->sessions.quotas[QUOTA_PRODUCE].default_bytes_per_s = QUOTA_BYTES_PER_S;
     p->padding = 4 * QUOTA_BYTES_PER_S;
     test_publish(p, "q", 1);
     test_publisher_confirm(p);
@@ -270,7 +270,7 @@ static void test_consumer_over_quota_is_slowed(void **state)
 {
     (void)state;
     router_fixture_declare(&f, "");
-    f.at[f.follower].session.service->quotas[QUOTA_FETCH].default_bytes_per_s = QUOTA_BYTES_PER_S;
+    f.at[f.follower].session.service->sessions.quotas[QUOTA_FETCH].default_bytes_per_s = QUOTA_BYTES_PER_S;
     p->padding = QUOTA_BYTES_PER_S / 10;
     test_publish(p, "q", 100);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);

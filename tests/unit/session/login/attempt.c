@@ -23,7 +23,7 @@ static void on_ended(struct login *login, const char *reason)
 void open_session(struct session *session, struct local_nodes *cluster, unsigned index)
 {
     static const struct endpoint listener = {.name = "test", .protocol = LISTENER_KAFKA};
-    session_init(session, &cluster->nodes[index]->service, &listener, "10.0.0.1:1");
+    session_init(session, &cluster->nodes[index]->service.sessions, &listener, "10.0.0.1:1");
 }
 
 int attempt_open_on(struct attempt *a, struct local_nodes *cluster, unsigned index,

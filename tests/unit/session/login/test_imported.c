@@ -11,7 +11,7 @@ static void import_user(struct local_nodes *cluster, const char *user, enum pass
     struct password_hash hash = {algorithm, .salt = {1, 2, 3, 4}};
     struct session node;
     assert_int_equal(password_hash_compute(&hash, "old", 3), algorithm != PASSWORD_NONE);
-    session_init_internal(&node, &cluster->nodes[0]->service);
+    session_init_internal(&node, &cluster->nodes[0]->service.sessions);
     admin_import_password(&node, &req, user, USER_ANY, &hash, on_changed);
     run_until(cluster->env, is_set, &status, WAIT_MS);
     assert_int_equal(status, 0);

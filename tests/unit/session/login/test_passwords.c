@@ -178,7 +178,7 @@ static void test_plain_logs_in_with_either_verifier_only_over_tls(void **state)
 static void test_plain_checks_one_password_at_a_time_and_survives_closes(void **state)
 {
     struct local_nodes *cluster = *state;
-    const struct logins *logins = cluster->nodes[0]->service.logins;
+    const struct logins *logins = cluster->nodes[0]->service.sessions.logins;
     struct attempt a[4];
     for (unsigned i = 0; i < 4; i++) {
         attempt_open(&a[i], cluster, &encrypted);

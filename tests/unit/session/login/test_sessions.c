@@ -26,8 +26,8 @@ static void test_session_ends_when_user_is_deleted_and_created_again(void **stat
     access_remove_observer(&a.login.observer);
     change_user(cluster, "alice", SCRAM_SHA_256, NULL);
     change_user(cluster, "alice", SCRAM_SHA_256, test_password("alice"));
-    access_add_observer(a.session.service, &a.login.observer);
-    access_changed(a.session.service);
+    access_add_observer(a.session.sessions, &a.login.observer);
+    access_changed(a.session.sessions);
     assert_string_equal(a.end_reason, "the user was deleted");
 }
 

@@ -508,7 +508,7 @@ struct js_pushers *js_pushers_create(struct service *s)
     struct js_pushers *pushers = memory_zalloc(sizeof *pushers);
     struct metric *m = pushers->metrics;
     pushers->service = s;
-    session_init_internal(&pushers->own_session, s);
+    session_init_internal(&pushers->own_session, &s->sessions);
     metrics_add_counter(s->metrics, &m[0], "flotilla_jetstream_pushed_total",
                         "Messages that push consumers have sent.", NULL, &pushers->pushed);
     metrics_add_counter(s->metrics, &m[1], "flotilla_jetstream_push_stalls_total",
