@@ -47,7 +47,7 @@ struct service {
 
     /* Private to the service layer. */
     struct list relayed;                         /* See relay.h. */
-    struct list clients;                         /* See monitor/clients.h. */
+    struct list clients;                         /* See service/admin/clients.h. */
     struct monitor *monitor;                     /* See monitor/monitor.h. */
     struct siblings *siblings;                   /* See host/siblings.h. */
     struct scrapes *scrapes;                     /* See host/scrape.h. */

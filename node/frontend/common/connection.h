@@ -22,7 +22,7 @@
 
 #include "node/env/work/pace.h"
 #include "node/frontend/common/server.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "node/service/name_gate.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login.h"

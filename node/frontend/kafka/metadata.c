@@ -1,12 +1,12 @@
 /* Handles Metadata, which returns the brokers and the partitions and leaders of topics. Missing topics are
- * first created or looked up at the controller (service/admin/auto_create.h), and then the request waits for
- * pending elections (service/discovery.h). */
+ * first created or looked up at the controller (service/discovery/auto_create.h), and then the request waits for
+ * pending elections (service/discovery/discovery.h). */
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/lookup.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Delays Kafka requests until the cluster metadata is loaded or current; see metadata_wait.h. */
 #include "node/frontend/kafka/metadata_wait.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 

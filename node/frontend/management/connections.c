@@ -1,7 +1,7 @@
 /* The routes of AMQP and STOMP connections, channels and consumers. Each node describes its own (clients.h).
  */
 #include "node/frontend/management/resources.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "node/service/metadata_view.h"
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Handles METADATA, which returns the nodes and the partitions and leaders of topics. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
-#include "node/service/admin/auto_create.h"
+#include "node/service/discovery/auto_create.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

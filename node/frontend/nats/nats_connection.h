@@ -11,7 +11,7 @@
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/frontend/nats/nats_frontend.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 
 /* These are the defaults of the NATS server. */
 enum {

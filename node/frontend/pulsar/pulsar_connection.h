@@ -11,7 +11,7 @@
 
 #include "node/frontend/pulsar/names.h"
 #include "node/frontend/pulsar/pulsar_frontend.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "proto/batch.h"
 
 enum {

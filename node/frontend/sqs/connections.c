@@ -1,6 +1,6 @@
 /* Registers HTTP connections with the service; see connections.h. */
 #include "node/frontend/sqs/connections.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "proto/util/memory.h"
 
 struct sqs_connection {

@@ -1,4 +1,4 @@
-/* Shows SQS clients in the list of connections (monitor/clients.h). Each request logs in by itself,
+/* Shows SQS clients in the list of connections (service/admin/clients.h). Each request logs in by itself,
  * so a connection appears with its first login, and shows the user of its latest one. */
 #ifndef FRONTEND_SQS_CONNECTIONS_H
 #define FRONTEND_SQS_CONNECTIONS_H

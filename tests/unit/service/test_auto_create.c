@@ -1,5 +1,5 @@
 /* Tests the automatic creation of topics through both protocols. */
-#include "node/service/admin/auto_create.h"
+#include "node/service/discovery/auto_create.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"

@@ -3,8 +3,8 @@
 #include "node/api/values.h"
 #include "node/base/metrics_read.h"
 #include "node/config/config.h"
-#include "node/monitor/clients.h"
 #include "node/service/addresses.h"
+#include "node/service/admin/clients.h"
 
 enum {
     NODE_TIMEOUT_MS = 2000,

@@ -4,7 +4,7 @@
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/transactions/transactions.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "node/service/groups/groups.h"
 #include "proto/error.h"
 

@@ -2,7 +2,7 @@
 #include "node/service/queues/consume/consumers.h"
 
 #include "node/env/sabotage.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "node/service/queues/consume/lease_client.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "node/service/queues/consume/stream_reader_internal.h"

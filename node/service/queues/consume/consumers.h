@@ -33,7 +33,7 @@ struct consumer_view {
     const char *user, *peer, *client_id;
     const char *name;       /* Such as an AMQP consumer tag. May be empty. */
     const char *selector;   /* May be NULL. */
-    const char *connection; /* The id of monitor/clients.h, or empty if there is no open connection. */
+    const char *connection; /* The id of service/admin/clients.h, or empty if there is no open connection. */
 
     const struct delivery_times *times; /* Private. */
 };

@@ -2,8 +2,8 @@
  * own changes and precedes those of later sessions, so it covers a declaration that is still pending, and a
  * name can be declared again without waiting for it. */
 #include "node/base/sorted_set.h"
-#include "node/monitor/clients.h"
 #include "node/queue/host.h"
+#include "node/service/admin/clients.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
 #include "proto/error.h"

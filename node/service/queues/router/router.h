@@ -15,7 +15,7 @@
 #include "node/cluster/cluster.h"
 #include "node/queue/link.h"
 #include "node/security/fair_pool.h"
-#include "node/service/queues/router/queue_router.h"
+#include "node/service/assembly/queue_router.h"
 #include "node/session/access.h"
 
 #define STREAM_ADVICE "read its topic, or consume it over AMQP"

@@ -1,7 +1,7 @@
 /* Tests the connections, links and limits of AMQP 1.0 on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp1/connection.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/amqp_node.h"

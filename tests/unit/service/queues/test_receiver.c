@@ -1,7 +1,7 @@
 /* Tests receivers and the calls of inspect.h on three simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/frontend/common/destinations/browser.h"
-#include "node/service/queues/router/queue_router.h"
+#include "node/service/assembly/queue_router.h"
 #include "node/session/pools.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>

@@ -2,7 +2,7 @@
  * timeouts and limits. */
 #include "node/app/node_internal.h"
 #include "node/service/admin/admin.h"
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "node/transaction/internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/transaction_producer.h"

@@ -1,8 +1,8 @@
 /* Lists and closes the client connections of all nodes. A frontend registers each of its connections here.
  * The node that receives a call checks the rights and asks the other nodes. All functions run on the event
  * loop. */
-#ifndef MONITOR_CLIENTS_H
-#define MONITOR_CLIENTS_H
+#ifndef SERVICE_ADMIN_CLIENTS_H
+#define SERVICE_ADMIN_CLIENTS_H
 
 #include "node/service/service.h"
 

@@ -1,5 +1,5 @@
 /* The waits for metadata, partition leaders and coordinators; see discovery.h. */
-#include "node/service/discovery.h"
+#include "node/service/discovery/discovery.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/transactions/transaction_op.h"

@@ -3,8 +3,8 @@
  * change of leader as a pause. Frontends use it through publisher.h, receiver.h, inspect.h and reply.h.
  *
  * Only the owner of the service calls these functions. */
-#ifndef SERVICE_QUEUES_ROUTER_QUEUE_ROUTER_H
-#define SERVICE_QUEUES_ROUTER_QUEUE_ROUTER_H
+#ifndef SERVICE_ASSEMBLY_QUEUE_ROUTER_H
+#define SERVICE_ASSEMBLY_QUEUE_ROUTER_H
 
 #include "node/service/service.h"
 

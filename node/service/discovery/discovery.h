@@ -6,11 +6,11 @@
  * The caller owns the `struct discovery`, and keeps it, the session and the arguments valid until the
  * callback. The callback runs exactly once and never from inside the submitting call, unless discovery_stop
  * comes first. */
-#ifndef SERVICE_DISCOVERY_H
-#define SERVICE_DISCOVERY_H
+#ifndef SERVICE_DISCOVERY_DISCOVERY_H
+#define SERVICE_DISCOVERY_DISCOVERY_H
 
-#include "node/service/admin/auto_create.h"
-#include "node/service/leader_wait.h"
+#include "node/service/discovery/auto_create.h"
+#include "node/service/discovery/leader_wait.h"
 
 /* A request that names more topics or groups than this does not wait for elections. */
 enum { DISCOVERY_NAMES_MAX = 100 };

@@ -10,8 +10,8 @@
  * off for a second, which is far longer than an election. So the peers are probed first, and elections are
  * awaited.
  */
-#ifndef SERVICE_LEADER_WAIT_H
-#define SERVICE_LEADER_WAIT_H
+#ifndef SERVICE_DISCOVERY_LEADER_WAIT_H
+#define SERVICE_DISCOVERY_LEADER_WAIT_H
 
 #include "node/service/partition_call.h"
 

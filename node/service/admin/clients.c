@@ -1,6 +1,6 @@
 /* Implements the list of client connections; see clients.h. */
 #include "node/cluster/cluster.h"
-#include "node/monitor/clients.h"
+#include "node/service/admin/clients.h"
 #include "node/service/data/fetch_origins.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"

@@ -9,8 +9,8 @@
  * Usage: auto_create_init, auto_create_add for each name in the client's request, auto_create_start; after
  * the callback, describe the topics from the metadata view, and use auto_create_error for those that are
  * still missing. */
-#ifndef SERVICE_ADMIN_AUTO_CREATE_H
-#define SERVICE_ADMIN_AUTO_CREATE_H
+#ifndef SERVICE_DISCOVERY_AUTO_CREATE_H
+#define SERVICE_DISCOVERY_AUTO_CREATE_H
 
 #include "node/service/admin/admin.h"
 #include "proto/arena.h"

@@ -1,6 +1,6 @@
 /* Creates missing topics, or checks for them at the controller; see auto_create.h. */
 #include "node/config/config.h"
-#include "node/service/admin/auto_create.h"
+#include "node/service/discovery/auto_create.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"

@@ -1,6 +1,6 @@
 /* Probes the peers and then waits for elections; see leader_wait.h. */
 #include "node/cluster/cluster.h"
-#include "node/service/leader_wait.h"
+#include "node/service/discovery/leader_wait.h"
 #include "node/service/service.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
