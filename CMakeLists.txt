@@ -161,7 +161,6 @@ layer(archive node/archive transaction queue)
 layer(session node/session cluster)
 layer(service node/service session archive schema_avro schema_json schema_protobuf)
 layer(monitor node/monitor service)
-target_link_libraries(service PUBLIC monitor) # Until the calls to higher layers are inverted.
 layer(api node/api monitor PkgConfig::JANSSON)
 layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS ${PROTON_LIBRARY})
 include(node/frontend/protocols.cmake)

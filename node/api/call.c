@@ -92,11 +92,12 @@ static struct api_call *start(const struct api_call *prototype)
     return call;
 }
 
-struct api_call *api_call_start(const struct api_operation *operation, const struct session *session,
-                                json_t *arguments, uint32_t timeout_ms, api_done_cb done, void *data)
+struct api_call *api_call_start(const struct monitoring *monitoring, const struct api_operation *operation,
+                                const struct session *session, json_t *arguments, uint32_t timeout_ms,
+                                api_done_cb done, void *data)
 {
-    return start(&(struct api_call){operation, session, .arguments = arguments, .timeout_ms = timeout_ms,
-                                    .done = done, .data = data});
+    return start(&(struct api_call){operation, session, .monitoring = monitoring, .arguments = arguments,
+                                    .timeout_ms = timeout_ms, .done = done, .data = data});
 }
 
 void *api_allocate(struct api_call *call, size_t size)
@@ -355,8 +356,8 @@ static void run_on(struct api_call *call, enum relay_channel channel, uint32_t n
     list_init(&part->node);
     if (node_id == call->service->config->node_id) {
         struct api_call *local = start(&(struct api_call){
-            operation, call->session, .arguments = arguments, .timeout_ms = call->timeout_ms,
-            .is_relayed = is_relayed, .done = end_part, .data = part});
+            operation, call->session, .monitoring = call->monitoring, .arguments = arguments,
+            .timeout_ms = call->timeout_ms, .is_relayed = is_relayed, .done = end_part, .data = part});
         if (local == NULL)
             return;
         part->local = local;
@@ -444,15 +445,14 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
     const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
     struct api_call *call = NULL;
     char reason[SCHEMA_REASON_SIZE];
-    (void)data;
     /* The other node may run a newer version, with more operations and arguments. */
     if (operation == NULL || !operation_accepts(operation, arguments, reason))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
-        call =
-            start(&(struct api_call){operation, session, .arguments = json_incref(arguments),
-                                     .timeout_ms = (uint32_t)json_integer_value(json_array_get(message, 2)),
-                                     .is_relayed = true, .done = respond_to_node, .data = r});
+        call = start(
+            &(struct api_call){operation, session, .monitoring = data, .arguments = json_incref(arguments),
+                               .timeout_ms = (uint32_t)json_integer_value(json_array_get(message, 2)),
+                               .is_relayed = true, .done = respond_to_node, .data = r});
     if (call != NULL)
         relay_on_cancel(r, cancel_relayed, call);
     json_decref(message);

@@ -5,6 +5,7 @@
 #define API_CALL_H
 
 #include "node/api/schema.h"
+#include "node/monitor/monitoring.h"
 #include "node/service/name_gate.h"
 #include "node/service/relay.h"
 #include "proto/error.h"
@@ -69,6 +70,7 @@ struct api_call {
     const struct api_operation *operation;
     const struct session *session;
     struct service *service;
+    const struct monitoring *monitoring;
     json_t *arguments;   /* The parameters and the members of the body. */
     uint32_t timeout_ms; /* Limit on each wait for a leader or for the controller. */
     bool is_relayed;     /* True if another node has passed the call on. */
@@ -92,8 +94,9 @@ struct api_call {
 /* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
  * which may run before this function returns. A `timeout_ms` of 0 selects the default. Returns the call, or
  * NULL if it has ended already. */
-struct api_call *api_call_start(const struct api_operation *operation, const struct session *session,
-                                json_t *arguments, uint32_t timeout_ms, api_done_cb done, void *data);
+struct api_call *api_call_start(const struct monitoring *monitoring, const struct api_operation *operation,
+                                const struct session *session, json_t *arguments, uint32_t timeout_ms,
+                                api_done_cb done, void *data);
 /* Returns zeroed memory that is freed when the call ends. */
 void *api_allocate(struct api_call *call, size_t size);
 /* Takes over `value` and returns it. It is released when the call ends. */
@@ -148,7 +151,7 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
 /* Works like api_run_on for this node, as if the client had called the operation, which may be relayed. */
 void api_run(struct api_call *call, const struct api_operation *operation, json_t *arguments,
              api_done_cb done, void *data);
-/* Implements relay_handler for RELAY_API and RELAY_API_LEADER. */
+/* Implements relay_handler for RELAY_API and RELAY_API_LEADER. `data` is the struct monitoring. */
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
                        struct slice request);
 

@@ -38,6 +38,7 @@ struct definitions_file {
     char digest[DIGEST_LENGTH + 1];
     char applied[DIGESTS_KEPT * DIGEST_LENGTH + 1]; /* The cluster's digests, from the newest. */
     struct service *service;
+    const struct monitoring *monitoring;
     struct session session;
     struct env_timer timer;
     uint64_t waited_ms, retry_ms;
@@ -178,7 +179,7 @@ static void on_applied(void *data, unsigned status, json_t *body)
     f->call = NULL;
     bool has_failed = apply_describe_failure(status, body, text);
     if (!f->is_stopped)
-        monitor_set_definitions_failure(f->service->monitor, has_failed ? text : NULL);
+        monitor_set_definitions_failure(f->monitoring->monitor, has_failed ? text : NULL);
     if (has_failed) {
         end_attempt(f, text);
         return;
@@ -199,11 +200,12 @@ static void on_caught_up(struct admin_req *req, int status)
     } else if (was_applied(f)) {
         LOG(f->service->logger, LOG_INFO, "definitions-file was applied before, and is skipped", "digest=%s",
             f->digest);
-        monitor_set_definitions_failure(f->service->monitor, NULL);
+        monitor_set_definitions_failure(f->monitoring->monitor, NULL);
         end_attempt(f, NULL);
     } else {
-        struct api_call *call = api_call_start(operation_by_id("applyDefinitions"), &f->session,
-                                               json_incref(f->arguments), TIMEOUT_MS, on_applied, f);
+        struct api_call *call =
+            api_call_start(f->monitoring, operation_by_id("applyDefinitions"), &f->session,
+                           json_incref(f->arguments), TIMEOUT_MS, on_applied, f);
         if (call != NULL)
             f->call = call;
     }
@@ -224,9 +226,10 @@ static void on_timer(struct env_timer *timer)
     admin_catch_up(&f->session, &f->req, on_caught_up);
 }
 
-void definitions_file_start(struct definitions_file *f, struct service *service)
+void definitions_file_start(struct definitions_file *f, const struct monitoring *monitoring)
 {
-    f->service = service;
+    struct service *service = f->service = monitoring->service;
+    f->monitoring = monitoring;
     f->req.data = f;
     f->retry_ms = RETRY_MIN_MS;
     /* The users are skipped then, so the file must be applied again when access control is turned on. */

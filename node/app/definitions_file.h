@@ -7,6 +7,7 @@
 #ifndef APP_DEFINITIONS_FILE_H
 #define APP_DEFINITIONS_FILE_H
 
+#include "node/monitor/monitoring.h"
 #include "node/service/service.h"
 
 struct definitions_file;
@@ -14,7 +15,7 @@ struct definitions_file;
 /* Reads and checks the file. Returns 0, or ERR_INVALID_CONFIG and a message. */
 int definitions_file_read(struct env *env, const char *path, struct definitions_file **file, char *message,
                           size_t message_size);
-void definitions_file_start(struct definitions_file *file, struct service *service);
+void definitions_file_start(struct definitions_file *file, const struct monitoring *monitoring);
 /* These two accept NULL. The first starts no further attempt, and cancels the current one. */
 void definitions_file_stop(struct definitions_file *file);
 /* Calls `done` once that attempt has ended, possibly before it returns. */

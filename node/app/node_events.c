@@ -2,6 +2,7 @@
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
 #include "node/queue/host.h"
+#include "node/service/assembly/assembly.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"

@@ -68,6 +68,7 @@ struct node {
     struct broker *broker;
     struct cluster *cluster;
     struct service service;
+    struct monitoring monitoring;
     struct server server;
     struct env_timer request_check; /* While the node stops. */
     bool server_open;

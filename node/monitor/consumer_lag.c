@@ -119,7 +119,7 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
     w->source = view_live_leader(s, partition);
     bool is_remote = w->source != 0 && w->source != cluster_self(s->cluster);
     if (!is_remote)
-        w->origin = fetch_origins_find(lag->origins, key.client, key.raft_group_id);
+        w->origin = fetch_origins_find(lag->service->fetch_origins, key.client, key.raft_group_id);
     if (!is_remote && !measure_range(s, key, &w->start, &w->end))
         w->end = -1;
     return w;
@@ -231,7 +231,8 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         response.queue_ids[response.n_queue_ids++] = key.queue_id;
         response.high_watermarks[response.n_high_watermarks++] = end;
         response.start_offsets[response.n_start_offsets++] = start;
-        struct fetch_origin origin = fetch_origins_find(lag->origins, key.client, key.raft_group_id);
+        struct fetch_origin origin =
+            fetch_origins_find(lag->service->fetch_origins, key.client, key.raft_group_id);
         response.clients[response.n_clients++] = key.client;
         response.origins[response.n_origins++] = origin.offset;
         response.are_initial[response.n_are_initial++] = origin.is_initial;
@@ -423,7 +424,6 @@ void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc 
 {
     lag->service = s;
     lag->rpc = rpc;
-    lag->origins = fetch_origins_create();
     rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
                       "Consumer groups whose lag is not fully exported because this node has 10,000 series.",
@@ -440,8 +440,6 @@ void consumer_lag_stop(struct consumer_lag *lag)
     metrics_remove(&lag->omitted_metric);
     lag->generation++;
     sweep(lag);
-    fetch_origins_destroy(lag->origins);
-    lag->origins = NULL;
     lag->service = NULL;
 }
 
@@ -458,10 +456,10 @@ uint32_t consumer_lag_each(const struct consumer_lag *lag,
     return is_complete ? lag->coordinators : 0;
 }
 
-int64_t consumer_lag_initial_offset(const struct service *s, const char *group, const char *topic,
+int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, const char *topic,
                                     uint32_t partition)
 {
-    const struct consumer_lag *lag = monitor_consumer_lag(s->monitor);
+    const struct consumer_lag *lag = monitor_consumer_lag(m);
     char encoded[GROUP_LABEL_SIZE], labels[LABELS_SIZE];
     if (lag == NULL || !metrics_encode_label(group, encoded, sizeof(encoded)))
         return -1;

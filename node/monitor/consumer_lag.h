@@ -10,6 +10,7 @@
 #include "node/base/id_map.h"
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/monitor/monitoring.h"
 #include "node/service/service.h"
 
 enum {
@@ -27,8 +28,7 @@ struct consumer_lag {
     uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
     uint64_t omitted_groups;
     struct metric omitted_metric;
-    struct id_map queries;         /* The requests in flight, by node id. */
-    struct fetch_origins *origins; /* See fetch_origins.h. NULL while stopped. */
+    struct id_map queries; /* The requests in flight, by node id. */
 };
 
 /* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which
@@ -45,7 +45,7 @@ uint32_t consumer_lag_each(const struct consumer_lag *lag,
 const struct consumer_lag *monitor_consumer_lag(const struct monitor *m);
 /* Returns the offset at which the owner of a partition without a commit began to read, as of the last refresh
  * on this coordinator, or -1 if it is unknown. Checks no right. */
-int64_t consumer_lag_initial_offset(const struct service *s, const char *group, const char *topic,
+int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, const char *topic,
                                     uint32_t partition);
 
 struct partition_lag {

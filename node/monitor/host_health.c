@@ -22,7 +22,7 @@ static const Flotilla__Monitor__SiblingRequest__Kind kinds[] = {
 };
 
 struct host_health {
-    struct service *service;
+    const struct monitoring *monitoring;
     host_health_cb cb;
     void *data;
     const struct sibling_result *results;
@@ -50,21 +50,21 @@ static void pack_problems(struct problem_list *list, struct packed_problems *p)
     }
 }
 
-void host_health_serve(struct service *s, struct rpc_call *call,
+void host_health_serve(const struct monitoring *monitoring, struct rpc_call *call,
                        const Flotilla__Monitor__SiblingRequest *request)
 {
     struct cluster_status status = {0};
     struct packed_problems packed;
     if (request->kind == kinds[HEALTH_STATUS])
-        view_health(s, &status, NULL, 0);
+        node_health_measure(monitoring, &status, NULL, 0);
     else if (request->kind == kinds[HEALTH_POLLED_STATUS])
-        monitor_health(s, &status);
+        monitor_health(monitoring->monitor, &status);
     else
-        view_problems(s, &status.problems);
+        node_health_problems(monitoring, &status.problems);
     pack_problems(&status.problems, &packed);
     packed.response.under_replicated = status.under_replicated;
     packed.response.uptime_ms = status.uptime_ms;
-    packed.response.utilization_permille = monitor_utilization_permille(s);
+    packed.response.utilization_permille = monitor_utilization_permille(monitoring->monitor);
     rpc_respond(call, 0, &(struct rpc_body){.header = &packed.response.base});
 }
 
@@ -79,10 +79,12 @@ static void on_responses(void *data, const struct sibling_result *results, size_
     free(h);
 }
 
-void host_health_query(struct service *s, enum health_detail detail, host_health_cb cb, void *data)
+void host_health_query(const struct monitoring *monitoring, enum health_detail detail, host_health_cb cb,
+                       void *data)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
-    const struct host_health h = {s, cb, data, NULL, 0};
+    struct service *s = monitoring->service;
+    const struct host_health h = {monitoring, cb, data, NULL, 0};
     request.kind = kinds[detail];
     siblings_ask(s, siblings_cores(s), &request,
                  detail == HEALTH_PROBLEMS ? PROBLEMS_TIMEOUT_MS : STATUS_TIMEOUT_MS, on_responses,
@@ -145,7 +147,7 @@ static void add_problem(const Flotilla__Monitor__SiblingResponse *const *respons
 
 static void merge_problems(const struct host_health *h, struct problem_list *list)
 {
-    const struct service *s = h->service;
+    const struct service *s = h->monitoring->service;
     const Flotilla__Monitor__SiblingResponse *responses[HOST_CORES_MAX] = {0};
     struct problem_list merged = {.count = 0};
     struct packed_problems own;
@@ -171,13 +173,13 @@ static void merge_problems(const struct host_health *h, struct problem_list *lis
 
 void host_health_problems(const struct host_health *h, struct problem_list *list)
 {
-    view_problems(h->service, list);
+    node_health_problems(h->monitoring, list);
     merge_problems(h, list);
 }
 
 uint32_t host_health_complete(const struct host_health *h, struct cluster_status *status)
 {
-    uint32_t busiest = monitor_utilization_permille(h->service);
+    uint32_t busiest = monitor_utilization_permille(h->monitoring->monitor);
     merge_problems(h, &status->problems);
     for (size_t i = 0; i < h->count; i++) {
         const Flotilla__Monitor__SiblingResponse *r = h->results[i].response;

@@ -469,13 +469,14 @@ static double read_remote_damaged(void *data)
     return has_bucket_problem(data, "remote_object_damaged");
 }
 
-struct monitor *monitor_create(struct service *s)
+struct monitor *monitor_create(const struct monitoring *monitoring)
 {
+    struct service *s = monitoring->service;
     struct monitor *m = memory_zalloc(sizeof(*m));
     m->service = s;
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m};
     m->events = event_writer_create(s, &m->alerts);
-    observer_start(&m->observer, s, &m->alerts);
+    observer_start(&m->observer, monitoring, &m->alerts);
     (void)update_own_report(m);
     for (int is_error = 0; is_error < 2; is_error++)
         metrics_add_gauge(s->metrics, &m->firing_metrics[is_error], "flotilla_alerts_firing",
@@ -553,26 +554,26 @@ static int authorize_query(const struct session *session)
     return authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
-void monitor_health(const struct service *s, struct cluster_status *status)
+void monitor_health(struct monitor *m, struct cluster_status *status)
 {
-    observer_refresh(&s->monitor->observer);
-    *status = s->monitor->observer.status;
-    status->uptime_ms = uptime_ms(s->monitor);
+    observer_refresh(&m->observer);
+    *status = m->observer.status;
+    status->uptime_ms = uptime_ms(m);
 }
 
-uint32_t monitor_utilization_permille(const struct service *s)
+uint32_t monitor_utilization_permille(const struct monitor *m)
 {
-    return s->monitor->observer.utilization_permille;
+    return m->observer.utilization_permille;
 }
 
-int monitor_cluster_status(const struct session *session, struct cluster_status *status,
+int monitor_cluster_status(struct monitor *m, const struct session *session, struct cluster_status *status,
                            struct node_view *nodes, size_t node_count)
 {
-    struct observer *o = &session->service->monitor->observer;
+    struct observer *o = &m->observer;
     int denial = authorize_query(session);
     if (denial != 0)
         return denial;
-    monitor_health(session->service, status);
+    monitor_health(m, status);
     for (struct node_view *node = nodes; node < nodes + node_count; node++) {
         for (const struct node_view *counted = o->nodes; counted < o->nodes + o->node_count; counted++) {
             if (counted->id != node->id)
@@ -617,7 +618,7 @@ static struct node_figures figures_of(struct monitor *m, uint32_t host_id)
     return host;
 }
 
-int monitor_each_node(const struct session *session,
+int monitor_each_node(struct monitor *m, const struct session *session,
                       void (*each)(void *data, const struct node_figures *node), void *data)
 {
     const struct service *s = session->service;
@@ -626,43 +627,42 @@ int monitor_each_node(const struct session *session,
         uint32_t id = cluster_peer_at(s->cluster, i).id;
         if (core_of_node(id) != 0)
             continue;
-        struct node_figures figures = figures_of(s->monitor, id);
+        struct node_figures figures = figures_of(m, id);
         each(data, &figures);
     }
     return denial;
 }
 
-int monitor_each_sample(const struct session *session, int64_t since_ms, sample_visitor each, void *data)
+int monitor_each_sample(struct monitor *m, const struct session *session, int64_t since_ms,
+                        sample_visitor each, void *data)
 {
     const struct service *s = session->service;
     int denial = authorize_query(session);
     if (denial == 0)
-        history_ring_each(&s->monitor->history, cluster_time_ms(s->cluster), since_ms, each, data);
+        history_ring_each(&m->history, cluster_time_ms(s->cluster), since_ms, each, data);
     return denial;
 }
 
-const struct series_table *monitor_series(const struct service *s)
+const struct series_table *monitor_series(const struct monitor *m)
 {
-    return &s->monitor->series;
+    return &m->series;
 }
 
-uint32_t monitor_node_with_older_series(const struct service *s, int64_t since_ms)
+uint32_t monitor_node_with_older_series(const struct monitor *m, int64_t since_ms)
 {
     /* A node needs a few intervals until it has all shares, and then a rate. */
     enum { WARM_UP_MS = 4 * HISTORY_INTERVAL_MS };
-    const struct monitor *m = s->monitor;
     const struct member *oldest = oldest_peer(m);
     bool is_complete = uptime_ms(m) > HISTORY_SAMPLES * HISTORY_INTERVAL_MS + WARM_UP_MS ||
                        !precedes_start(m, since_ms - WARM_UP_MS);
     return !is_complete && oldest != NULL && oldest->report->uptime_ms > uptime_ms(m) ? oldest->id : 0;
 }
 
-int monitor_each_alert(const struct session *session, void (*each)(void *data, const struct alert *alert),
-                       void *data)
+int monitor_each_alert(struct monitor *m, const struct session *session,
+                       void (*each)(void *data, const struct alert *alert), void *data)
 {
     int denial = authorize_query(session);
-    for (const struct alert_entry *e = session->service->monitor->alerts.entries; denial == 0 && e != NULL;
-         e = e->hh.next)
+    for (const struct alert_entry *e = m->alerts.entries; denial == 0 && e != NULL; e = e->hh.next)
         if (alert_is_shown(e))
             each(data, &e->alert);
     return denial;

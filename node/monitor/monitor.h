@@ -12,12 +12,12 @@
 
 #include "node/monitor/alert.h"
 #include "node/monitor/history.h"
+#include "node/monitor/node_health.h"
 #include "node/monitor/series.h"
-#include "node/service/metadata_view.h"
 #include "node/service/service.h"
 
 /* The service's lower layers and its queue router must be set. */
-struct monitor *monitor_create(struct service *s);
+struct monitor *monitor_create(const struct monitoring *monitoring);
 /* Stops using the lower layers. No query may follow. */
 void monitor_stop(struct monitor *m);
 /* The lower layers must have closed, which completes the monitor's requests. */
@@ -28,16 +28,16 @@ void monitor_set_definitions_failure(struct monitor *m, const char *reason);
 /* Adds the problem for that reason. `m` may be NULL. */
 void monitor_add_problems(const struct monitor *m, struct problem_list *list);
 
-/* Works like view_cluster_status, for clients that poll. The problems and the count of under-replicated
+/* Works like node_health_describe, for clients that poll. The problems and the count of under-replicated
  * partitions may be half a millisecond per partition old. */
-int monitor_cluster_status(const struct session *session, struct cluster_status *status,
+int monitor_cluster_status(struct monitor *m, const struct session *session, struct cluster_status *status,
                            struct node_view *nodes, size_t node_count);
 
 /* Returns the same status without a check, for another core. */
-void monitor_health(const struct service *s, struct cluster_status *status);
+void monitor_health(struct monitor *m, struct cluster_status *status);
 /* Returns the part of the last interval in which this core was busy, in thousandths, or 0 if it is unknown.
  */
-uint32_t monitor_utilization_permille(const struct service *s);
+uint32_t monitor_utilization_permille(const struct monitor *m);
 
 /* Describes a host. */
 struct node_figures {
@@ -52,19 +52,20 @@ struct node_figures {
     uint32_t connections;
 };
 /* Visits the hosts in id order. */
-int monitor_each_node(const struct session *session,
+int monitor_each_node(struct monitor *m, const struct session *session,
                       void (*each)(void *data, const struct node_figures *node), void *data);
 /* Visits the samples after `since_ms`, oldest first. */
-int monitor_each_sample(const struct session *session, int64_t since_ms, sample_visitor each, void *data);
+int monitor_each_sample(struct monitor *m, const struct session *session, int64_t since_ms,
+                        sample_visitor each, void *data);
 /* Visits at most ALERTS_MAX firing alerts: the errors and then the warnings, each oldest first. They stay
  * valid until control returns to the event loop. */
-int monitor_each_alert(const struct session *session, void (*each)(void *data, const struct alert *alert),
-                       void *data);
+int monitor_each_alert(struct monitor *m, const struct session *session,
+                       void (*each)(void *data, const struct alert *alert), void *data);
 
 /* Returns the series of the topics, queues and groups, which clients read through objects.h. */
-const struct series_table *monitor_series(const struct service *s);
+const struct series_table *monitor_series(const struct monitor *m);
 /* A node's series begin at its start. If they therefore lack samples after `since_ms` that another node has,
  * returns the node that has run longest, and otherwise 0. */
-uint32_t monitor_node_with_older_series(const struct service *s, int64_t since_ms);
+uint32_t monitor_node_with_older_series(const struct monitor *m, int64_t since_ms);
 
 #endif

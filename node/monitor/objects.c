@@ -210,7 +210,7 @@ void objects_add_shares(struct series_table *t, int64_t time_ms, const void *pac
 static void read_series(const struct object_reader *r, struct series_key key,
                         bool (*includes)(const void *session, const unsigned char *suffix))
 {
-    series_table_read(monitor_series(r->session->service),
+    series_table_read(monitor_series(r->monitor),
                       &(struct series_query){key, includes, r->session, r->since_ms, r->each, r->data});
 }
 

@@ -35,6 +35,7 @@ struct object_reader {
     int64_t since_ms;
     void (*each)(void *data, const struct series_sample *sample);
     void *data;
+    const struct monitor *monitor;
 };
 
 /* The caller must have found the topic or the queue with the right to describe it. */

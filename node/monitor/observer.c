@@ -201,7 +201,7 @@ static void check_health(struct observer *o)
     o->has_new_check = true;
     o->nodes = memory_realloc(o->nodes, view_max_nodes(s) * sizeof(*o->nodes));
     o->node_count = view_hosts(s, o->nodes);
-    view_health(s, &o->status, o->nodes, o->node_count);
+    node_health_measure(o->monitoring, &o->status, o->nodes, o->node_count);
 }
 
 static bool is_outdated(const struct observer *o, uint64_t us_per_partition)
@@ -402,9 +402,10 @@ void *observer_pack_report(struct observer *o, size_t *size)
     return packed;
 }
 
-void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts)
+void observer_start(struct observer *o, const struct monitoring *monitoring, const struct alert_table *alerts)
 {
-    o->service = s;
+    struct service *s = o->service = monitoring->service;
+    o->monitoring = monitoring;
     o->alerts = alerts;
     o->sampled_ms = env_now_ms(s->env);
     o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));

@@ -6,9 +6,9 @@
 #include "node/monitor/alert_table.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/history.h"
+#include "node/monitor/node_health.h"
 #include "node/monitor/objects.h"
 #include "node/monitor/trend.h"
-#include "node/service/metadata_view.h"
 
 enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 + OBJECT_SHARES_BYTES_MAX };
 
@@ -22,6 +22,7 @@ struct observer {
     uint32_t utilization_permille;
 
     struct service *service; /* The remaining fields are private. */
+    const struct monitoring *monitoring;
     const struct alert_table *alerts;
     struct consumer_lag lag;
     uint64_t checked_ms, checked_version;
@@ -40,7 +41,8 @@ struct observer {
 };
 
 /* `o` must be zeroed, and stay in place until the RPC layer has closed. */
-void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts);
+void observer_start(struct observer *o, const struct monitoring *monitoring,
+                    const struct alert_table *alerts);
 void observer_stop(struct observer *o);
 /* Takes a sample and checks the health, if they are due. Returns true if either is new. */
 bool observer_update(struct observer *o);

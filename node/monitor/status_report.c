@@ -108,19 +108,19 @@ static bool add_problems(struct arena *arena, struct problem_list *list,
     return true;
 }
 
-void status_report_prepare(const struct session *session, enum status_report_kind kind, host_health_cb cb,
-                           void *data)
+void status_report_prepare(const struct monitoring *monitoring, const struct session *session,
+                           enum status_report_kind kind, host_health_cb cb, void *data)
 {
     /* status_report_build records a denial. */
     if (!authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
         cb(data, NULL);
     else
-        host_health_query(session->service,
-                          kind == STATUS_REPORT_NATIVE ? HEALTH_STATUS : HEALTH_POLLED_STATUS, cb, data);
+        host_health_query(monitoring, kind == STATUS_REPORT_NATIVE ? HEALTH_STATUS : HEALTH_POLLED_STATUS, cb,
+                          data);
 }
 
-int status_report_build(const struct session *session, enum status_report_kind kind,
-                        const struct host_health *health, struct arena *arena,
+int status_report_build(const struct monitoring *monitoring, const struct session *session,
+                        enum status_report_kind kind, const struct host_health *health, struct arena *arena,
                         Flotilla__ClusterStatusResponse *report)
 {
     const struct service *s = session->service;
@@ -131,8 +131,9 @@ int status_report_build(const struct session *session, enum status_report_kind k
     if (views == NULL || totals == NULL || report->nodes == NULL)
         return ERR_TOO_LARGE;
     report->n_nodes = view_hosts(s, views);
-    int denial = (kind == STATUS_REPORT_NATIVE ? view_cluster_status : monitor_cluster_status)(
-        session, totals, views, report->n_nodes);
+    int denial = kind == STATUS_REPORT_NATIVE
+                     ? node_health_describe(monitoring, session, totals, views, report->n_nodes)
+                     : monitor_cluster_status(monitoring->monitor, session, totals, views, report->n_nodes);
     if (denial != 0)
         return denial;
     if (health == NULL)

@@ -14,12 +14,12 @@ enum status_report_kind {
 };
 
 /* Works like host_health_query, for a following status_report_build. */
-void status_report_prepare(const struct session *session, enum status_report_kind kind, host_health_cb cb,
-                           void *data);
+void status_report_prepare(const struct monitoring *monitoring, const struct session *session,
+                           enum status_report_kind kind, host_health_cb cb, void *data);
 /* Fills `report`, except for its status. It points into `arena`, and is valid until control returns to the
  * event loop. Returns 0, ERR_CLUSTER_DENIED, or ERR_TOO_LARGE if the arena is full. */
-int status_report_build(const struct session *session, enum status_report_kind kind,
-                        const struct host_health *health, struct arena *arena,
+int status_report_build(const struct monitoring *monitoring, const struct session *session,
+                        enum status_report_kind kind, const struct host_health *health, struct arena *arena,
                         Flotilla__ClusterStatusResponse *report);
 /* Fills `info`, which is valid until control returns to the event loop. */
 void status_report_node(const struct session *session, const struct node_view *node,

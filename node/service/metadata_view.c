@@ -5,17 +5,14 @@
 #include "node/cluster/role.h"
 #include "node/cluster/secrets.h"
 #include "node/config/config.h"
-#include "node/monitor/monitor.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/transactions/transactions.h"
-#include "node/service/backup/backup_state.h"
-#include "node/service/backup/restore.h"
 #include "node/service/metadata_view.h"
 #include "node/service/name_gate.h"
-#include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
+#include "node/storage/disk_reserve.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -347,10 +344,10 @@ size_t view_nodes(const struct service *s, struct node_view *nodes)
     return list.count;
 }
 
-static struct node_view *find_host(const struct node_list *hosts, uint32_t node_id)
+struct node_view *view_find_host(struct node_view *hosts, size_t count, uint32_t node_id)
 {
     const struct node_view key = {.id = host_of_node(node_id)};
-    return hosts->count > 0 ? bsearch(&key, hosts->items, hosts->count, sizeof(key), compare_node_ids) : NULL;
+    return count > 0 ? bsearch(&key, hosts, count, sizeof(key), compare_node_ids) : NULL;
 }
 
 size_t view_hosts(const struct service *s, struct node_view *hosts)
@@ -362,7 +359,7 @@ size_t view_hosts(const struct service *s, struct node_view *hosts)
         list.count++;
     for (size_t i = 0; i < node_count; i++) {
         const struct node_view core = hosts[i];
-        struct node_view *host = find_host(&list, core.id);
+        struct node_view *host = view_find_host(hosts, list.count, core.id);
         if (host == NULL)
             continue;
         host->is_alive |= core.is_alive;
@@ -382,88 +379,7 @@ uint32_t view_live_core(const struct service *s, uint32_t host_id)
     return 0;
 }
 
-/* ---- health ---- */
-
-struct partition_counter {
-    const struct service *service;
-    struct cluster_status *status;
-    struct node_list nodes;
-};
-
-/* Counts the partition if a move or a retired node affects it. */
-static void count_membership(const struct metadata *m, const struct partition_meta *partition,
-                             struct cluster_status *status)
-{
-    struct node_set target = partition_target(partition);
-    bool names_retired = false;
-    for (unsigned i = 0; i < target.count; i++)
-        names_retired |= metadata_node_is_retired(m, target.ids[i]);
-    status->moving += partition_is_moving(m, partition);
-    if (partition_lost_majority(m, partition))
-        status->without_majority++;
-    else
-        status->on_retired_nodes += names_retired;
-}
-
-static void count_partition(struct partition_counter *partition_counter,
-                            const struct partition_meta *partition)
-{
-    const struct service *s = partition_counter->service;
-    uint32_t in_sync[PARTITION_NODES_MAX];
-    uint32_t leader_id = view_live_leader(s, partition);
-    partition_counter->status->partitions++;
-    partition_counter->status->leaderless += leader_id == 0;
-    if (leader_id == s->config->node_id &&
-        cluster_in_sync(s->cluster, partition, in_sync) < view_expected_in_sync(partition))
-        partition_counter->status->under_replicated++;
-    count_membership(view_metadata(s), partition, partition_counter->status);
-
-    struct node_view *node = find_host(&partition_counter->nodes, leader_id);
-    if (node != NULL)
-        node->leaders++;
-    for (unsigned i = 0; i < partition->replica_count; i++) {
-        node = find_host(&partition_counter->nodes, partition->replicas[i]);
-        if (node == NULL)
-            continue;
-        node->replicas++;
-        node->preferred_leaders += i == 0;
-    }
-}
-
-static void count_topic(void *data, const struct topic_meta *topic)
-{
-    struct partition_counter *partition_counter = data;
-    partition_counter->status->topics += topic->queue_id == 0;
-    for (uint32_t i = 0; i < topic->partition_count; i++)
-        count_partition(partition_counter, &topic->partitions[i]);
-}
-
-void view_health(const struct service *s, struct cluster_status *status, struct node_view *nodes,
-                 size_t node_count)
-{
-    struct partition_counter partition_counter = {s, status, {nodes, node_count}};
-    *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
-    if (view_is_loaded(s))
-        metadata_each_stored_topic(view_metadata(s), count_topic, &partition_counter);
-    view_problems(s, &status->problems);
-}
-
-int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
-                        size_t node_count)
-{
-    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (denial == 0)
-        view_health(session->service, status, nodes, node_count);
-    return denial;
-}
-
-void view_problems(const struct service *s, struct problem_list *list)
-{
-    cluster_problems(s->cluster, list);
-    backup_add_problems(s, list);
-    restore_add_problems(s, list);
-    monitor_add_problems(s->monitor, list);
-}
+/* ---- queues and roles ---- */
 
 const struct queue_meta *view_stream_of_topic(const struct session *session, const struct topic_meta *topic)
 {
@@ -504,4 +420,14 @@ int64_t service_time_ms(const struct service *s)
 int64_t service_wall_ms(const struct service *s)
 {
     return cluster_wall_ms(s->cluster);
+}
+
+size_t service_read_bytes(const struct service *s)
+{
+    return s->fetched_bytes + (s->broker != NULL ? broker_reading_bytes(s->broker) : 0);
+}
+
+struct env_disk_usage service_disk_usage(const struct service *s)
+{
+    return disk_reserve_usage(s->reserve);
 }

@@ -1,5 +1,5 @@
-/* A read-only view of the cluster as this node knows it: nodes, topics, partitions, leaders, in-sync sets and
- * health. All frontends build their metadata responses from it.
+/* A read-only view of the cluster as this node knows it: nodes, topics, partitions, leaders and in-sync
+ * sets. All frontends build their metadata responses from it.
  *
  * The view has no state of its own. It combines the cluster metadata (`struct metadata`, which changes only
  * through the metadata log) with this node's observations of its peers and replicas. Every function
@@ -167,7 +167,7 @@ struct node_view {
     const char *peer_host;        /* Host from the peer list. Set only if `meta` is NULL. */
     bool is_alive;
     bool is_learner; /* The node has no vote on the metadata. */
-    /* Partition counts, which only view_cluster_status fills. */
+    /* Partition counts, which only node_health_describe fills. */
     uint32_t replicas, leaders, preferred_leaders;
     /* Only view_hosts fills these: the cores that this node reaches, and those that it should reach too. */
     uint32_t live_cores, unreachable_cores;
@@ -180,33 +180,12 @@ size_t view_nodes(const struct service *s, struct node_view *nodes);
 /* Works like view_nodes, but writes one entry for each host: that of core 0, which is alive if any core is.
  */
 size_t view_hosts(const struct service *s, struct node_view *hosts);
+/* Returns the host of a node among the results of view_hosts, or NULL. */
+struct node_view *view_find_host(struct node_view *hosts, size_t count, uint32_t node_id);
 /* Returns the node of the host's first live core, or 0. */
 uint32_t view_live_core(const struct service *s, uint32_t host_id);
 
-/* ---- health ---- */
-
-struct cluster_status {
-    uint32_t topics;
-    uint32_t partitions;
-    uint32_t leaderless;
-    /* Counts only partitions that this node leads, so the counts of all nodes can be summed. */
-    uint32_t under_replicated;
-    uint32_t moving;
-    uint32_t on_retired_nodes; /* Partitions that name a retired node, and that no move repairs yet. */
-    uint32_t without_majority; /* Partitions that can never elect a leader, because of retired nodes. */
-    uint64_t uptime_ms;        /* Uptime of this node. */
-    struct problem_list problems;
-};
-/* Lists this node's problems, and counts the partitions, in total and for each of `nodes` (from view_hosts).
- * All counts are 0 until the view is loaded. Returns 0 or ERR_CLUSTER_DENIED. */
-int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
-                        size_t node_count);
-/* Works like view_cluster_status for the node itself, without a check. */
-void view_health(const struct service *s, struct cluster_status *status, struct node_view *nodes,
-                 size_t node_count);
-/* Lists this node's problems without a check, for health probes. The messages name topics and groups, so they
- * must not reach a client while access control is enforced. */
-void view_problems(const struct service *s, struct problem_list *list);
+/* ---- queues and roles ---- */
 
 struct queue_meta;
 /* Returns the stream that owns the topic, or NULL. */

@@ -48,20 +48,18 @@ struct service {
     /* Private to the service layer. */
     struct list relayed;                         /* See relay.h. */
     struct list clients;                         /* See service/admin/clients.h. */
-    struct monitor *monitor;                     /* See monitor/monitor.h. */
-    struct siblings *siblings;                   /* See host/siblings.h. */
-    struct scrapes *scrapes;                     /* See host/scrape.h. */
+    struct siblings *siblings;                   /* See siblings.h. */
     struct inspector *inspector;                 /* See backup/inspector.h. */
-    struct tracer *tracer;                       /* See trace/trace.h. */
+    struct fetch_origins *fetch_origins;         /* See data/fetch_origins.h. */
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
-    struct name_gate *name_gate;                 /* See names/gate.h. */
-    struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
-    struct queue_router *queue_router;           /* See queues/queue_router.h. */
+    struct name_gate *name_gate;                 /* See name_gate.h. */
+    struct queue_definitions *queue_definitions; /* See queues/definitions/definitions.h. */
+    struct queue_router *queue_router;           /* See queues/router/router.h. */
     struct registry *registry;                   /* See schemas/registry.h. */
     struct schema_compiler *schema_compiler;     /* See schemas/compiler.h. */
     struct contracts *contracts;                 /* See schemas/contract.h. */
     struct decoder *decoder;                     /* See schemas/decoder.h. */
-    struct storage_quotas *storage_quotas;       /* See storage/storage_quota.h. */
+    struct storage_quotas *storage_quotas;       /* See storage_quota.h. */
     struct wait_queues waits;
     size_t fetched_bytes;     /* Bytes that fetches have read and not delivered yet. */
     uint64_t fetch_waits;     /* Number of fetches that had to wait for records. */
@@ -71,21 +69,8 @@ struct service {
     uint64_t liveness_changes; /* Number of partition leader changes and peer connection changes. */
 };
 
-void service_init(struct service *s);
-/* Retries the calls that wait for the partition. */
-void service_leader_changed(struct service *s, uint64_t raft_group_id);
-/* Records that the connection to a peer has come up or gone down. */
-void service_peer_changed(struct service *s);
 /* Returns the memory of records that are being read, or have been read and not passed to a frontend yet. */
 size_t service_read_bytes(const struct service *s);
-/* Makes waiting calls complete soon, and keeps new calls from waiting. */
-void service_drain(struct service *s);
-/* Ends the calls that still wait for a partition, and fails new ones, with ERR_SHUTTING_DOWN. Call it after
- * service_drain and before the cluster module closes: a call that was not canceled would use that module. */
-void service_stop(struct service *s);
-/* Frees the service's resources. Every call must have completed. */
-void service_close(struct service *s);
-
 /* Returns the latest measurement of the data directory's disk, or zeros if it failed. It does not block. */
 struct env_disk_usage service_disk_usage(const struct service *s);
 

@@ -1,17 +1,15 @@
 /* Sends and dispatches the requests between the cores of a host; see siblings.h. */
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
-#include "node/monitor/host_health.h"
-#include "node/monitor/metrics/scrape.h"
 #include "node/rpc/rpc.h"
-#include "node/service/admin/background_io.h"
-#include "node/service/admin/control.h"
 #include "node/service/siblings.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct siblings {
+    sibling_handler handler;
+    void *data;
     struct list rounds; /* Those whose callback has not run. */
 };
 
@@ -117,27 +115,6 @@ int siblings_check(const struct sibling_result *results, size_t count, char *mes
     return 0;
 }
 
-static void serve(struct service *s, struct rpc_call *call, const Flotilla__Monitor__SiblingRequest *request)
-{
-    Flotilla__Monitor__SiblingResponse response = FLOTILLA__MONITOR__SIBLING_RESPONSE__INIT;
-    switch (request->kind) {
-    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__CORE_METRICS:
-    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS:
-        scrape_serve(s, call, request->kind == FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS);
-        return;
-    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__CONTROL:
-        control_apply(s, request);
-        break;
-    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__THROTTLE:
-        background_io_apply(s, request, &response);
-        break;
-    default:
-        host_health_serve(s, call, request);
-        return;
-    }
-    rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
-}
-
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *received)
 {
     struct service *s = data;
@@ -148,13 +125,14 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     if (request == NULL)
         rpc_respond(call, ERR_PROTOCOL, NULL);
     else
-        serve(s, call, request);
+        s->siblings->handler(s->siblings->data, call, request);
     flotilla__monitor__sibling_request__free_unpacked(request, NULL);
 }
 
-void siblings_start(struct service *s)
+void siblings_start(struct service *s, sibling_handler handler, void *data)
 {
     s->siblings = memory_alloc(sizeof(*s->siblings));
+    *s->siblings = (struct siblings){.handler = handler, .data = data};
     list_init(&s->siblings->rounds);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_SIBLING, on_request, s);
 }

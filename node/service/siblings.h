@@ -12,8 +12,13 @@
 
 enum { SIBLINGS_COMMAND_TIMEOUT_MS = 2000 };
 
-/* The service's lower layers and its monitor must be set. */
-void siblings_start(struct service *s);
+struct rpc_call;
+/* Must respond to `call`, now or later. `request` is valid until it returns. */
+typedef void (*sibling_handler)(void *data, struct rpc_call *call,
+                                const Flotilla__Monitor__SiblingRequest *request);
+
+/* The service's lower layers must be set. */
+void siblings_start(struct service *s, sibling_handler handler, void *data);
 /* Completes the pending requests with ERR_SHUTTING_DOWN, as it does all later ones. */
 void siblings_stop(struct service *s);
 

@@ -108,8 +108,9 @@ static void attempt(struct apply_task *task)
         fail_call(task, ERR_CANCELED, NULL);
         return;
     }
-    struct api_call *call = api_call_start(task->operation, task->job->session, json_incref(task->arguments),
-                                           task->job->timeout_ms, on_response, task);
+    struct api_call *call =
+        api_call_start(task->job->call->monitoring, task->operation, task->job->session,
+                       json_incref(task->arguments), task->job->timeout_ms, on_response, task);
     if (call != NULL) /* Otherwise the task may be gone. */
         task->call = call;
 }

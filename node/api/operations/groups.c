@@ -332,13 +332,13 @@ static void add_share_lag(void *data, const uint8_t *topic_id, const struct shar
                               json_pack("{sO sI}", "row", row, "lag", (json_int_t)offset->lag));
 }
 
-static void add_initial_offsets(const struct service *s, const char *group, json_t *rows)
+static void add_initial_offsets(const struct monitor *m, const char *group, json_t *rows)
 {
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         if (row_integer(row, "committed_offset") >= 0)
             continue;
-        int64_t offset = consumer_lag_initial_offset(s, group, row_topic(row), row_partition(row));
+        int64_t offset = consumer_lag_initial_offset(m, group, row_topic(row), row_partition(row));
         if (offset >= 0)
             row_set_integer(row, "initial_offset", offset);
     }
@@ -383,7 +383,7 @@ static void on_described(struct group_req *base, int status)
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
     group_each_offset(&d->req, add_offset, &c);
-    add_initial_offsets(call->service, base->group, c.rows);
+    add_initial_offsets(call->monitoring->monitor, base->group, c.rows);
     d->share_lags = c.share_lags = api_keep(call, json_array());
     if (d->req.positions != NULL)
         share_offsets_each_lag(&d->req, add_share_lag, &c);

@@ -43,7 +43,8 @@ static const struct field message_fields[] = {
     OBJECT("deaths", REQUIRED | LIST, death_fields, "Its history as a dead letter, newest first."),
     STRING("dead_error", OPTIONAL, "For a dead letter, the consumer's error text."),
     INTEGER("dead_deliveries", OPTIONAL, "For a dead letter, its deliveries in the queue that it has left."),
-    OBJECT("groups", REQUIRED | LIST, group_fields, "The groups with an offset or an owner in the partition."),
+    OBJECT("groups", REQUIRED | LIST, group_fields,
+           "The groups with an offset or an owner in the partition."),
     OBJECT("queues", REQUIRED | LIST, queue_fields, "The queues that read the partition."),
     {0},
 };
@@ -165,7 +166,7 @@ static void get_trace(struct api_call *call)
             return;
         }
     }
-    int error = trace_start(call->session, &request, &trace, on_traced, call);
+    int error = trace_start(call->monitoring->tracer, call->session, &request, &trace, on_traced, call);
     if (error != 0) {
         api_fail(call, error, trace_start_error(error));
         return;

@@ -8,6 +8,7 @@
 #include "node/bucket/bucket.h"
 #include "node/env/host_shared.h"
 #include "node/remote/store.h"
+#include "node/service/assembly/assembly.h"
 #include "node/session/login/login.h"
 #include "node/storage/disk_probe.h"
 #include "node/storage/journal/stagger.h"
@@ -192,11 +193,13 @@ static int listen_clients(struct module_start *s)
     sessions_init(&n->service.sessions);
     logins_open(&n->service.sessions);
     service_init(&n->service);
+    n->monitoring = (struct monitoring){.service = &n->service};
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,
                                 .metrics = &n->metrics,
                                 .config = &n->config,
                                 .service = &n->service,
+                                .monitoring = &n->monitoring,
                                 .keyring = n->keyring,
                                 .descriptors = built_frontends,
                                 .overflow_max = n->files.overflow_connections,

@@ -5,10 +5,14 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/copy/runner.h"
 #include "node/archive/restore/restore.h"
+#include "node/monitor/host_health.h"
 #include "node/monitor/metrics/scrape.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/trace/trace.h"
+#include "node/service/admin/background_io.h"
 #include "node/service/admin/clients.h"
+#include "node/service/admin/control.h"
+#include "node/service/assembly/assembly.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/data/partition_query.h"
@@ -146,19 +150,19 @@ static void stop_restore(struct node *n)
 
 static int start_monitor(struct module_start *s)
 {
-    s->node->service.monitor = monitor_create(&s->node->service);
+    s->node->monitoring.monitor = monitor_create(&s->node->monitoring);
     return 0;
 }
 
 static void stop_monitor(struct node *n)
 {
-    monitor_stop(n->service.monitor);
+    monitor_stop(n->monitoring.monitor);
 }
 
 static void free_monitor(struct node *n)
 {
-    monitor_destroy(n->service.monitor);
-    n->service.monitor = NULL;
+    monitor_destroy(n->monitoring.monitor);
+    n->monitoring.monitor = NULL;
 }
 
 static int start_copy_runner(struct module_start *s)
@@ -192,6 +196,7 @@ static int start_endpoints(struct module_start *s)
 {
     struct node *n = s->node;
     n->endpoints.service = &n->service;
+    n->endpoints.api.monitoring = &n->monitoring;
     api_start(&n->endpoints.api, &n->service);
     server_start_frontends(&n->server);
     return 0;
@@ -204,9 +209,58 @@ static void stop_endpoints(struct node *n)
     server_stop_frontends(&n->server);
 }
 
+static int start_tracer(struct module_start *s)
+{
+    s->node->monitoring.tracer = tracer_start(&s->node->service);
+    return 0;
+}
+
+static void stop_tracer(struct node *n)
+{
+    tracer_stop(n->monitoring.tracer);
+    n->monitoring.tracer = NULL;
+}
+
+static void serve_sibling(void *data, struct rpc_call *call, const Flotilla__Monitor__SiblingRequest *request)
+{
+    struct node *n = data;
+    Flotilla__Monitor__SiblingResponse response = FLOTILLA__MONITOR__SIBLING_RESPONSE__INIT;
+    switch (request->kind) {
+    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__CORE_METRICS:
+    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS:
+        scrape_serve(n->monitoring.scrapes, call,
+                     request->kind == FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS);
+        return;
+    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__CONTROL:
+        control_apply(&n->service, request);
+        break;
+    case FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__THROTTLE:
+        background_io_apply(&n->service, request, &response);
+        break;
+    default:
+        host_health_serve(&n->monitoring, call, request);
+        return;
+    }
+    rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
+}
+
+static int start_siblings(struct module_start *s)
+{
+    siblings_start(&s->node->service, serve_sibling, s->node);
+    return 0;
+}
+
+static int start_scrapes(struct module_start *s)
+{
+    s->node->monitoring.scrapes = scrapes_start(&s->node->service);
+    return 0;
+}
+
 static void stop_scrapes(struct node *n)
 {
-    scrapes_stop(&n->service, node_stop_next, n);
+    struct scrapes *scrapes = n->monitoring.scrapes;
+    n->monitoring.scrapes = NULL;
+    scrapes_stop(scrapes, node_stop_next, n);
 }
 
 static void stop_contracts(struct node *n)
@@ -285,7 +339,7 @@ static void stop_webhooks(struct node *n)
 static int start_definitions(struct module_start *s)
 {
     if (s->node->definitions_file != NULL)
-        definitions_file_start(s->node->definitions_file, &s->node->service);
+        definitions_file_start(s->node->definitions_file, &s->node->monitoring);
     return 0;
 }
 
@@ -327,13 +381,13 @@ static const struct module modules[] = {
     {.start_service = clients_start, .stop_service = clients_stop},
     {.start_service = partition_queries_start, .stop_service = partition_queries_stop},
     {.start_service = inspector_start, .stop_service = inspector_stop},
-    {.start_service = tracer_start, .stop_service = tracer_stop},
+    {.start = start_tracer, .stop = stop_tracer},
     {.start = start_copy_runner, .stop_async = stop_copy_runner, .free = free_copy_runner},
     {.start = start_endpoints, .stop = stop_endpoints},
     /* Requests use all of the modules above, so they end first. */
     {.stop_service = service_stop},
-    {.start_service = scrapes_start, .stop_async = stop_scrapes},
-    {.start_service = siblings_start, .stop_service = siblings_stop},
+    {.start = start_scrapes, .stop_async = stop_scrapes},
+    {.start = start_siblings, .stop_service = siblings_stop},
     {.stop_async = stop_contracts},
     {.stop_async = stop_registry},
     {.stop_async = stop_decoder},

@@ -14,6 +14,7 @@
 #include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/prelogin.h"
 #include "node/frontend/common/read_queue.h"
+#include "node/monitor/monitoring.h"
 #include "node/net/frame_reader.h"
 #include "node/service/service.h"
 #include "node/session/pools.h"
@@ -67,6 +68,7 @@ struct server {
     struct metrics *metrics;
     const struct node_config *config;
     struct service *service;
+    const struct monitoring *monitoring;
     struct keyring *keyring;
     const struct frontend *const *descriptors; /* Ends with NULL. */
     unsigned overflow_max;                     /* Limits from struct file_budget. */

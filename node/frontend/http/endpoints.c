@@ -117,7 +117,7 @@ static bool serve_readyz(struct endpoints *e, const struct http_request *request
     if (response->state == NULL && e->service == NULL)
         on_health(begin_wait(e, response), NULL);
     else if (response->state == NULL)
-        host_health_query(e->service, HEALTH_PROBLEMS, on_health, begin_wait(e, response));
+        host_health_query(e->api.monitoring, HEALTH_PROBLEMS, on_health, begin_wait(e, response));
     return poll_wait(response);
 }
 
@@ -179,12 +179,12 @@ static bool serve_metrics(struct endpoints *e, const struct http_request *reques
     (void)request;
     if (wait == NULL) {
         wait = begin_wait(e, response);
-        wait->prints = e->service == NULL || !scrape_is_merged(e->service);
+        wait->prints = e->service == NULL || !scrape_is_merged(e->api.monitoring->scrapes);
         response->content_type = "text/plain; version=0.0.4; charset=utf-8";
         if (wait->prints)
             metrics_print_start(e->metrics, &wait->printer);
         else
-            scrape_host(e->service, on_scraped, wait);
+            scrape_host(e->api.monitoring->scrapes, on_scraped, wait);
     }
     if (wait->prints) {
         bool more = metrics_print_some(&wait->printer, &response->body);

@@ -28,7 +28,7 @@ static void on_health(void *call, const struct host_health *health)
 /* Like /readyz, this needs no right and names nothing. */
 static void check_ready(struct api_call *call)
 {
-    host_health_query(call->service, HEALTH_PROBLEMS, on_health, call);
+    host_health_query(call->monitoring, HEALTH_PROBLEMS, on_health, call);
 }
 
 static void on_vhost_found(struct definition_req *req, int status)

@@ -147,7 +147,8 @@ void native_call(struct request *r, const ProtobufCMessage *message)
     c->operation = operation;
     request_reserve_records(
         r, operation_is_read(operation) || operation->messages != NULL ? SIZE_MAX : CHANGE_RESULT_BYTES);
-    struct api_call *call = api_call_start(operation, &c->session, arguments, m->timeout_ms, on_done, r);
+    struct api_call *call = api_call_start(r->connection->server->monitoring, operation, &c->session,
+                                           arguments, m->timeout_ms, on_done, r);
     if (call != NULL) {
         c->call = call;
         r->cancel = r->end_wait = cancel;

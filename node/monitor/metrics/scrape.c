@@ -192,10 +192,10 @@ static void collect(struct scrapes *h)
 /* ---- scrapes ---- */
 
 /* After the other cores have left, the table still has what they counted. */
-bool scrape_is_merged(const struct service *s)
+bool scrape_is_merged(const struct scrapes *h)
 {
-    return s->scrapes != NULL &&
-           (core_of_node(s->config->node_id) != 0 || s->scrapes->has_collected || siblings_cores(s) != 0);
+    return h != NULL && (core_of_node(h->service->config->node_id) != 0 || h->has_collected ||
+                         siblings_cores(h->service) != 0);
 }
 
 static void on_host_page(void *data, const struct sibling_result *results, size_t count)
@@ -206,17 +206,17 @@ static void on_host_page(void *data, const struct sibling_result *results, size_
     free(scrape);
 }
 
-void scrape_host(struct service *s, scrape_cb cb, void *data)
+void scrape_host(struct scrapes *h, scrape_cb cb, void *data)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
     struct scrape *scrape = memory_alloc(sizeof(*scrape));
     *scrape = (struct scrape){.cb = cb, .data = data};
-    if (core_of_node(s->config->node_id) == 0) {
-        list_push(&s->scrapes->waiting, &scrape->node);
-        collect(s->scrapes);
+    if (core_of_node(h->service->config->node_id) == 0) {
+        list_push(&h->waiting, &scrape->node);
+        collect(h);
     } else {
         request.kind = FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS;
-        siblings_ask(s, 1, &request, HOST_TIMEOUT_MS, on_host_page, scrape);
+        siblings_ask(h->service, 1, &request, HOST_TIMEOUT_MS, on_host_page, scrape);
     }
 }
 
@@ -226,29 +226,28 @@ static void respond_to_core(void *call, int status, const void *page, size_t siz
     rpc_respond(call, status, &(struct rpc_body){.payload = &payload, .payload_count = payload.size > 0});
 }
 
-void scrape_serve(struct service *s, struct rpc_call *call, bool is_for_host)
+void scrape_serve(struct scrapes *h, struct rpc_call *call, bool is_for_host)
 {
     if (is_for_host)
-        scrape_host(s, respond_to_core, call);
+        scrape_host(h, respond_to_core, call);
     else
-        print_own_page(s->scrapes, respond_to_core, call);
+        print_own_page(h, respond_to_core, call);
 }
 
 /* ---- life cycle ---- */
 
-void scrapes_start(struct service *s)
+struct scrapes *scrapes_start(struct service *s)
 {
-    struct scrapes *h = s->scrapes = memory_zalloc(sizeof(*h));
+    struct scrapes *h = memory_zalloc(sizeof(*h));
     h->service = s;
     list_init(&h->printings);
     list_init(&h->waiting);
     list_init(&h->served);
+    return h;
 }
 
-void scrapes_stop(struct service *s, void (*stopped)(void *data), void *data)
+void scrapes_stop(struct scrapes *h, void (*stopped)(void *data), void *data)
 {
-    struct scrapes *h = s->scrapes;
-    s->scrapes = NULL;
     h->stopped = stopped;
     h->stopped_data = data;
     while (!list_empty(&h->printings))

@@ -10,17 +10,19 @@
 
 struct rpc_call;
 
-void scrapes_start(struct service *s);
-/* Fails the pending scrapes. Call it after siblings_stop. `stopped` may run before this function returns. */
-void scrapes_stop(struct service *s, void (*stopped)(void *data), void *data);
+struct scrapes *scrapes_start(struct service *s);
+/* Fails the pending scrapes, and frees `h`. Call it after siblings_stop. `stopped` may run before this
+ * function returns. */
+void scrapes_stop(struct scrapes *h, void (*stopped)(void *data), void *data);
 
-/* Returns false if this core's registry has all metrics of the host, so that no merge is needed. */
-bool scrape_is_merged(const struct service *s);
+/* Returns false if this core's registry has all metrics of the host, so that no merge is needed, or if `h` is
+ * NULL. */
+bool scrape_is_merged(const struct scrapes *h);
 /* `page` is valid during the call. A `status` other than 0 means that core 0 stops or does not respond. */
 typedef void (*scrape_cb)(void *data, int status, const void *page, size_t size);
 /* Requires scrape_is_merged. `cb` runs exactly once, possibly before this function returns. */
-void scrape_host(struct service *s, scrape_cb cb, void *data);
+void scrape_host(struct scrapes *h, scrape_cb cb, void *data);
 /* Responds to another core with the page of this core, or of the whole host. */
-void scrape_serve(struct service *s, struct rpc_call *call, bool is_for_host);
+void scrape_serve(struct scrapes *h, struct rpc_call *call, bool is_for_host);
 
 #endif

@@ -33,6 +33,7 @@ struct match {
 /* Between callbacks, either the timer runs or one request or job is pending. */
 struct log_search {
     struct service *service; /* NULL once the search is abandoned. */
+    struct tracer *tracer;   /* Valid while `service` is set. */
     const struct log_search_callbacks *callbacks;
     void *data;
     uint64_t log_id;
@@ -220,7 +221,7 @@ static void on_read(struct partition_read *source, int status)
         env_timer_start(s->service->env, &s->timer, NS_PER_MS, on_timer);
     } else {
         for (unsigned i = 0; i < read->n; i++)
-            s->service->tracer->read_bytes += read->slices[i].size;
+            s->tracer->read_bytes += read->slices[i].size;
         decode_job_start(s->service->env, &s->job, match_batches, on_matched);
     }
 }
@@ -229,7 +230,7 @@ static void on_extended(void *data, int status, uint64_t bytes)
 {
     struct log_search *s = data;
     if (s->service != NULL)
-        s->service->tracer->read_bytes += bytes;
+        s->tracer->read_bytes += bytes;
     if (status != 0)
         s->extend_to_index = 0;
     advance(s);
@@ -356,8 +357,9 @@ static void advance(struct log_search *s)
         advance_in_memory(s, queue_host_transient_log(s->service->queue_host, s->log_id));
 }
 
-int log_search_start(struct service *service, uint64_t log_id, const struct trace_id *id,
-                     const struct log_search_callbacks *callbacks, void *data, struct log_search **search)
+int log_search_start(struct service *service, struct tracer *tracer, uint64_t log_id,
+                     const struct trace_id *id, const struct log_search_callbacks *callbacks, void *data,
+                     struct log_search **search)
 {
     struct offset_range bounds;
     *search = NULL;
@@ -368,6 +370,7 @@ int log_search_start(struct service *service, uint64_t log_id, const struct trac
     const struct partition *p = broker_partition(service->broker, log_id);
     struct log_search *s = *search = memory_alloc(sizeof(*s));
     *s = (struct log_search){.service = service,
+                             .tracer = tracer,
                              .callbacks = callbacks,
                              .data = data,
                              .log_id = log_id,

@@ -9,7 +9,7 @@
 #ifndef MONITOR_TRACE_LOG_SEARCH_H
 #define MONITOR_TRACE_LOG_SEARCH_H
 
-#include "node/service/service.h"
+#include "node/monitor/trace/tracer.h"
 #include "proto/trace_id.h"
 
 struct log_search;
@@ -24,7 +24,7 @@ struct log_search_callbacks {
 
 /* Returns 0 and sets `*search`, which is NULL if the log is empty, or returns ERR_NOT_LEADER. No callback
  * runs from inside this call. */
-int log_search_start(struct service *s, uint64_t log_id, const struct trace_id *id,
+int log_search_start(struct service *s, struct tracer *tracer, uint64_t log_id, const struct trace_id *id,
                      const struct log_search_callbacks *callbacks, void *data, struct log_search **search);
 /* Prevents further callbacks and uses of the service. It must not be called from `found`. */
 void log_search_stop(struct log_search *search);

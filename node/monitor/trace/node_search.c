@@ -32,6 +32,7 @@ struct lane {
 
 struct node_search {
     struct list node; /* Link in tracer.searches. */
+    struct tracer *tracer;
     struct session session;
     Flotilla__Trace__PeerRequest *request;
     struct trace_id id;
@@ -54,7 +55,7 @@ static void finish(struct node_search *n)
     env_timer_stop(s->env, &n->step);
     env_timer_stop(s->env, &n->deadline);
     list_remove(&n->node);
-    s->tracer->search_count--;
+    n->tracer->search_count--;
     struct slice response = trace_pack(&n->findings.found.base);
     findings_close(&n->findings);
     n->cb(n->data, 0, response);
@@ -119,8 +120,8 @@ static void start_lanes(struct node_search *n)
     for (struct lane *lane = n->lanes; lane < n->lanes + LANES; lane++) {
         while (lane->search == NULL && n->next_log < end && n->next_log < n->request->n_log_ids) {
             *lane = (struct lane){.owner = n, .log_id = n->request->log_ids[n->next_log++]};
-            report_status(lane, log_search_start(n->session.service, lane->log_id, &n->id, &callbacks, lane,
-                                                 &lane->search));
+            report_status(lane, log_search_start(n->session.service, n->tracer, lane->log_id, &n->id,
+                                                 &callbacks, lane, &lane->search));
         }
     }
 }
@@ -204,12 +205,12 @@ static void on_step(struct env_timer *timer)
         env_timer_start(n->session.service->env, timer, 0, on_step);
 }
 
-int node_search_start(const struct session *session, struct slice request, struct node_search **search,
-                      relay_cb cb, void *data)
+int node_search_start(struct tracer *tracer, const struct session *session, struct slice request,
+                      struct node_search **search, relay_cb cb, void *data)
 {
     struct service *s = session->service;
     struct trace_id id;
-    if (s->tracer->search_count == SEARCHES_MAX)
+    if (tracer->search_count == SEARCHES_MAX)
         return ERR_OVERLOADED;
     Flotilla__Trace__PeerRequest *m =
         request.size <= REQUEST_BYTES_MAX
@@ -220,12 +221,13 @@ int node_search_start(const struct session *session, struct slice request, struc
         return ERR_PROTOCOL;
     }
     struct node_search *n = *search = memory_alloc(sizeof(*n));
-    *n = (struct node_search){.session = *session, .request = m, .id = id, .cb = cb, .data = data};
+    *n = (struct node_search){
+        .tracer = tracer, .session = *session, .request = m, .id = id, .cb = cb, .data = data};
     findings_init(&n->findings);
     if (m->n_partitions > 0)
         stream_readers_each_position(s, add_reader, n);
-    list_push(&s->tracer->searches, &n->node);
-    s->tracer->search_count++;
+    list_push(&tracer->searches, &n->node);
+    tracer->search_count++;
     env_timer_start(s->env, &n->step, 0, on_step);
     env_timer_start(s->env, &n->deadline, m->timeout_ms * NS_PER_MS, on_deadline);
     return 0;
@@ -237,11 +239,12 @@ void node_search_cancel(void *search)
     env_timer_start(n->session.service->env, &n->deadline, 0, on_deadline);
 }
 
-void node_search_end_all(struct service *s)
+void node_search_end_all(struct tracer *tracer)
 {
-    while (!list_empty(&s->tracer->searches)) {
-        struct node_search *n = LIST_ITEM(list_first(&s->tracer->searches), struct node_search, node);
-        findings_add_problem(&n->findings, "node %u is stopping", host_of_node(s->config->node_id));
+    while (!list_empty(&tracer->searches)) {
+        struct node_search *n = LIST_ITEM(list_first(&tracer->searches), struct node_search, node);
+        findings_add_problem(&n->findings, "node %u is stopping",
+                             host_of_node(n->session.service->config->node_id));
         finish(n);
     }
 }
@@ -255,8 +258,7 @@ void node_search_serve(void *data, struct relayed_request *r, const struct sessi
                        struct slice request)
 {
     struct node_search *n;
-    (void)data;
-    int status = node_search_start(session, request, &n, respond_to_peer, r);
+    int status = node_search_start(data, session, request, &n, respond_to_peer, r);
     if (status == 0)
         relay_on_cancel(r, node_search_cancel, n);
     else

@@ -35,6 +35,7 @@ struct part {
 
 struct trace {
     struct list node; /* Link in tracer.traces. */
+    struct tracer *tracer;
     struct session session;
     struct fair_hold slot;
     Flotilla__Trace__PeerRequest request; /* It has partitions in the second step. */
@@ -115,7 +116,7 @@ static int send_part(struct trace *t, struct part *part, uint32_t percent)
         return relay_send(&t->session, RELAY_TRACE, part->node_id, request,
                           t->timeout_ms * (percent + RESPONSE_PERCENT) / 100 + 1, &part->ticket, on_response,
                           part);
-    int status = node_search_start(&t->session, request, &part->local, on_response, part);
+    int status = node_search_start(t->tracer, &t->session, request, &part->local, on_response, part);
     slice_unref(&request);
     return status;
 }
@@ -192,8 +193,8 @@ static void finish(struct trace *t)
     result.problems = t->findings.found.problems;
     result.n_problems = t->findings.found.n_problems;
     session_charge(&t->session, QUOTA_FETCH, protobuf_c_message_get_packed_size(&result.base));
-    histogram_record(&s->tracer->durations_ns, env_now_ns(s->env) - t->started_ns);
-    s->tracer->incomplete += result.n_problems > 0;
+    histogram_record(&t->tracer->durations_ns, env_now_ns(s->env) - t->started_ns);
+    t->tracer->incomplete += result.n_problems > 0;
     fair_hold_close(&t->slot);
     list_remove(&t->node);
     t->is_canceled = true; /* A response can close its connection, which cancels the trace. */
@@ -220,14 +221,14 @@ static void on_step_ended(struct env_task *task)
     }
 }
 
-int trace_start(const struct session *session, const Flotilla__Trace__Request *request, struct trace **trace,
-                trace_cb cb, void *data)
+int trace_start(struct tracer *tracer, const struct session *session, const Flotilla__Trace__Request *request,
+                struct trace **trace, trace_cb cb, void *data)
 {
     struct service *s = session->service;
     struct trace_id id;
     if (request->id.len > TRACE_ID_MAX || !trace_id_parse(request->id.data, request->id.len, &id))
         return ERR_INVALID_ARGUMENT;
-    if (s->tracer == NULL || s->draining)
+    if (tracer == NULL || s->draining)
         return ERR_SHUTTING_DOWN;
     if (!view_is_loaded(s) || !access_is_ready(&s->sessions))
         return ERR_LEADER_NOT_AVAILABLE;
@@ -237,7 +238,8 @@ int trace_start(const struct session *session, const Flotilla__Trace__Request *r
 
     uint32_t timeout_ms = request->timeout_ms > 0 ? request->timeout_ms : TRACE_TIMEOUT_DEFAULT_MS;
     struct trace *t = *trace = memory_alloc(sizeof(*t));
-    *t = (struct trace){.session = *session,
+    *t = (struct trace){.tracer = tracer,
+                        .session = *session,
                         .slot = slot,
                         .request = FLOTILLA__TRACE__PEER_REQUEST__INIT,
                         .timeout_ms = timeout_ms < TRACE_TIMEOUT_MAX_MS ? timeout_ms : TRACE_TIMEOUT_MAX_MS,
@@ -248,7 +250,7 @@ int trace_start(const struct session *session, const Flotilla__Trace__Request *r
     t->request.id.len = request->id.len;
     t->request.id.data = findings_copy(&t->findings, request->id.data, request->id.len);
     list_init(&t->parts);
-    list_push(&s->tracer->traces, &t->node);
+    list_push(&tracer->traces, &t->node);
     metadata_each_stored_topic(view_metadata(s), assign_topic, t);
     metadata_each_queue(view_metadata(s), assign_transient_queue, t);
     send_parts(t, MESSAGES_PERCENT);
@@ -289,13 +291,14 @@ void trace_cancel(struct trace *t)
 
 /* ---- the tracer ---- */
 
-void tracer_start(struct service *s)
+struct tracer *tracer_start(struct service *s)
 {
-    struct tracer *tracer = s->tracer = memory_zalloc(sizeof(*tracer));
+    struct tracer *tracer = memory_zalloc(sizeof(*tracer));
     list_init(&tracer->traces);
     list_init(&tracer->searches);
     tracer->indexer = trace_indexer_start(s);
-    tracer->relay = (struct relay_server){.service = s, .channel = RELAY_TRACE, .handler = node_search_serve};
+    tracer->relay = (struct relay_server){
+        .service = s, .channel = RELAY_TRACE, .handler = node_search_serve, .data = tracer};
     relay_start(&tracer->relay);
     metrics_add_histogram(s->metrics, &tracer->durations_metric, "flotilla_trace_seconds",
                           "Duration of the traces that clients requested from this node.", "",
@@ -305,24 +308,21 @@ void tracer_start(struct service *s)
     metrics_add_counter(s->metrics, &tracer->read_metric, "flotilla_trace_read_bytes_total",
                         "Bytes of records that traces read on this node, to search or to index them.", "",
                         &tracer->read_bytes);
+    return tracer;
 }
 
-void tracer_stop(struct service *s)
+void tracer_stop(struct tracer *tracer)
 {
-    struct tracer *tracer = s->tracer;
-    if (tracer == NULL)
-        return;
     while (!list_empty(&tracer->traces)) {
         struct trace *t = LIST_ITEM(list_first(&tracer->traces), struct trace, node);
         trace_cancel(t);
         on_step_ended(&t->next);
     }
-    node_search_end_all(s);
+    node_search_end_all(tracer);
     relay_stop(&tracer->relay);
     trace_indexer_stop(tracer->indexer);
     metrics_remove(&tracer->durations_metric);
     metrics_remove(&tracer->incomplete_metric);
     metrics_remove(&tracer->read_metric);
     free(tracer);
-    s->tracer = NULL;
 }

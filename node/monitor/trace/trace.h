@@ -18,23 +18,24 @@
 enum { TRACE_TIMEOUT_DEFAULT_MS = 10000, TRACE_TIMEOUT_MAX_MS = 60000 };
 
 struct trace;
+struct tracer;
 
 /* `result` has no status, and is valid during the callback. The trace is freed afterwards. */
 typedef void (*trace_cb)(void *data, const Flotilla__Trace__Response *result);
 
 /* Starts a trace. The session and the request are copied. Returns 0, and then calls `cb` once, never from
  * inside this call. Otherwise returns ERR_INVALID_ARGUMENT, ERR_OVERLOADED, ERR_LEADER_NOT_AVAILABLE or
- * ERR_SHUTTING_DOWN. */
-int trace_start(const struct session *session, const Flotilla__Trace__Request *request, struct trace **trace,
-                trace_cb cb, void *data);
+ * ERR_SHUTTING_DOWN, which is also the result for a NULL tracer. */
+int trace_start(struct tracer *tracer, const struct session *session, const Flotilla__Trace__Request *request,
+                struct trace **trace, trace_cb cb, void *data);
 /* Returns the explanation for an error of trace_start, or NULL if the standard text applies. */
 const char *trace_start_error(int error);
 /* Makes a pending trace stop on all nodes, and call back soon with what it has found. */
 void trace_cancel(struct trace *t);
 
-/* Sets `s->tracer`, and starts to index and to serve other nodes. The lower layers must be set. */
-void tracer_start(struct service *s);
-/* Ends all traces from inside this call. Has no effect unless the tracer was started. */
-void tracer_stop(struct service *s);
+/* Starts to index and to serve other nodes. The lower layers must be set. */
+struct tracer *tracer_start(struct service *s);
+/* Ends all traces from inside this call, and frees the tracer. */
+void tracer_stop(struct tracer *tracer);
 
 #endif

@@ -1,10 +1,16 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/base/assert.h"
 #include "node/queue/host.h"
+#include "node/service/assembly/queue_router.h"
+#include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/holder.h"
 #include "node/service/queues/consume/takers.h"
+#include "node/service/queues/inspect/events.h"
+#include "node/service/queues/publish/events.h"
 #include "node/service/queues/publish/placement.h"
 #include "node/service/queues/router/appender.h"
+#include "node/service/queues/transactions/events.h"
+#include "node/service/removal/events.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Records where Kafka connections began to read; see fetch_origins.h. */
-#include "node/monitor/consumer_lag.h"
+#include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/service/data/fetch_origins.h"
-#include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -37,10 +37,19 @@ struct fetch_origins {
     size_t entry_count;
 };
 
-static struct fetch_origins *table_of(const struct session *session)
+uint64_t client_key_extend(uint64_t hash, const char *text)
 {
-    const struct consumer_lag *lag = monitor_consumer_lag(session->service->monitor);
-    return lag != NULL ? lag->origins : NULL;
+    do
+        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3);
+    while (*text++ != '\0');
+    return hash;
+}
+
+uint64_t client_key_of(const char *host, const char *client_id)
+{
+    return client_key_extend(client_key_extend(UINT64_C(0xcbf29ce484222325), host + (host[0] == '/')),
+                             client_id) |
+           1;
 }
 
 static struct origin_client *find_client(const struct fetch_origins *all, uint64_t key)
@@ -54,7 +63,7 @@ static struct origin_connection *add_connection(struct fetch_origins *all, const
 {
     char host[SESSION_PEER_SIZE];
     session_peer_host(session, host);
-    uint64_t key = group_client_key(host, session->client_id);
+    uint64_t key = client_key_of(host, session->client_id);
     struct origin_client *client = find_client(all, key);
     if (client == NULL) {
         client = memory_zalloc(sizeof(*client));
@@ -86,12 +95,11 @@ static void remove_connection(struct fetch_origins *all, struct origin_connectio
     free(c);
 }
 
-/* Returns NULL if the partition is unknown, or if the table is full or absent. */
+/* Returns NULL if the partition is unknown, or if the table is full. */
 static struct origin_entry *need_entry(const struct session *session, const struct partition_id *id)
 {
-    struct fetch_origins *all = table_of(session);
-    const struct topic_meta *topic =
-        all != NULL ? metadata_topic_by_id(view_metadata(session->service), id->topic) : NULL;
+    struct fetch_origins *all = session->service->fetch_origins;
+    const struct topic_meta *topic = metadata_topic_by_id(view_metadata(session->service), id->topic);
     if (topic == NULL || id->index >= topic->partition_count)
         return NULL;
     struct origin_connection *c = id_map_find(&all->connections, session->id);
@@ -129,8 +137,8 @@ void fetch_origins_note_fetch(const struct session *session, const struct partit
 
 void fetch_origins_remove(const struct session *session)
 {
-    struct fetch_origins *all = table_of(session);
-    struct origin_connection *c = all != NULL ? id_map_find(&all->connections, session->id) : NULL;
+    struct fetch_origins *all = session->service->fetch_origins;
+    struct origin_connection *c = id_map_find(&all->connections, session->id);
     if (c != NULL)
         remove_connection(all, c);
 }

@@ -7,6 +7,11 @@
 
 #include "node/service/partition_call.h"
 
+/* Returns a nonzero hash, which is equal on all nodes, of all that links a Kafka fetch to a member. */
+uint64_t client_key_of(const char *host, const char *client_id);
+/* Returns a hash of such a key and a further text. */
+uint64_t client_key_extend(uint64_t hash, const char *text);
+
 struct fetch_origin {
     int64_t offset; /* The lowest fetched offset, or INT64_MAX if there is none. */
     /* True if reading began at the result of an offset lookup. Otherwise it may have begun earlier, on
@@ -18,12 +23,12 @@ struct fetch_origin {
 struct fetch_origins *fetch_origins_create(void);
 void fetch_origins_destroy(struct fetch_origins *all);
 
-/* These three update the table of the session's node. They have no effect while its monitor is stopped. */
+/* These three update the table of the session's node. */
 void fetch_origins_note_lookup(const struct session *session, const struct partition_id *id, int64_t offset);
 void fetch_origins_note_fetch(const struct session *session, const struct partition_id *id, int64_t offset);
 void fetch_origins_remove(const struct session *session);
 
-/* Returns the origin over all connections of a client (group_client_key). It is initial only if each one is.
+/* Returns the origin over all connections of a client (client_key_of). It is initial only if each one is.
  */
 struct fetch_origin fetch_origins_find(const struct fetch_origins *all, uint64_t client,
                                        uint64_t raft_group_id);

@@ -1,5 +1,6 @@
 /* Finds the partitions that a group reads; see positions.h. */
 #include "node/coordinator/coordinator.h"
+#include "node/service/data/fetch_origins.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"
@@ -51,23 +52,11 @@ bool group_read_assignment(const struct service *s, const char *protocol_type,
 }
 
 /* Continues an FNV-1a hash with a text and its terminator. */
-static uint64_t hash_text(uint64_t hash, const char *text)
-{
-    do
-        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3);
-    while (*text++ != '\0');
-    return hash;
-}
-
-uint64_t group_client_key(const char *host, const char *client_id)
-{
-    return hash_text(hash_text(UINT64_C(0xcbf29ce484222325), host + (host[0] == '/')), client_id) | 1;
-}
 
 static struct position_owner owner_of(const char *host, const char *client_id, const char *member_id)
 {
-    uint64_t client = group_client_key(host, client_id);
-    return (struct position_owner){client, hash_text(client, member_id)};
+    uint64_t client = client_key_of(host, client_id);
+    return (struct position_owner){client, client_key_extend(client, member_id)};
 }
 
 /* `assigned` may be unsorted. */

@@ -10,11 +10,8 @@
 
 #include "node/service/groups/inspect.h"
 
-/* Returns a nonzero hash, which is equal on all nodes, of all that links a Kafka fetch to a member. */
-uint64_t group_client_key(const char *host, const char *client_id);
-
 struct position_owner {
-    uint64_t client; /* See group_client_key. */
+    uint64_t client; /* See client_key_of. */
     uint64_t member; /* A hash of the member's id. */
 };
 

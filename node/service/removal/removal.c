@@ -7,6 +7,7 @@
  * The count has no fence, so a deletion whose condition is plainly false, or one of whose partitions is down,
  * delays no other client. Catching up proves that a controller could lift the fences. Without a condition,
  * the count is followed by the submission. A purge, a discard or a seek is a single round. */
+#include "node/service/removal/events.h"
 #include "node/service/removal/removal.h"
 
 #include "node/cluster/metadata/queues/streams.h"

@@ -1,7 +1,8 @@
-#include "tests/sim/api/caller.h"
 #include "node/api/operations.h"
 #include "proto/util/units.h"
+#include "tests/sim/api/caller.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/unit/monitoring_of.h"
 
 enum { PAUSE_MAX_MS = 100, PATIENCE_MAX_MS = 300 };
 
@@ -32,7 +33,8 @@ void caller_start(struct caller *c, const char *operation, json_t *arguments, ca
     c->check = check;
     c->started_ms = now_ms(c);
     c->due_ms = c->started_ms + sim_random(c->cluster->sim, PATIENCE_MAX_MS);
-    c->call = api_call_start(operation_by_id(operation), &c->session, arguments, 0, on_done, c);
+    c->call = api_call_start(monitoring_of(c->session.service), operation_by_id(operation), &c->session,
+                             arguments, 0, on_done, c);
 }
 
 bool caller_has_call(struct caller *c)

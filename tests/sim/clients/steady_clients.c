@@ -12,6 +12,7 @@
 #include "tests/sim/checkers/pauses.h"
 #include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/unit/monitoring_of.h"
 
 #define NAME "steady" /* Of the topic and the subject, and the prefix of the queues. */
 
@@ -82,7 +83,8 @@ static void on_response(void *data, unsigned status, json_t *body)
 static void call(struct api_client *c, const char *operation, json_t *arguments)
 {
     c->is_waiting = true;
-    api_call_start(operation_by_id(operation), &c->node->session, arguments, 0, on_response, c);
+    api_call_start(monitoring_of(c->node->session.service), operation_by_id(operation), &c->node->session,
+                   arguments, 0, on_response, c);
 }
 
 static void step_api_client(struct api_client *c)

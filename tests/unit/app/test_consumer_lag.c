@@ -8,6 +8,7 @@
 #include "node/service/groups/inspect.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "proto/util/units.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_client.h"
@@ -190,7 +191,9 @@ static unsigned backlog_alerts(unsigned index)
     const struct session session = {.sessions = &cluster.nodes[index]->service.sessions,
                                     .service = &cluster.nodes[index]->service};
     sim_run_for(cluster.sim, NS_PER_S);
-    assert_int_equal(monitor_each_alert(&session, count_backlog_alert, &count), 0);
+    assert_int_equal(
+        monitor_each_alert(monitoring_of(session.service)->monitor, &session, count_backlog_alert, &count),
+        0);
     return count;
 }
 

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "proto/util/units.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_clients.h"
 #include <stdio.h>
@@ -31,7 +32,8 @@ static int run(const struct session *session, const char *id, json_t *arguments)
     body = NULL;
     outcome = (struct call_outcome){0};
     assert_true(operation_accepts(operation_by_id(id), arguments, reason));
-    api_call_start(operation_by_id(id), session, arguments, 0, on_done, NULL);
+    api_call_start(monitoring_of(session->service), operation_by_id(id), session, arguments, 0, on_done,
+                   NULL);
     return await_call(&nodes, &outcome);
 }
 
@@ -464,7 +466,7 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
     env_timer_start(nodes.env, &nodes.nodes[0]->cluster->queues.refresh_timer, 3000 * NS_PER_MS,
                     on_pause_over);
     for (int i = 0; i < 2; i++)
-        api_call_start(operation_by_id("deletePolicy"), &admin,
+        api_call_start(monitoring_of(admin.service), operation_by_id("deletePolicy"), &admin,
                        json_pack("{ss}", "policy", i == 0 ? "all" : "ttl"), 0, on_deleted, &deleted);
     sim_run_for(nodes.sim, 2000 * NS_PER_MS);
     assert_int_equal(settings_of("q")->ttl_ms, 1000);

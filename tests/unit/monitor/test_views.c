@@ -6,6 +6,7 @@
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -84,7 +85,8 @@ static json_t *call(struct node *n, const char *operation, const char *arguments
     struct session session;
     session_init_internal(&session, &n->service.sessions);
     call_status = 0;
-    api_call_start(operation_by_id(operation), &session, json_loads(arguments, 0, NULL), 0, on_called, NULL);
+    api_call_start(monitoring_of(session.service), operation_by_id(operation), &session,
+                   json_loads(arguments, 0, NULL), 0, on_called, NULL);
     while (call_status == 0)
         sim_run_for(cluster.sim, NS_PER_MS);
     return call_result;

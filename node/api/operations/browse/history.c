@@ -66,7 +66,8 @@ static void add_sample(void *data, const struct series_sample *sample)
 static const struct object_reader *start_list(struct sample_list *list, const struct api_call *call,
                                               const char *const *members, int64_t since_ms)
 {
-    *list = (struct sample_list){{call->session, since_ms, add_sample, list}, members, json_array()};
+    *list = (struct sample_list){
+        {call->session, since_ms, add_sample, list, call->monitoring->monitor}, members, json_array()};
     return &list->reader;
 }
 
@@ -101,9 +102,10 @@ static void on_older_history(void *data, unsigned status, json_t *body)
 static void respond(struct api_call *call, struct sample_list *list)
 {
     bool is_omitted =
-        json_array_size(list->items) == 0 && series_table_is_full(monitor_series(call->service));
-    uint32_t older =
-        call->is_relayed ? 0 : monitor_node_with_older_series(call->service, list->reader.since_ms);
+        json_array_size(list->items) == 0 && series_table_is_full(monitor_series(call->monitoring->monitor));
+    uint32_t older = call->is_relayed
+                         ? 0
+                         : monitor_node_with_older_series(call->monitoring->monitor, list->reader.since_ms);
     call->state = api_keep(call, json_pack("{si so sb}", "interval_ms", HISTORY_INTERVAL_MS, "samples",
                                            list->items, "omitted", is_omitted));
     if (older != 0)

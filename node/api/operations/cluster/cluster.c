@@ -82,7 +82,7 @@ static void on_prepared(void *data, const struct host_health *health)
     Flotilla__ClusterStatusResponse report;
     struct arena arena;
     arena_init(&arena, REPORT_ARENA_BYTES);
-    int rv = status_report_build(call->session, kind_of(call), health, &arena, &report);
+    int rv = status_report_build(call->monitoring, call->session, kind_of(call), health, &arena, &report);
     if (rv != 0) {
         api_fail(call, rv, NULL);
     } else {
@@ -97,7 +97,7 @@ static void on_prepared(void *data, const struct host_health *health)
 
 static void report_status(struct api_call *call)
 {
-    status_report_prepare(call->session, kind_of(call), on_prepared, call);
+    status_report_prepare(call->monitoring, call->session, kind_of(call), on_prepared, call);
 }
 
 const struct api_operation status_report_operations[] = {

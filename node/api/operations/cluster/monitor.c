@@ -60,7 +60,8 @@ static void add_node(void *items, const struct node_figures *node)
 static void list_nodes(struct api_call *call)
 {
     json_t *items = api_keep(call, json_array());
-    respond_with_items(call, monitor_each_node(call->session, add_node, items), items);
+    respond_with_items(call, monitor_each_node(call->monitoring->monitor, call->session, add_node, items),
+                       items);
 }
 
 /* ---- history ---- */
@@ -114,7 +115,8 @@ static void add_sample(void *items, const struct sample *s)
 static void get_history(struct api_call *call)
 {
     json_t *samples = api_keep(call, json_array());
-    int error = monitor_each_sample(call->session, api_integer(call, "since_ms", 0), add_sample, samples);
+    int error = monitor_each_sample(call->monitoring->monitor, call->session,
+                                    api_integer(call, "since_ms", 0), add_sample, samples);
     if (error != 0)
         api_fail(call, error, NULL);
     else
@@ -151,7 +153,8 @@ static void add_alert(void *items, const struct alert *alert)
 static void list_alerts(struct api_call *call)
 {
     json_t *items = api_keep(call, json_array());
-    respond_with_items(call, monitor_each_alert(call->session, add_alert, items), items);
+    respond_with_items(call, monitor_each_alert(call->monitoring->monitor, call->session, add_alert, items),
+                       items);
 }
 
 /* ---- connections ---- */

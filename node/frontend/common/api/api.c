@@ -424,7 +424,8 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         return false;
     }
     r->response->cancel = on_abandoned;
-    r->call = api_call_start(r->operation, http_login_session(r->login), arguments, 0, on_done, r);
+    r->call = api_call_start(r->api->monitoring, r->operation, http_login_session(r->login), arguments, 0,
+                             on_done, r);
     /* The first part of a stream must not wait, because it carries the status. */
     if (r->call != NULL && r->operation->is_stream && !r->continues_stream)
         api_cancel(r->call);
@@ -502,9 +503,12 @@ void api_start(struct api *api, struct service *service)
     static const char *const labels[API_STATUS_CLASSES] = {"status=\"2xx\"", "status=\"4xx\"",
                                                            "status=\"5xx\""};
     api->service = service;
-    api->relay = (struct relay_server){.service = service, .handler = api_serve_relayed};
-    api->leader_relay =
-        (struct relay_server){.service = service, .channel = RELAY_API_LEADER, .handler = api_serve_relayed};
+    api->relay =
+        (struct relay_server){.service = service, .handler = api_serve_relayed, .data = api->monitoring};
+    api->leader_relay = (struct relay_server){.service = service,
+                                              .channel = RELAY_API_LEADER,
+                                              .handler = api_serve_relayed,
+                                              .data = api->monitoring};
     relay_start(&api->relay);
     relay_start(&api->leader_relay);
     metrics_add_counter(service->metrics, &api->events_metric, "flotilla_http_api_events_total",

@@ -19,6 +19,7 @@ extern const struct api_dialect api_v1; /* The paths under API_PREFIX; see diale
 struct api {
     /* Set by the owner before api_start. */
     struct http_logins *logins;
+    struct monitoring *monitoring;
 
     /* Private. */
     struct service *service; /* NULL while the API is stopped. */

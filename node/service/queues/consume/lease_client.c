@@ -1,3 +1,4 @@
+#include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/lease_client.h"
 
 #include "node/cluster/role.h"

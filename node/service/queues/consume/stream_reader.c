@@ -1,6 +1,7 @@
 /* Implements stream_reader.h. Every event schedules a run, which checks the stream and the rights, delivers
  * from the current page, and asks for the next one. The position is only an offset, so a read can be repeated
  * at any leader, and a page can be dropped at any time. */
+#include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
 
 #include "node/cluster/role.h"

@@ -1,4 +1,5 @@
 /* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
+#include "node/service/queues/inspect/events.h"
 #include "node/service/queues/inspect/inspect.h"
 
 #include "node/cluster/routing_lease.h"

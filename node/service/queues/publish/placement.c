@@ -1,11 +1,11 @@
 #include "node/service/queues/publish/placement_internal.h"
+#include "node/service/queues/result_address.h"
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/queue_access.h"
-#include "node/service/requests/requests.h"
 #include "proto/queue/binding_filter.h"
 #include "proto/queue/death.h"
 #include "proto/queue/expiry.h"

@@ -4,6 +4,7 @@
  * unknown, the creation of an inbox, a check against a contract (publish_check.h), a turn (pace.h), or
  * the claim of its id at a FIFO topic (fifo_claim.h). A publisher has at most one such wait. All but the last
  * serve many messages. */
+#include "node/service/queues/publish/events.h"
 #include "node/service/queues/publish/publisher.h"
 
 #include "node/base/assert.h"

@@ -1,12 +1,9 @@
-/* The state that the parts of the queue router share. Private to this folder.
+/* The state that the parts of the queue router share. Internal to the service layer.
  *
- *      publisher.c -> placement.c -> appender.c --+
- *      receiver.c  -> holder.c -------------------+--> log_client.c -> node/queue/link.h
- *      transactions/ -----------------------------+
- *      leases/ -----------------------------------+
- *      inspect.c ---------------------------------+
- *      removal/ ----------------------------------+
- *      streams/reader.c -> streams/pages.c -> node/service/data/partition_query.h
+ *      publish/ -> appender.c --+
+ *      consume/ ----------------+--> log_client.c -> node/queue/link.h
+ *      transactions/ -----------+
+ *      inspect/, removal/ ------+
  */
 #ifndef SERVICE_QUEUES_ROUTER_ROUTER_H
 #define SERVICE_QUEUES_ROUTER_ROUTER_H
@@ -15,7 +12,7 @@
 #include "node/cluster/cluster.h"
 #include "node/queue/link.h"
 #include "node/security/fair_pool.h"
-#include "node/service/assembly/queue_router.h"
+#include "node/service/service.h"
 #include "node/session/access.h"
 
 #define STREAM_ADVICE "read its topic, or consume it over AMQP"
@@ -94,32 +91,7 @@ static inline const struct metadata *router_metadata(const struct queue_router *
     return cluster_metadata(r->service->cluster);
 }
 
-/* ---- the events that queue_router.c passes to the other parts ---- */
-
-void publishers_stop(struct queue_router *r);
-void publishers_destroy(struct queue_router *r);
-
-void commits_check_logs(struct queue_router *r);
-void commits_stop(struct queue_router *r);
-void commits_destroy(struct queue_router *r);
-
-void receivers_check_queues(struct queue_router *r);
-void receivers_check_access(struct queue_router *r);
-void receivers_stop(struct queue_router *r);
-void receivers_destroy(struct queue_router *r);
-
-void lease_clients_check_queues(struct queue_router *r);
-void lease_clients_check_access(struct queue_router *r);
-void lease_clients_stop(struct queue_router *r);
-
-/* Makes the readers check their streams and their rights, and whether the router has stopped. */
-void stream_readers_check(struct queue_router *r);
-
-void inspections_check_queues(struct queue_router *r);
-void inspections_stop(struct queue_router *r);
-
-void removals_check_targets(struct queue_router *r);
-void removals_stop(struct queue_router *r);
+/* ---- reply.c ---- */
 
 /* Sends a reply to the connection with this address, or drops it. */
 void replies_send(struct queue_router *r, const char *address, const struct record *record);

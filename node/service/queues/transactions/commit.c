@@ -5,6 +5,7 @@
  * A commit with a single write needs no coordinator, and goes from WRITING to FOLLOWING. FOLLOWING stores the
  * messages that cannot be part of a transaction. */
 #include "node/service/queues/transactions/commit.h"
+#include "node/service/queues/transactions/events.h"
 
 #include "node/base/assert.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"

@@ -3,6 +3,7 @@
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/stop_check.h"
 #include "node/config/cores.h"
+#include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
 #include "node/storage/core_dirs.h"
 #include "tests/unit/app/cores/machines.h"
@@ -377,7 +378,7 @@ static void test_idle_cores_without_a_common_partition_send_little(void **state)
 static bool reports_limited_cores(const struct node *n)
 {
     static struct problem_list list;
-    view_problems(&n->service, &list);
+    node_health_problems(&n->monitoring, &list);
     return list.count == 1 && strcmp(list.items[0].code, "cores_limited") == 0;
 }
 

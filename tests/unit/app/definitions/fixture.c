@@ -1,6 +1,7 @@
 #include "node/api/problem.h"
 #include "node/session/authorize.h"
 #include "tests/unit/app/definitions/fixture.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/seed.h"
 
 struct local_nodes nodes, *const cluster = &nodes;
@@ -20,7 +21,8 @@ struct api_call *start(struct pending *p, const struct session *session, const c
     json_decref(p->body);
     *p = (struct pending){0};
     assert_true(operation_accepts(operation_by_id(id), arguments, reason));
-    return api_call_start(operation_by_id(id), session, arguments, 0, on_done, p);
+    return api_call_start(monitoring_of(session->service), operation_by_id(id), session, arguments, 0,
+                          on_done, p);
 }
 
 int call(const struct session *session, const char *id, json_t *arguments)

@@ -1,4 +1,5 @@
 /* Tests documents in RabbitMQ's format, and their import from a definitions-file. */
+#include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "tests/unit/app/definitions/fixture.h"
@@ -350,7 +351,7 @@ static void test_definitions_file_is_applied_once_for_each_content(void **state)
 static bool reports_failed_import(unsigned index)
 {
     struct problem_list list;
-    view_problems(&nodes.nodes[index]->service, &list);
+    node_health_problems(&nodes.nodes[index]->monitoring, &list);
     for (unsigned i = 0; i < list.count; i++)
         if (strcmp(list.items[i].code, "definitions_failed") == 0)
             return strstr(list.items[i].message, "x-message-ttl") != NULL;

@@ -6,8 +6,10 @@
 #include "node/archive/verify.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/copy_job.h"
+#include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
 #include "tests/unit/app/remote/fixture.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/seed.h"
 #include <stdio.h>
 
@@ -51,7 +53,7 @@ static const char *problem_of(unsigned node, const char *code)
 {
     static struct problem_list list;
     list.count = 0;
-    view_problems(service(node), &list);
+    node_health_problems(monitoring_of(service(node)), &list);
     for (unsigned i = 0; i < list.count; i++)
         if (strcmp(list.items[i].code, code) == 0)
             return list.items[i].message;

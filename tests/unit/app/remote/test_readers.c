@@ -584,9 +584,9 @@ static void test_trace_reads_only_matching_chunks_and_reports_an_outage(void **s
             push_out();
         CALL("produceRecord", "{'topic': 't', 'value': 'v', 'headers': {'correlation-id': 'order-7'}}");
     }
-    uint64_t read_bytes = cluster.nodes[leader()]->service.tracer->read_bytes;
+    uint64_t read_bytes = cluster.nodes[leader()]->monitoring.tracer->read_bytes;
     assert_trace("order-7", 3, 0);
-    read_bytes = cluster.nodes[leader()]->service.tracer->read_bytes - read_bytes;
+    read_bytes = cluster.nodes[leader()]->monitoring.tracer->read_bytes - read_bytes;
     assert_in_range(read_bytes, 1, partition_remote_bytes(leading()) / 2);
     fail_over();
     set_bucket_down(true);

@@ -4,6 +4,7 @@
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
 #include "node/net/native_frame.h"
+#include "node/service/data/fetch_origins.h"
 #include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -167,6 +168,7 @@ static int set_up(void **state)
     frame_ms = 0;
     read_pool_init(&server.pool);
     list_init(&service.clients);
+    service.fetch_origins = fetch_origins_create();
     list_init(&server.connections);
     list_init(&server.deferred_input);
     list_init(&server.slow_senders);
@@ -187,6 +189,7 @@ static int tear_down(void **state)
     read_pool_close(&server.pool);
     server_close_pools(&server);
     metrics_close(&metrics);
+    fetch_origins_destroy(service.fetch_origins);
     env_destroy(server.env);
     return 0;
 }

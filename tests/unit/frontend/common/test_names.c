@@ -5,6 +5,7 @@
 #include "node/env/env_ops.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/util/units.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/amqp_client.h"
@@ -255,7 +256,8 @@ static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
         json_t *arguments = json_object();
         unsigned status = 0;
         o.run = report_missing;
-        if (api_call_start(&o, &session, json_incref(arguments), 1, store_status, &status) != NULL)
+        if (api_call_start(monitoring_of(session.service), &o, &session, json_incref(arguments), 1,
+                           store_status, &status) != NULL)
             run_loop_for(cluster->env, 100);
         bool may_run = o.gate != API_GATE_DEFAULT || operation_is_read(&o);
         bool may_report_missing = o.gate == API_GATE_NONE && !names_definition(&o);
@@ -278,8 +280,10 @@ static void test_read_without_a_majority_fails_within_its_timeout(void **state)
     CHANGE("putQueue", "{'queue': 'q'}");
     lose_majority();
     run_loop_for(cluster->env, 6000);
-    api_call_start(browse, &session, json_pack("{ss}", "queue", "q"), TIMEOUT_MS, store_status, &of_known);
-    api_call_start(browse, &session, json_pack("{ss}", "queue", "x"), TIMEOUT_MS, store_status, &of_unknown);
+    api_call_start(monitoring_of(session.service), browse, &session, json_pack("{ss}", "queue", "q"),
+                   TIMEOUT_MS, store_status, &of_known);
+    api_call_start(monitoring_of(session.service), browse, &session, json_pack("{ss}", "queue", "x"),
+                   TIMEOUT_MS, store_status, &of_unknown);
     run_loop_for(cluster->env, TIMEOUT_MS + 100);
     assert_in_range(of_known, 503, 504);
     assert_int_equal(of_unknown, 503);
@@ -328,7 +332,8 @@ static void assert_causes(const struct api_operation *o, unsigned expected)
     struct session session;
     unsigned count = 0;
     session_init_internal(&session, &cluster->nodes[0]->service.sessions);
-    if (api_call_start(o, &session, json_pack("{ss}", "group", "g"), 1, count_causes, &count) != NULL)
+    if (api_call_start(monitoring_of(session.service), o, &session, json_pack("{ss}", "group", "g"), 1,
+                       count_causes, &count) != NULL)
         run_loop_for(cluster->env, 400);
     if (count != expected)
         fail_msg("%s names the missing majority %u times", o->id, count);

@@ -1,6 +1,7 @@
 /* Tests that a message's last attempt is made alone, for consumers and for detached leases. */
 #include "node/monitor/monitor.h"
 #include "node/service/queues/consume/leases.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
 
@@ -219,7 +220,9 @@ static unsigned alerts_after(uint64_t ms)
 {
     unsigned count = 0;
     router_fixture_run(&f, ms);
-    assert_int_equal(monitor_each_alert(&f.at[0].session, count_alert, &count), 0);
+    assert_int_equal(monitor_each_alert(monitoring_of(f.at[0].session.service)->monitor, &f.at[0].session,
+                                        count_alert, &count),
+                     0);
     return count;
 }
 

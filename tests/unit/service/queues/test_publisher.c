@@ -4,6 +4,7 @@
 #include "node/monitor/monitor.h"
 #include "node/service/queues/router/reply.h"
 #include "proto/partitioner.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -314,7 +315,8 @@ static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **st
 
     const char *message = "";
     router_fixture_run(&f, 10000);
-    monitor_each_alert(&f.at[f.follower].session, find_disk_alert, &message);
+    monitor_each_alert(monitoring_of(f.at[f.follower].session.service)->monitor, &f.at[f.follower].session,
+                       find_disk_alert, &message);
     assert_non_null(strstr(message, "the largest data: queue 'x' in vhost '/'"));
 
     test_consume(r, &f.at[f.leader], queue_id, 0);
@@ -548,7 +550,9 @@ static void test_costly_routing_takes_turns_up_to_a_limit(void **state)
     assert_true(publish_costly_messages(SABOTAGE_WORK_UNLIMITED) > 10 * PACE_ITERATION_COST);
     for (unsigned i = 0; i < 1000; i++)
         keys[i] = "a.b.c";
-    test_publish_one(p, (struct publication){.exchange = "amq.topic", .routing_key = "", .hidden_keys = keys, .hidden_key_count = 1000});
+    test_publish_one(
+        p, (struct publication){
+               .exchange = "amq.topic", .routing_key = "", .hidden_keys = keys, .hidden_key_count = 1000});
     assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
     assert_int_equal(ready(f.queue_id), 80);
 }

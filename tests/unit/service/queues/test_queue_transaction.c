@@ -7,6 +7,7 @@
 #include "node/transaction/coordinator.h"
 #include "node/transaction/host.h"
 #include "node/transaction/markers.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -583,7 +584,9 @@ static bool has_alert(const char *code, const char *queue, enum queue_obstacle o
 {
     char text[OBSTACLE_TEXT_SIZE];
     struct wanted_alert w = {code, queue, .message = queue_obstacle_text(obstacle, target, text)};
-    assert_int_equal(monitor_each_alert(&client->session, match_alert, &w), 0);
+    assert_int_equal(monitor_each_alert(monitoring_of(client->session.service)->monitor, &client->session,
+                                        match_alert, &w),
+                     0);
     return w.is_found;
 }
 

@@ -1,9 +1,10 @@
 /* The life cycle and metrics of the service layer. */
 #include "node/base/assert.h"
 #include "node/config/config.h"
-#include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/service/access/imported_users.h"
+#include "node/service/assembly/assembly.h"
+#include "node/service/data/fetch_origins.h"
 #include "node/service/name_gate.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/relay.h"
@@ -12,7 +13,6 @@
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
 #include "node/service/service.h"
-#include "node/storage/disk_reserve.h"
 
 void service_init(struct service *s)
 {
@@ -22,6 +22,7 @@ void service_init(struct service *s)
     list_init(&s->clients);
     list_init(&s->relayed);
     s->name_gate = name_gate_create(s);
+    s->fetch_origins = fetch_origins_create();
     s->queue_definitions = queue_definitions_create();
     s->schema_compiler = schema_compiler_create(s->metrics, s->config->schema_cache_bytes);
     s->contracts = contracts_create(s);
@@ -49,11 +50,6 @@ void service_peer_changed(struct service *s)
     s->liveness_changes++;
 }
 
-size_t service_read_bytes(const struct service *s)
-{
-    return s->fetched_bytes + (s->broker != NULL ? broker_reading_bytes(s->broker) : 0);
-}
-
 void service_drain(struct service *s)
 {
     s->draining = s->sessions.waives_quotas = true;
@@ -73,6 +69,7 @@ void service_stop(struct service *s)
 void service_close(struct service *s)
 {
     ASSERT(s->fetched_bytes == 0);
+    fetch_origins_destroy(s->fetch_origins);
     queue_definitions_destroy(s->queue_definitions);
     contracts_destroy(s->contracts);
     registry_destroy(s->registry);
@@ -83,9 +80,4 @@ void service_close(struct service *s)
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);
     metrics_remove(&s->fetch_redirects_metric);
-}
-
-struct env_disk_usage service_disk_usage(const struct service *s)
-{
-    return disk_reserve_usage(s->reserve);
 }
