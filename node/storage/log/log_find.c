@@ -45,9 +45,8 @@ static void find_take(struct find *f, int64_t offset, int64_t timestamp_ms)
 /* Searches the records of one batch. Returns 1 if a record was found, or 0 if all matching records are
  * deleted.
  *
- * Earlier versions stored compressed batches without validating them, so the records may be unreadable, or
- * all older than the header's maximum timestamp. That is not treated as corruption: the search stops and
- * reports the batch's first offset. */
+ * This layer does not validate records. If they are unreadable, or all older than the header's maximum
+ * timestamp, the search stops and reports the batch's first offset. */
 static int find_in_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
 {
     struct batch_reader reader;
