@@ -1,7 +1,7 @@
 /* Fuzzes the NATS parser. An operation's size must not depend on how its bytes arrive, and its fields must
  * lie within it. A delivery has the syntax of a publish, so parsing one must return what was encoded. */
 #include "node/base/assert.h"
-#include "proto/nats/operation.h"
+#include "node/frontend/nats/operation.h"
 #include <stdlib.h>
 #include <string.h>
 

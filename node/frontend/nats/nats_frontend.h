@@ -4,7 +4,7 @@
 #define FRONTEND_NATS_NATS_FRONTEND_H
 
 #include "node/frontend/common/connection.h"
-#include "proto/nats/operation.h"
+#include "node/frontend/nats/operation.h"
 
 extern const struct connection_protocol nats_protocol;
 

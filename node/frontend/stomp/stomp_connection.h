@@ -10,8 +10,8 @@
 
 #include "node/frontend/common/destinations/destination.h"
 #include "node/frontend/common/request.h"
+#include "node/frontend/stomp/frame.h"
 #include "node/service/queues/transactions/queue_transaction.h"
-#include "proto/stomp/frame.h"
 
 enum { STOMP_ID_MAX = 255 }; /* Limit in bytes on the ids of subscriptions, transactions and messages. */
 

@@ -1,6 +1,6 @@
 /* A STOMP application on one connection, which has a client id. It sends with receipts to a queue and to a
  * topic, and receives from the queue and from a durable subscription with a selector. */
-#include "proto/stomp/frame.h"
+#include "node/frontend/stomp/frame.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"

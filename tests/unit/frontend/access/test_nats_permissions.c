@@ -1,7 +1,7 @@
 /* Tests the rights of every operation of NATS and JetStream; see support/permissions/rights.h. */
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
-#include "proto/nats/operation.h"
+#include "node/frontend/nats/operation.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_SUPPORT_PROTOCOLS_STOMP_CLIENT_H
 #define TESTS_UNIT_SUPPORT_PROTOCOLS_STOMP_CLIENT_H
 
-#include "proto/stomp/frame.h"
+#include "node/frontend/stomp/frame.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/wire.h"
 

@@ -1,6 +1,6 @@
-#include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "proto/nats/operation.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/operation.h"
 #include "proto/util/units.h"
 #include <ctype.h>
 #include <stdio.h>

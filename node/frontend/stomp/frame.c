@@ -1,4 +1,4 @@
-#include "proto/stomp/frame.h"
+#include "node/frontend/stomp/frame.h"
 #include "proto/error.h"
 #include "proto/util/utf8.h"
 

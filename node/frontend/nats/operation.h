@@ -1,8 +1,8 @@
 /* The NATS client protocol (https://docs.nats.io/reference/reference-protocols/nats-protocol): parses the
  * operations that a client sends, and encodes the control line of a delivery. An operation is one control
  * line, which PUB and HPUB follow with a payload and CRLF. No function allocates memory. */
-#ifndef PROTO_NATS_OPERATION_H
-#define PROTO_NATS_OPERATION_H
+#ifndef FRONTEND_NATS_OPERATION_H
+#define FRONTEND_NATS_OPERATION_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 /* The frames of STOMP 1.0, 1.1 and 1.2: a command, header lines, an empty line, a body and a zero byte.
  *
  * All functions are pure and may be called on any thread. */
-#ifndef PROTO_STOMP_FRAME_H
-#define PROTO_STOMP_FRAME_H
+#ifndef FRONTEND_STOMP_FRAME_H
+#define FRONTEND_STOMP_FRAME_H
 
 #include "proto/queue/message.h"
 #include <sys/types.h>

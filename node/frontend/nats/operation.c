@@ -1,5 +1,5 @@
 /* Frames, parses and encodes the operations of the NATS client protocol. */
-#include "proto/nats/operation.h"
+#include "node/frontend/nats/operation.h"
 #include <stdbool.h>
 #include <string.h>
 
