@@ -96,35 +96,34 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(RDKAFKA REQUIRED IMPORTED_TARGET rdkafka) # these two are only for `flotilla migrate`
 pkg_check_modules(RABBITMQ REQUIRED IMPORTED_TARGET librabbitmq)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
-# Debian 12 has no unversioned link to Proton's core library, which lacks the parts that do I/O.
-find_library(PROTON_LIBRARY NAMES qpid-proton-core libqpid-proton-core.so.10 REQUIRED)
 find_library(ISAL_LIBRARY isal REQUIRED)
 find_library(JQ_LIBRARY jq REQUIRED)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(Threads REQUIRED)
 include(packaging/libraft.cmake)
 
-# The protobuf code is generated from proto/schema/*.proto at build time.
+# The protobuf code is generated from a directory's *.proto at build time.
 find_program(PROTOC NAMES protoc protoc-c REQUIRED) # protoc-c is deprecated; protoc needs the plugin protoc-gen-c
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
-file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/schema/*.proto)
-foreach(file ${PROTO_FILES})
-  get_filename_component(name ${file} NAME_WE)
-  set(imports ${PROTO_FILES})
-  list(FILTER imports EXCLUDE REGEX "/pulsar\\.proto$") # No other file imports it.
-  add_custom_command(
-    OUTPUT ${GENERATED}/proto/schema/${name}.pb-c.c ${GENERATED}/proto/schema/${name}.pb-c.h
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/proto/schema
-    COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/schema/${name}.proto
-    DEPENDS ${file} ${imports}
-    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  list(APPEND PROTO_GENERATED ${GENERATED}/proto/schema/${name}.pb-c.c)
-endforeach()
-add_library(messages STATIC ${PROTO_GENERATED})
-target_compile_options(messages PRIVATE -w)
-target_include_directories(messages PUBLIC ${GENERATED})
-target_link_libraries(messages PUBLIC PkgConfig::PROTOBUF_C)
-compile_for_both(messages)
+function(protobuf_library target directory)
+  file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${directory}/*.proto)
+  add_library(${target} STATIC)
+  foreach(file ${files})
+    get_filename_component(name ${file} NAME_WE)
+    add_custom_command(
+      OUTPUT ${GENERATED}/${directory}/${name}.pb-c.c ${GENERATED}/${directory}/${name}.pb-c.h
+      COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/${directory}
+      COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} ${directory}/${name}.proto
+      DEPENDS ${files}
+      WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+    target_sources(${target} PRIVATE ${GENERATED}/${directory}/${name}.pb-c.c)
+  endforeach()
+  target_compile_options(${target} PRIVATE -w)
+  target_include_directories(${target} PUBLIC ${GENERATED})
+  target_link_libraries(${target} PUBLIC PkgConfig::PROTOBUF_C)
+  compile_for_both(${target})
+endfunction()
+protobuf_library(messages proto/schema)
 
 # One static library per layer. A layer links only the layers listed before it, as in docs/architecture.md.
 function(layer name directory)
@@ -162,10 +161,10 @@ layer(session node/session cluster)
 layer(service node/service session archive schema_avro schema_json schema_protobuf)
 layer(monitor node/monitor service)
 layer(api node/api monitor PkgConfig::JANSSON)
-layer(frontend node/frontend api PkgConfig::MICROHTTPD PkgConfig::GNUTLS ${PROTON_LIBRARY})
+layer(frontend node/frontend/common api PkgConfig::MICROHTTPD PkgConfig::GNUTLS)
 include(node/frontend/protocols.cmake)
 layer(app node/app frontend)
-target_sources(app PRIVATE ${GENERATED}/frontends.c)
+target_sources(app PRIVATE ${GENERATED}/frontends.c ${GENERATED}/protocols.c)
 
 include(client/console/embed.cmake)
 add_executable(flotillad node/app/main.c)

@@ -5,5 +5,6 @@
 #include "node/frontend/common/frontend.h"
 
 extern const struct frontend *const built_frontends[]; /* Ends with NULL. */
+extern const struct protocol_list built_protocols;
 
 #endif

@@ -3,17 +3,9 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/config/cores.h"
-#include "node/config/document.h"
 #include "node/config/security_rules.h"
 #include "node/env/host_shared.h"
-#include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/common/spread.h"
-#include "node/frontend/kafka/kafka_connection.h"
-#include "node/frontend/management/management.h"
-#include "node/frontend/native/native_connection.h"
-#include "node/frontend/nats/nats_frontend.h"
-#include "node/frontend/pulsar/pulsar_frontend.h"
-#include "node/frontend/stomp/stomp_frontend.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -22,15 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-enum { MANAGEMENT_CONNECTIONS_MIN = 32 };
-
-/* The frontends that run on frontend/common. The others use common/http instead. */
-static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
-    [LISTENER_NATIVE] = &native_protocol, [LISTENER_KAFKA] = &kafka_protocol,
-    [LISTENER_AMQP] = &amqp_protocol,     [LISTENER_NATS] = &nats_protocol,
-    [LISTENER_PULSAR] = &pulsar_protocol, [LISTENER_STOMP] = &stomp_protocol,
-};
 
 /* ---- opening ---- */
 
@@ -77,7 +60,7 @@ int listeners_check_ports(struct env *env, const struct node_config *host_config
         check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, reason, sizeof reason);
     for (unsigned i = 0; rv == 0 && i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
-        if (core == 0 || listener_protocol_redirects(l->advertised.protocol))
+        if (core == 0 || l->advertised.redirects)
             rv = check_port(env, config_listener_label(config, &l->advertised, label), l->bind.host,
                             l->bind.port, reason, sizeof reason);
     }
@@ -99,75 +82,12 @@ static void on_keys_changed(void *data)
     server_recheck_certificates(&n->server);
 }
 
-/* Each HTTP listener counts its own connections on its own thread, so they divide the limit. A management
- * listener has no long polls, and gets only a small part. */
-static unsigned management_connections_max(const struct node *n)
+static int listen_http(struct node *n, const struct frontend_slot *slot, const struct listener_config *l,
+                       uint16_t *port)
 {
-    unsigned http = listener_list_count(&n->listeners, LISTENER_HTTP);
-    unsigned count = http + listener_list_count(&n->listeners, LISTENER_MANAGEMENT);
-    unsigned equal_part = count > 0 ? n->files.http_connections / count : 0;
-    return http == 0 ? equal_part : MAX(equal_part / 8, MIN(equal_part, MANAGEMENT_CONNECTIONS_MIN));
-}
-
-static unsigned http_connections_max(const struct node *n)
-{
-    unsigned count = listener_list_count(&n->listeners, LISTENER_HTTP);
-    unsigned taken = listener_list_count(&n->listeners, LISTENER_MANAGEMENT) * management_connections_max(n);
-    return count > 0 ? (n->files.http_connections - taken) / count : management_connections_max(n);
-}
-
-static unsigned sqs_connections_max(const struct node *n)
-{
-    unsigned count = listener_list_count(&n->listeners, LISTENER_SQS);
-    return count > 0 ? n->files.sqs_connections / count : 0;
-}
-
-static struct http_options api_options(struct node *n)
-{
-    return (struct http_options){.handler = endpoints_handle,
-                                 .data = &n->endpoints,
-                                 .is_writable = endpoints_is_writable,
-                                 .normalize_path = endpoints_normalize_path,
-                                 .admit_body = endpoints_admit_body,
-                                 .connections_max = http_connections_max(n)};
-}
-
-static bool is_any_path(const char *path)
-{
-    (void)path;
-    return true;
-}
-
-static struct http_options sqs_options(struct node *n)
-{
-    return (struct http_options){.handler = sqs_server_handle,
-                                 .data = server_state(&n->server, &sqs_descriptor),
-                                 .metrics = &n->metrics,
-                                 .is_writable = is_any_path,
-                                 .body_max_bytes = SQS_REQUEST_MAX_BYTES,
-                                 .admit_body = sqs_server_admit_body,
-                                 .connections_max = sqs_connections_max(n)};
-}
-
-static struct http_options management_options(struct node *n)
-{
-    return (struct http_options){.handler = management_handle,
-                                 .data = &n->endpoints.api,
-                                 .is_writable = is_any_path,
-                                 .normalize_path = management_normalize_path,
-                                 .body_max_bytes = DOCUMENT_BYTES_MAX,
-                                 .admit_body = management_admit_body,
-                                 .connections_max = management_connections_max(n)};
-}
-
-static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
-{
-    if (n->config.http_off)
-        return 0;
-    struct http_options options = l->advertised.protocol == LISTENER_SQS          ? sqs_options(n)
-                                  : l->advertised.protocol == LISTENER_MANAGEMENT ? management_options(n)
-                                                                                  : api_options(n);
-    options.env = n->env;
+    struct http_options options = {.env = n->env};
+    options.connections_max =
+        file_budget_per_listener(&n->files, &n->config, slot->frontend->protocol->transport);
     options.host = l->bind.host;
     options.port = l->bind.port;
     options.spread = n->server.spread;
@@ -180,21 +100,24 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.responses = sessions_pool(&n->service.sessions, POOL_HTTP_RESPONSE_BYTES);
     if (n->config.security.access_control == ACCESS_OFF) /* Otherwise an upload only uses its user's share. */
         options.bodies = sessions_pool(&n->service.sessions, POOL_HTTP_BODY_BYTES);
+    slot->frontend->configure_http(&n->server, slot->state, &options);
+    if (n->config.http_off)
+        return 0;
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);
     return rv;
 }
 
-/* Requests in progress occupy connections that cannot be evicted. They leave three sixteenths to waiting
- * logins and health checks, and those that wait for messages leave another eighth to the others. */
-static void size_request_pools(struct node *n, unsigned connections, enum pool_kind requests,
-                               enum pool_kind waits)
+static void size_api_limits(struct node *n)
 {
+    unsigned connections = file_budget_per_listener(&n->files, &n->config, TRANSPORT_HTTP_API);
     if (connections == 0)
-        return;
-    sessions_pool(&n->service.sessions, requests)->capacity = 13 * connections / 16;
-    sessions_pool(&n->service.sessions, waits)->capacity = 11 * connections / 16;
+        connections = file_budget_per_listener(&n->files, &n->config, TRANSPORT_HTTP_ADMIN);
+    http_logins_init(&n->server.http_logins, 5 * connections / 32 + 1);
+    if (connections > 0)
+        http_size_pools(connections, sessions_pool(&n->service.sessions, POOL_HTTP_REQUESTS),
+                        sessions_pool(&n->service.sessions, POOL_HTTP_WAITS));
 }
 
 /* A core that still catches up with its partitions can serve clients, because any node routes any request. */
@@ -229,14 +152,12 @@ void listeners_leave_host(struct node *n, void (*left)(void *data))
 static int open_listener(struct node *n, unsigned index, uint16_t *port)
 {
     const struct listener_config *l = &n->listeners.items[index];
-    enum listener_protocol protocol = l->advertised.protocol;
+    const struct frontend_slot *slot = server_slot(&n->server, l->advertised.protocol);
     /* Such a core runs only to leave the cluster. */
-    if (n->config.host == NULL && core_of_node(n->config.node_id) > 0 &&
-        !listener_protocol_redirects(protocol))
+    if (n->config.host == NULL && core_of_node(n->config.node_id) > 0 && !l->advertised.redirects)
         return 0;
-    if (protocol == LISTENER_HTTP || protocol == LISTENER_SQS || protocol == LISTENER_MANAGEMENT)
-        return listen_http(n, l, port);
-    return protocols[protocol] != NULL ? server_listen(&n->server, protocols[protocol], l, index, port) : 0;
+    return slot->frontend->protocol->transport == TRANSPORT_STREAM ? server_listen(&n->server, l, index, port)
+                                                                   : listen_http(n, slot, l, port);
 }
 
 int listeners_open(struct node *n, char *message, size_t message_size)
@@ -246,15 +167,7 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         n->server.spread = spread_join(&(struct spread_options){n->config.host->spread, n->env,
                                                                 core_of_node(n->config.node_id),
                                                                 takes_clients, read_metadata_version, n});
-    n->endpoints.metrics = &n->metrics;
-    n->endpoints.keyring = n->keyring;
-    n->endpoints.access_control = n->config.security.access_control;
-    http_logins_init(&n->endpoints.logins, 5 * http_connections_max(n) / 32 + 1);
-    n->endpoints.api.logins = &n->endpoints.logins;
-    size_request_pools(n, http_connections_max(n), POOL_HTTP_REQUESTS, POOL_HTTP_WAITS);
-    size_request_pools(n, sqs_connections_max(n), POOL_SQS_REQUESTS, POOL_SQS_RECEIVES);
-    struct sqs_server *sqs = server_state(&n->server, &sqs_descriptor);
-    sqs->has_listener = sqs_connections_max(n) > 0;
+    size_api_limits(n);
     keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];
@@ -274,12 +187,12 @@ int listeners_open(struct node *n, char *message, size_t message_size)
 /* ---- describing ---- */
 
 /* Returns the port of the primary listener of a protocol (see struct node_meta), or 0. */
-static uint16_t primary_port(const struct listener_list *list, enum listener_protocol protocol)
+static uint16_t primary_port(const struct listener_list *list, const char *protocol)
 {
-    const struct endpoint *native = &listener_list_first(list, LISTENER_NATIVE)->advertised;
+    const struct endpoint *native = &listener_list_first(list, PROTOCOL_NATIVE)->advertised;
     for (unsigned i = 0; i < list->count; i++) {
         const struct endpoint *e = &list->items[i].advertised;
-        if (e->protocol == protocol && strcmp(e->name, native->name) == 0 &&
+        if (strcmp(e->protocol, protocol) == 0 && strcmp(e->name, native->name) == 0 &&
             strcmp(e->address.host, native->address.host) == 0)
             return e->address.port;
     }
@@ -293,10 +206,10 @@ void listeners_describe(struct node *n, struct node_meta *self)
         n->advertised[i] = list->items[i].advertised;
     self->listeners = n->advertised;
     self->listener_count = list->count;
-    self->client_host = n->advertised[listener_list_first(list, LISTENER_NATIVE) - list->items].address.host;
-    self->client_port = primary_port(list, LISTENER_NATIVE);
-    self->kafka_port = primary_port(list, LISTENER_KAFKA);
-    self->http_port = primary_port(list, LISTENER_HTTP);
+    self->client_host = n->advertised[listener_list_first(list, PROTOCOL_NATIVE) - list->items].address.host;
+    self->client_port = primary_port(list, PROTOCOL_NATIVE);
+    self->kafka_port = primary_port(list, "kafka");
+    self->http_port = primary_port(list, PROTOCOL_HTTP);
 }
 
 static void warn_about_open_ports(const struct node *n)
@@ -323,10 +236,10 @@ void listeners_log(const struct node *n)
         const struct endpoint *e = &l->advertised;
         char bind[ADDRESS_TEXT_SIZE], advertised[ADDRESS_TEXT_SIZE];
         LOG(n->logger, LOG_INFO, "listening", "listener=%s protocol=%s security=%s bind=%s advertise=%s",
-            e->name, listener_protocol_name(e->protocol), listener_security_name(e->security),
+            e->name, e->protocol, listener_security_name(e->security),
             address_format(l->bind.host, l->bind.port, bind),
             address_format(e->address.host, e->address.port, advertised));
-        if (l->advertises_local_address && listener_protocol_redirects(e->protocol))
+        if (l->advertises_local_address && e->redirects)
             local_host = e->address.host;
     }
     if (local_host != NULL)
@@ -335,33 +248,8 @@ void listeners_log(const struct node *n)
     warn_about_open_ports(n);
 }
 
-static uint16_t first_port(const struct node *n, enum listener_protocol protocol)
+uint16_t node_port(const struct node *n, const char *protocol)
 {
     const struct listener_config *l = listener_list_first(&n->listeners, protocol);
     return l != NULL ? l->bind.port : 0;
-}
-
-uint16_t node_client_port(const struct node *n)
-{
-    return first_port(n, LISTENER_NATIVE);
-}
-
-uint16_t node_kafka_port(const struct node *n)
-{
-    return first_port(n, LISTENER_KAFKA);
-}
-
-uint16_t node_amqp_port(const struct node *n)
-{
-    return first_port(n, LISTENER_AMQP);
-}
-
-uint16_t node_nats_port(const struct node *n)
-{
-    return first_port(n, LISTENER_NATS);
-}
-
-uint16_t node_http_port(const struct node *n)
-{
-    return first_port(n, LISTENER_HTTP);
 }

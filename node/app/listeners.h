@@ -1,5 +1,4 @@
-/* Opens the node's listeners with the frontend of each protocol, and describes them to the cluster. This is
- * the only module that knows all frontends. */
+/* Opens the node's listeners with the frontend of each protocol, and describes them to the cluster. */
 #ifndef APP_LISTENERS_H
 #define APP_LISTENERS_H
 

@@ -1,6 +1,7 @@
 /* The entry point of flotillad. It parses the command line, handles signals, and runs a host, with a thread
  * and a libuv environment for each core. */
 #include "node/app/crash_report.h"
+#include "node/app/frontends.h"
 #include "node/app/host.h"
 #include "node/app/join.h"
 #include "node/app/repair_command.h"
@@ -217,7 +218,6 @@ static struct env *open_loop(void *data, uint32_t core)
 static void on_node_started(void *data, uint32_t core, struct node *n)
 {
     (void)data, (void)core;
-    node_set_console(n, console_files);
     node_start_watchdog(n);
 }
 
@@ -414,18 +414,19 @@ static int run_command(int argc, char **argv)
     struct node_config config;
     char message[1024];
     json_set_alloc_funcs(malloc, wipe_and_free);
-    if (config_load(&config, argc, argv, environ, message, sizeof(message)) != 0) {
+    if (config_load(&config, &built_protocols, argc, argv, environ, message, sizeof(message)) != 0) {
         log_output_fatal("flotillad: %s\n", message);
         return EXIT_CONFIGURATION;
     }
+    config.console = console_files;
     if (config.help)
-        config_print_help(STDOUT_FILENO);
+        config_print_help(&built_protocols, STDOUT_FILENO);
     else if (config.version)
         printf("flotillad %s\n", FLOTILLA_VERSION);
     else if (config.man)
-        config_print_man(STDOUT_FILENO);
+        config_print_man(&built_protocols, STDOUT_FILENO);
     else if (config.print_defaults)
-        config_print_defaults(STDOUT_FILENO);
+        config_print_defaults(&built_protocols, STDOUT_FILENO);
     else if (has_misplaced_file(&config))
         return EXIT_CONFIGURATION;
     else if (!prepare_file_limit(&config))

@@ -72,11 +72,9 @@ static int start_modules(struct module_start *s)
 static void restart(struct node *n)
 {
     char message[1024];
-    const struct console_file *console = n->endpoints.console;
     memset(&n->files, 0, sizeof *n - offsetof(struct node, files));
     if (n->failed || n->switch_order.id == 0)
         return;
-    n->endpoints.console = console;
     int rv = start_modules(&(struct module_start){n, message, sizeof message});
     if (rv == 0) {
         LOG(n->logger, LOG_INFO, "started on the restored data", "cluster=%s", n->config.cluster_id);
@@ -123,7 +121,6 @@ void node_stop_next(void *data)
 void node_begin_stop(struct node *n, bool planned)
 {
     n->stopping = true;
-    n->endpoints.stopping = true;
     n->is_stop_planned = planned;
     n->clean = planned && !n->failed;
     n->modules_left = module_count();
@@ -186,11 +183,11 @@ static void log_started(struct node *n)
 {
     char directory[1100];
     LOG(n->logger, LOG_INFO, "started",
-        "version=%s cluster=%s data_dir=%s listen=%s client_port=%u kafka_port=%u amqp_port=%u peer_port=%u "
+        "version=%s cluster=%s data_dir=%s listen=%s client_port=%u peer_port=%u "
         "http_port=%u advertise=%s nodes=%u cores=%u memory_bytes=%llu",
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
-        node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
+        node_port(n, PROTOCOL_NATIVE), node_peer_port(n), node_port(n, PROTOCOL_HTTP),
         n->config.advertise_host, node_count_hosts(n), n->config.cores,
         (unsigned long long)n->config.memory_bytes * n->config.cores);
 }
@@ -217,8 +214,8 @@ int node_open(struct env *env, const struct node_config *config, struct rpc_sibl
         log_started(n);
         listeners_log(n);
     } else {
-        LOG(n->logger, LOG_INFO, "core started", "client_port=%u kafka_port=%u peer_port=%u",
-            node_client_port(n), node_kafka_port(n), node_peer_port(n));
+        LOG(n->logger, LOG_INFO, "core started", "client_port=%u peer_port=%u", node_port(n, PROTOCOL_NATIVE),
+            node_peer_port(n));
     }
     return 0;
 }
@@ -242,11 +239,6 @@ void node_reload(struct node *n)
 }
 
 /* ---- accessors ---- */
-
-void node_set_console(struct node *n, const struct console_file *files)
-{
-    n->endpoints.console = files;
-}
 
 void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data)
 {

@@ -7,11 +7,11 @@
 #ifndef APP_NODE_H
 #define APP_NODE_H
 
+#include "node/app/frontends.h"
 #include "node/base/logger.h"
 #include "node/config/config.h"
 #include "node/env/env.h"
 
-struct console_file;
 struct node;
 
 /* Opens the data directory, the listeners and the journal, and starts consensus, the broker and the cluster
@@ -29,16 +29,10 @@ void node_reload(struct node *n);
  * should then stop the node. After the statuses ERR_NODE_RETIRED and ERR_NODE_MISMATCH (another process runs
  * as this node), the node must not be restarted automatically. */
 void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data);
-/* Makes the HTTP listeners serve the web console. `files` must be static. */
-void node_set_console(struct node *n, const struct console_file *files);
 
 uint16_t node_peer_port(const struct node *n);
-/* These functions return the bound port of the first listener of each protocol, or 0 if there is none. */
-uint16_t node_client_port(const struct node *n);
-uint16_t node_kafka_port(const struct node *n);
-uint16_t node_amqp_port(const struct node *n);
-uint16_t node_nats_port(const struct node *n);
-uint16_t node_http_port(const struct node *n);
+/* Returns the bound port of the first listener of the protocol, or 0 if there is none. */
+uint16_t node_port(const struct node *n, const char *protocol);
 struct logger *node_logger(struct node *n);
 /* Starts the watchdog of a production environment. Call watchdog_stop before node_stop. */
 void node_start_watchdog(struct node *n);

@@ -8,8 +8,6 @@
 #include "node/consensus/consensus.h"
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
-#include "node/frontend/http/endpoints.h"
-#include "node/frontend/sqs/server.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
@@ -77,7 +75,6 @@ struct node {
     struct endpoint advertised[LISTENERS_MAX];
     struct http *http[LISTENERS_MAX];
     unsigned http_count;
-    struct endpoints endpoints;
     struct node_meta self;
     char peer_address[ADDRESS_TEXT_SIZE];
 

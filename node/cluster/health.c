@@ -134,8 +134,7 @@ static bool advertises(const struct node_meta *node, const char *host, uint16_t 
 {
     for (unsigned i = 0; i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
-        if (listener_protocol_redirects(e->protocol) && e->address.port == port &&
-            strcasecmp(e->address.host, host) == 0) {
+        if (e->redirects && e->address.port == port && strcasecmp(e->address.host, host) == 0) {
             return true;
         }
     }
@@ -149,10 +148,10 @@ static void check_listeners(const struct cluster *c, struct problem_list *list)
     const struct metadata *m = c->metadata_log.metadata;
     for (unsigned i = 0; i < c->self.listener_count; i++) {
         const struct endpoint *e = &c->self.listeners[i];
-        if (!listener_protocol_redirects(e->protocol)) {
+        if (!e->redirects) {
             continue;
         }
-        const char *protocol = listener_protocol_name(e->protocol);
+        const char *protocol = e->protocol;
         for (unsigned k = 0; k < c->peer_count; k++) {
             const struct node_meta *other = metadata_node(m, c->peers[k].id);
             if (other != NULL && other->id != c->self.id &&

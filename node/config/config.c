@@ -1,6 +1,6 @@
 /* Loads settings from flags and the environment, derives defaults, and validates the result. */
-#include "node/config/config.h"
 #include "node/base/assert.h"
+#include "node/config/config.h"
 #include "node/config/security_rules.h"
 #include "node/config/settings.h"
 #include "node/config/webhook_hosts.h"
@@ -14,15 +14,17 @@
 
 #define VARIABLE_PREFIX "FLOTILLA_"
 
-void config_defaults(struct node_config *config)
+void config_defaults(struct node_config *config, const struct protocol_list *protocols)
 {
-    size_t count;
-    const struct setting *table = settings_table(&count);
+    struct settings_table table;
+    settings_table_init(&table, protocols);
     memset(config, 0, sizeof(*config));
-    for (size_t i = 0; i < count; i++) {
+    config->protocols = protocols;
+    for (size_t i = 0; i < table.count; i++) {
         char message[320];
-        if (table[i].default_value[0] != '\0')
-            ASSERT(setting_set(&table[i], config, table[i].default_value, message, sizeof(message)) == 0);
+        if (table.items[i].default_value[0] != '\0')
+            ASSERT(setting_set(&table.items[i], config, table.items[i].default_value, message,
+                               sizeof(message)) == 0);
     }
 }
 
@@ -116,7 +118,7 @@ static int parse_flag(struct settings_state *state, struct arguments *a, bool co
     if (rv != 0 || apply_switch(state->config, name, value))
         return rv;
     bool is_config = strcmp(name, "config") == 0;
-    if (!is_config && settings_find(name) == NULL)
+    if (!is_config && !settings_contain(state->config->protocols, name))
         return settings_assign(state, name, "", SOURCE_FLAG, origin, a->message, a->message_size);
     if ((rv = take_value(a, name, &value)) != 0)
         return rv;
@@ -269,21 +271,34 @@ static void complete_hosts(struct node_config *config)
 
 /* ---- listeners ---- */
 
-/* The settings that define the listeners if `listeners` is empty. */
-static const char *const port_settings[LISTENER_PROTOCOLS] = {[LISTENER_NATIVE] = "client-port",
-                                                              [LISTENER_KAFKA] = "kafka-port",
-                                                              [LISTENER_HTTP] = "http-port",
-                                                              [LISTENER_AMQP] = "amqp-port",
-                                                              [LISTENER_SQS] = "sqs-port",
-                                                              [LISTENER_NATS] = "nats-port",
-                                                              [LISTENER_MANAGEMENT] = "management-port",
-                                                              [LISTENER_STOMP] = "stomp-port",
-                                                              [LISTENER_PULSAR] = "pulsar-port"};
-
-static void add_default_listener(struct listener_list *list, enum listener_protocol protocol, uint16_t port)
+static unsigned index_of(const struct node_config *config, const char *protocol)
 {
-    list->items[list->count++] = (struct listener_config){
-        .advertised = {.name = LISTENER_DEFAULT_NAME, .protocol = protocol}, .bind.port = port};
+    int index = protocol_index(config->protocols, protocol);
+    ASSERT(index >= 0);
+    return (unsigned)index;
+}
+
+const struct protocol *config_protocol(const struct node_config *config, const char *name)
+{
+    return config->protocols->items[index_of(config, name)];
+}
+
+uint16_t *config_port(struct node_config *config, const char *protocol)
+{
+    return &config->ports[index_of(config, protocol)];
+}
+
+static void add_default_listeners(const struct node_config *config, struct listener_list *list)
+{
+    for (unsigned i = 0; i < config->protocols->count; i++) {
+        const struct protocol *protocol = config->protocols->items[i];
+        if (!protocol->is_default && config->ports[i] == 0)
+            continue;
+        struct listener_config *l = &list->items[list->count++];
+        *l =
+            (struct listener_config){.advertised.name = LISTENER_DEFAULT_NAME, .bind.port = config->ports[i]};
+        endpoint_set_protocol(&l->advertised, protocol);
+    }
 }
 
 static void resolve_listener(const struct node_config *config, struct listener_config *l)
@@ -307,22 +322,8 @@ static void resolve_listener(const struct node_config *config, struct listener_c
 void config_listeners(const struct node_config *config, struct listener_list *list)
 {
     *list = config->listeners;
-    if (list->count == 0) {
-        add_default_listener(list, LISTENER_NATIVE, config->client_port);
-        add_default_listener(list, LISTENER_KAFKA, config->kafka_port);
-        add_default_listener(list, LISTENER_HTTP, config->http_port);
-        add_default_listener(list, LISTENER_AMQP, config->amqp_port);
-        if (config->sqs_port != 0)
-            add_default_listener(list, LISTENER_SQS, config->sqs_port);
-        if (config->nats_port != 0)
-            add_default_listener(list, LISTENER_NATS, config->nats_port);
-        if (config->management_port != 0)
-            add_default_listener(list, LISTENER_MANAGEMENT, config->management_port);
-        if (config->stomp_port != 0)
-            add_default_listener(list, LISTENER_STOMP, config->stomp_port);
-        if (config->pulsar_port != 0)
-            add_default_listener(list, LISTENER_PULSAR, config->pulsar_port);
-    }
+    if (list->count == 0)
+        add_default_listeners(config, list);
     for (unsigned i = 0; i < list->count; i++)
         resolve_listener(config, &list->items[i]);
 }
@@ -331,9 +332,8 @@ const char *config_listener_label(const struct node_config *config, const struct
                                   char out[LISTENER_LABEL_SIZE])
 {
     if (config->listeners.count == 0)
-        return port_settings[listener->protocol];
-    snprintf(out, LISTENER_LABEL_SIZE, "%s listener \"%s\"", listener_protocol_name(listener->protocol),
-             listener->name);
+        return config_protocol(config, listener->protocol)->port_setting;
+    snprintf(out, LISTENER_LABEL_SIZE, "%s listener \"%s\"", listener->protocol, listener->name);
     return out;
 }
 
@@ -371,7 +371,7 @@ static int check_listeners(const struct node_config *config, char *message, size
 {
     struct listener_list list;
     config_listeners(config, &list);
-    if (listener_list_first(&list, LISTENER_NATIVE) == NULL) {
+    if (listener_list_first(&list, PROTOCOL_NATIVE) == NULL) {
         snprintf(message, message_size,
                  "listeners has no native listener, which the flotilla command needs to administer the node; "
                  "add one, for example native://:9192");
@@ -395,11 +395,12 @@ static int check_listeners(const struct node_config *config, char *message, size
 /* Rejects a port setting that `listeners` would silently override. */
 static int check_port_settings(const struct settings_state *state, char *message, size_t message_size)
 {
-    for (unsigned i = 0; i < LISTENER_PROTOCOLS && state->config->listeners.count > 0; i++) {
-        if (settings_source(state, port_settings[i]) != SOURCE_DEFAULT) {
+    const struct protocol_list *protocols = state->config->protocols;
+    for (unsigned i = 0; i < protocols->count && state->config->listeners.count > 0; i++) {
+        if (settings_source(state, protocols->items[i]->port_setting) != SOURCE_DEFAULT) {
             snprintf(message, message_size,
                      "%s has no effect when listeners is set; remove it and put the port in listeners",
-                     port_settings[i]);
+                     protocols->items[i]->port_setting);
             return ERR_INVALID_CONFIG;
         }
     }
@@ -475,13 +476,13 @@ static bool uses_security(const struct security_config *s)
            s->tls_cert_file[0] != '\0';
 }
 
-int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
-                size_t message_size)
+int config_load(struct node_config *config, const struct protocol_list *protocols, int argc, char **argv,
+                char **environment, char *message, size_t message_size)
 {
     struct settings_state state = {.config = config};
     struct arguments arguments = {argc, argv, 1, message, message_size};
     const char *path = NULL, *ignored = "";
-    config_defaults(config);
+    config_defaults(config, protocols);
     config->archive.environment = environment;
     int rv = parse_flags(&state, &arguments, true, &path);
     if (rv != 0 || config->help || config->version || config->print_defaults || config->man)

@@ -1,9 +1,10 @@
 /* The node's configuration, `struct node_config`. Settings come from a YAML file (--config), the environment
  * (FLOTILLA_*) and flags; later sources override earlier ones.
  *
- * One table (settings.c) defines each setting's name, type, default, range and help text. Flags, variable
- * names, file keys, `--help`, the man page and docs/reference/configuration.md are all derived from it. An
- * unknown name is rejected, and the error suggests the most similar known name. */
+ * One table (settings.c), to which each protocol adds its port, defines each setting's name, type, default,
+ * range and help text. Flags, variable names, file keys, `--help`, the man page and
+ * docs/reference/configuration.md are all derived from it. An unknown name is rejected, and the error
+ * suggests the most similar known name. */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
 
@@ -103,6 +104,7 @@ struct archive_config {
     char *const *environment; /* The process's variables, for those that AWS defines. May be NULL. */
 };
 
+struct console_file;
 struct host_shared;
 
 #define CONFIG_CORES_AUTO UINT32_MAX
@@ -128,10 +130,10 @@ struct node_config {
     char definitions_file[CONFIG_PATH_SIZE];
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
     struct listener_list listeners;
-    /* Used only if `listeners` is empty. 0 selects any free port. */
-    uint16_t client_port, kafka_port, amqp_port, http_port;
-    uint16_t sqs_port, nats_port, management_port; /* Likewise, but 0 turns the protocol off. */
-    uint16_t stomp_port, pulsar_port;
+    const struct protocol_list *protocols; /* Not a setting. */
+    /* The port setting of each of `protocols`, used only if `listeners` is empty. 0 selects any free port for
+     * a default protocol, and turns another one off. */
+    uint16_t ports[PROTOCOLS_MAX];
     uint16_t peer_port;
     struct security_config security;
     struct archive_config archive;
@@ -218,6 +220,7 @@ struct node_config {
     uint64_t peer_queue_bytes;   /* Unsent messages for one peer. */
 
     uint64_t file_limit; /* RLIMIT_NOFILE of the process, or 0 for unlimited. This is not a setting. */
+    const struct console_file *console; /* The static files of the web console, or NULL. Not a setting. */
 
     /* app/host.c sets these two. `core_count` is at least `cores`, and includes the surplus cores that still
      * ran when the process last stopped. `host` is NULL if `core_count` is 1. It is also NULL on a core at or
@@ -232,16 +235,21 @@ struct node_config {
     unsigned guards_off;
 };
 
-/* Sets every setting to its default. Settings that are derived from others stay empty. */
-void config_defaults(struct node_config *config);
+/* Sets every setting to its default. Settings that are derived from others stay empty. `protocols` must be
+ * static. */
+void config_defaults(struct node_config *config, const struct protocol_list *protocols);
+/* Returns the protocol with this name, which must be one of config->protocols. */
+const struct protocol *config_protocol(const struct node_config *config, const char *name);
+/* Returns the field of that protocol's port setting. */
+uint16_t *config_port(struct node_config *config, const char *protocol);
 /* Fills the derived settings that are still empty, and checks the constraints between settings. Returns 0, or
  * ERR_INVALID_CONFIG and a message. config_load calls this. */
 int config_complete(struct node_config *config, char *message, size_t message_size);
 /* Loads the configuration from the file, the environment and the flags. Returns 0, or ERR_INVALID_CONFIG and
  * a message with the setting, the value and the allowed range. For an unknown setting, the message suggests
  * the most similar name. */
-int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
-                size_t message_size);
+int config_load(struct node_config *config, const struct protocol_list *protocols, int argc, char **argv,
+                char **environment, char *message, size_t message_size);
 /* Resolves the listeners of a complete configuration: the `listeners` setting with omitted hosts and ports
  * filled in or, if that is empty, one listener per protocol from its port setting, such as kafka-port. Only
  * in the second case can a port be 0; the caller then advertises the port that the system assigns. */
@@ -255,13 +263,13 @@ const struct config_peer *config_own_peer(const struct node_config *config);
 /* Returns the address that the peer port binds: listen-host, or loopback on a single node without peer
  * credentials. Such a node opens the port only if it has both `insecure` and its own entry in `peers`. */
 const char *config_peer_bind_host(const struct node_config *config);
-void config_print_help(int fd);
+void config_print_help(const struct protocol_list *protocols, int fd);
 /* Prints the man page. A test checks that docs/man/flotillad.8 equals this output. */
-void config_print_man(int fd);
+void config_print_man(const struct protocol_list *protocols, int fd);
 /* Prints the settings reference as Markdown. A test checks that docs/reference/configuration.md equals this
  * output. */
-void config_print_table(int fd);
+void config_print_table(const struct protocol_list *protocols, int fd);
 /* Prints a commented configuration file in which every setting has its default. */
-void config_print_defaults(int fd);
+void config_print_defaults(const struct protocol_list *protocols, int fd);
 
 #endif

@@ -117,10 +117,11 @@ static int read_listener_value(struct file_reader *r, struct listener_draft *dra
 static int read_listener(struct file_reader *r, const yaml_event_t *start)
 {
     struct listener_list *list = &r->state->config->listeners;
-    struct listener_draft draft = {0};
+    struct listener_draft draft = {.protocols = r->state->config->protocols};
     char reason[REASON_SIZE];
     if (start->type == YAML_SCALAR_EVENT) {
-        int rv = listener_list_parse(list, (const char *)start->data.scalar.value, reason, sizeof(reason));
+        int rv = listener_list_parse(list, draft.protocols, (const char *)start->data.scalar.value, reason,
+                                     sizeof(reason));
         return rv == 0 ? 0 : fail_listener(r, start, reason);
     }
     if (start->type != YAML_MAPPING_START_EVENT)

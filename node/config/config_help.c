@@ -96,11 +96,9 @@ static const char table_tail[] =
     "addresses that this node returns, so these advertised addresses must be reachable from the client's "
     "network.\n"
     "\n"
-    "By default a node has four listeners, named `default`. They bind `listen-host` on "
-    "`client-port`,\n"
-    "`kafka-port`, `amqp-port` and `http-port`, and advertise `advertise-host` with the same ports.\n"
-    "`sqs-port`, `nats-port`, `stomp-port`, `pulsar-port` and `management-port` add one each. Set "
-    "`listeners` instead of the\n"
+    "By default a node has a listener named `default` for each protocol whose port setting has a value, such "
+    "as\n"
+    "`client-port`. It binds `listen-host` and advertises `advertise-host`. Set `listeners` instead of the\n"
     "port settings if clients are on more than one network, or if a port mapping, a NodePort or a load "
     "balancer\n"
     "changes the port:\n"
@@ -122,8 +120,8 @@ static const char table_tail[] =
     "|---|---|---|\n"
     "| `name` | `default` | The network that the listener serves: up to 31 lower-case letters, digits, `-` "
     "and `_`. Listeners of different protocols can share a name. |\n"
-    "| `protocol` | required | `native`, `kafka`, `amqp`, `sqs`, `nats`, `stomp`, `pulsar`, `management` "
-    "or `http`. At least one listener must be `native`. A protocol without a listener is turned off. |\n"
+    "| `protocol` | required | One of those in the row of `listeners` above. At least one listener must be "
+    "`native`. A protocol without a listener is turned off. |\n"
     "| `bind` | required | `HOST:PORT`, or `:PORT` to bind `listen-host`. Write an IPv6 address in brackets "
     "and quotes: `\"[::]:9092\"`. |\n"
     "| `advertise` | see below | `HOST:PORT`, `HOST` or `:PORT`: the address that clients connect to. |\n"
@@ -155,8 +153,8 @@ static const char table_tail[] =
     "the additional\n"
     "listeners, and then start the new clients.\n"
     "\n"
-    "`max-connections` and `memory-bytes` apply to all native, Kafka, AMQP, NATS, STOMP and Pulsar listeners "
-    "together.\n"
+    "`max-connections` and `memory-bytes` apply to the listeners of all protocols together, except those "
+    "over HTTP.\n"
     "\n"
     "The peer port is not a listener. A node binds `listen-host` on `peer-port`, and the other nodes connect "
     "to its entry\n"
@@ -188,49 +186,49 @@ static void print_default(const struct setting *s, char *out, size_t out_size)
     snprintf(out, out_size, "%s", s->default_value[0] != '\0' ? s->default_value : s->derived);
 }
 
-void config_print_help(int fd)
+void config_print_help(const struct protocol_list *protocols, int fd)
 {
-    size_t count;
-    const struct setting *table = settings_table(&count);
+    struct settings_table table;
+    settings_table_init(&table, protocols);
     dprintf(fd, "%s", help_head);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < table.count; i++) {
         char range[96], default_value[160], text[800];
-        setting_range(&table[i], range, sizeof(range));
-        print_default(&table[i], default_value, sizeof(default_value));
-        snprintf(text, sizeof(text), "%s [%s; default: %s]", table[i].help, range, default_value);
-        dprintf(fd, "  --%s\n", table[i].name);
+        setting_range(&table.items[i], range, sizeof(range));
+        print_default(&table.items[i], default_value, sizeof(default_value));
+        snprintf(text, sizeof(text), "%s [%s; default: %s]", table.items[i].help, range, default_value);
+        dprintf(fd, "  --%s\n", table.items[i].name);
         print_wrapped(fd, text, "      ", 74);
     }
     dprintf(fd, "%s", help_tail);
 }
 
-void config_print_table(int fd)
+void config_print_table(const struct protocol_list *protocols, int fd)
 {
-    size_t count;
-    const struct setting *table = settings_table(&count);
+    struct settings_table table;
+    settings_table_init(&table, protocols);
     dprintf(fd, "%s", table_head);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < table.count; i++) {
         char range[96], default_value[160];
-        setting_range(&table[i], range, sizeof(range));
-        print_default(&table[i], default_value, sizeof(default_value));
-        const char *quote = table[i].default_value[0] != '\0' ? "`" : "";
-        dprintf(fd, "| `%s` | %s%s%s | %s | %s |\n", table[i].name, quote, default_value, quote, range,
-                table[i].help);
+        setting_range(&table.items[i], range, sizeof(range));
+        print_default(&table.items[i], default_value, sizeof(default_value));
+        const char *quote = table.items[i].default_value[0] != '\0' ? "`" : "";
+        dprintf(fd, "| `%s` | %s%s%s | %s | %s |\n", table.items[i].name, quote, default_value, quote, range,
+                table.items[i].help);
     }
     dprintf(fd, "%s", table_tail);
 }
 
-void config_print_defaults(int fd)
+void config_print_defaults(const struct protocol_list *protocols, int fd)
 {
-    size_t count;
-    const struct setting *table = settings_table(&count);
-    for (size_t i = 0; i < count; i++) {
+    struct settings_table table;
+    settings_table_init(&table, protocols);
+    for (size_t i = 0; i < table.count; i++) {
         char default_value[160];
-        print_default(&table[i], default_value, sizeof(default_value));
-        print_wrapped(fd, table[i].help, "# ", 96);
-        if (table[i].default_value[0] != '\0')
-            dprintf(fd, "%s: %s\n\n", table[i].name, default_value);
+        print_default(&table.items[i], default_value, sizeof(default_value));
+        print_wrapped(fd, table.items[i].help, "# ", 96);
+        if (table.items[i].default_value[0] != '\0')
+            dprintf(fd, "%s: %s\n\n", table.items[i].name, default_value);
         else
-            dprintf(fd, "# %s: (%s)\n\n", table[i].name, default_value);
+            dprintf(fd, "# %s: (%s)\n\n", table.items[i].name, default_value);
     }
 }

@@ -71,13 +71,13 @@ static void print_escaped(int fd, const char *text)
             dprintf(fd, "%c", *c);
 }
 
-void config_print_man(int fd)
+void config_print_man(const struct protocol_list *protocols, int fd)
 {
-    size_t count;
-    const struct setting *table = settings_table(&count);
+    struct settings_table table;
+    settings_table_init(&table, protocols);
     dprintf(fd, "%s", head);
-    for (size_t i = 0; i < count; i++) {
-        const struct setting *s = &table[i];
+    for (size_t i = 0; i < table.count; i++) {
+        const struct setting *s = &table.items[i];
         char range[96];
         setting_range(s, range, sizeof(range));
         dprintf(fd, ".TP\n\\fB\\-\\-");

@@ -42,7 +42,7 @@ static void list_ranges(const struct node_config *config, const struct listener_
     char buffer[LISTENER_LABEL_SIZE];
     for (const struct listener_config *l = list->items; l < list->items + list->count; l++) {
         const char *label = config_listener_label(config, &l->advertised, buffer);
-        uint32_t ports = listener_protocol_redirects(l->advertised.protocol) ? count : 1;
+        uint32_t ports = l->advertised.redirects ? count : 1;
         add_range(r, label, l->bind.host, l->bind.port, ports, false);
         add_range(r, label, l->advertised.address.host, l->advertised.address.port, ports, true);
     }
@@ -118,11 +118,12 @@ void config_of_core(const struct node_config *config, uint32_t core, struct node
         shift_port(&out->peers[own - config->peers].port, core);
     }
     shift_port(&out->peer_port, core);
-    shift_port(&out->client_port, core);
-    shift_port(&out->kafka_port, core);
+    for (unsigned i = 0; i < out->protocols->count; i++)
+        if (out->protocols->items[i]->redirects)
+            shift_port(&out->ports[i], core);
     for (unsigned i = 0; i < out->listeners.count; i++) {
         struct listener_config *l = &out->listeners.items[i];
-        if (listener_protocol_redirects(l->advertised.protocol)) {
+        if (l->advertised.redirects) {
             shift_port(&l->bind.port, core);
             shift_port(&l->advertised.address.port, core);
         }
@@ -211,7 +212,7 @@ static bool has_mapped_ports(const struct node_config *config)
     config_listeners(config, &list);
     for (const struct listener_config *l = list.items; l < list.items + list.count; l++) {
         const struct address *a = &l->advertised.address;
-        if (listener_protocol_redirects(l->advertised.protocol) &&
+        if (l->advertised.redirects &&
             (a->port != l->bind.port || (host_is_loopback(a->host) && !host_is_loopback(l->bind.host))))
             return true;
     }

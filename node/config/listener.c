@@ -1,6 +1,6 @@
 /* Parses and validates listener definitions. */
-#include "node/config/listener.h"
 #include "node/base/assert.h"
+#include "node/config/listener.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -11,14 +11,13 @@ enum key { KEY_NAME, KEY_PROTOCOL, KEY_BIND, KEY_ADVERTISE, KEY_SECURITY, KEYS }
 enum { COMPACT_FORM_SIZE = 2 * ADDRESS_TEXT_SIZE + 128 };
 
 static const char *const key_names[KEYS] = {"name", "protocol", "bind", "advertise", "security"};
-static const char *const protocol_names[LISTENER_PROTOCOLS] = {
-    "native", "kafka", "http", "amqp", "sqs", "nats", "management", "stomp", "pulsar"};
 static const char *const security_names[LISTENER_SECURITIES] = {"plaintext", "tls", "mtls"};
 
-const char *listener_protocol_name(enum listener_protocol protocol)
+void endpoint_set_protocol(struct endpoint *endpoint, const struct protocol *protocol)
 {
-    ASSERT(protocol < LISTENER_PROTOCOLS);
-    return protocol_names[protocol];
+    ASSERT(strlen(protocol->name) < sizeof(endpoint->protocol));
+    strcpy(endpoint->protocol, protocol->name);
+    endpoint->redirects = protocol->redirects;
 }
 
 const char *listener_security_name(enum listener_security security)
@@ -27,21 +26,12 @@ const char *listener_security_name(enum listener_security security)
     return security_names[security];
 }
 
-const struct listener_config *listener_list_first(const struct listener_list *list,
-                                                  enum listener_protocol protocol)
+const struct listener_config *listener_list_first(const struct listener_list *list, const char *protocol)
 {
     for (unsigned i = 0; i < list->count; i++)
-        if (list->items[i].advertised.protocol == protocol)
+        if (strcmp(list->items[i].advertised.protocol, protocol) == 0)
             return &list->items[i];
     return NULL;
-}
-
-unsigned listener_list_count(const struct listener_list *list, enum listener_protocol protocol)
-{
-    unsigned count = 0;
-    for (unsigned i = 0; i < list->count; i++)
-        count += list->items[i].advertised.protocol == protocol;
-    return count;
 }
 
 /* ---- keys ---- */
@@ -85,6 +75,20 @@ static int set_advertised(struct address *address, const char *text, char *messa
     return ERR_INVALID_CONFIG;
 }
 
+static int set_protocol(struct listener_draft *draft, const char *name, char *message, size_t message_size)
+{
+    char names[PROTOCOL_NAMES_SIZE];
+    int index = protocol_index(draft->protocols, name);
+    if (index >= 0) {
+        endpoint_set_protocol(&draft->listener.advertised, draft->protocols->items[index]);
+        return 0;
+    }
+    if (!protocol_is_omitted(draft->protocols, name, "", message, message_size))
+        snprintf(message, message_size, "protocol \"%.40s\" is not supported; allowed: %s", name,
+                 protocol_names(draft->protocols, names));
+    return ERR_INVALID_CONFIG;
+}
+
 int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, char *message,
                        size_t message_size)
 {
@@ -105,10 +109,7 @@ int listener_draft_set(struct listener_draft *draft, const char *key, const char
     case KEY_ADVERTISE:
         return set_advertised(&l->advertised.address, value, message, message_size);
     case KEY_PROTOCOL:
-        if ((choice = choose(key, value, protocol_names, LISTENER_PROTOCOLS, message, message_size)) < 0)
-            return choice;
-        l->advertised.protocol = (enum listener_protocol)choice;
-        return 0;
+        return set_protocol(draft, value, message, message_size);
     default:
         if ((choice = choose(key, value, security_names, LISTENER_SECURITIES, message, message_size)) < 0)
             return choice;
@@ -125,9 +126,9 @@ static int check_unique(const struct listener_list *list, const struct endpoint 
 {
     for (unsigned i = 0; i < list->count; i++) {
         const struct endpoint *other = &list->items[i].advertised;
-        if (other->protocol == endpoint->protocol && strcmp(other->name, endpoint->name) == 0) {
+        if (strcmp(other->protocol, endpoint->protocol) == 0 && strcmp(other->name, endpoint->name) == 0) {
             snprintf(message, message_size, "two %s listeners are named \"%s\"; rename one of them",
-                     listener_protocol_name(endpoint->protocol), endpoint->name);
+                     endpoint->protocol, endpoint->name);
             return ERR_INVALID_CONFIG;
         }
     }
@@ -180,9 +181,10 @@ static int parse_options(struct listener_draft *draft, char *options, char *mess
 }
 
 /* Parses one listener. Overwrites the separators in `text`. */
-static int parse_compact_form(struct listener_list *list, char *text, char *message, size_t message_size)
+static int parse_compact_form(struct listener_list *list, const struct protocol_list *protocols, char *text,
+                              char *message, size_t message_size)
 {
-    struct listener_draft draft = {0};
+    struct listener_draft draft = {.protocols = protocols};
     char *scheme_end = strstr(text, "://");
     if (scheme_end == NULL) {
         snprintf(message, message_size,
@@ -204,7 +206,8 @@ static int parse_compact_form(struct listener_list *list, char *text, char *mess
     return listener_list_add(list, &draft, message, message_size);
 }
 
-int listener_list_parse(struct listener_list *list, const char *text, char *message, size_t message_size)
+int listener_list_parse(struct listener_list *list, const struct protocol_list *protocols, const char *text,
+                        char *message, size_t message_size)
 {
     while (*(text += strspn(text, "," WHITESPACE)) != '\0') {
         char item[COMPACT_FORM_SIZE];
@@ -215,7 +218,7 @@ int listener_list_parse(struct listener_list *list, const char *text, char *mess
         }
         memcpy(item, text, size);
         item[size] = '\0';
-        int rv = parse_compact_form(list, item, message, message_size);
+        int rv = parse_compact_form(list, protocols, item, message, message_size);
         if (rv != 0)
             return rv;
         text += size;

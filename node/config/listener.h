@@ -11,24 +11,13 @@
 #define CONFIG_LISTENER_H
 
 #include "node/config/address.h"
+#include "node/config/protocol.h"
 
 #define LISTENER_DEFAULT_NAME "default"
 
 enum { LISTENERS_MAX = 24, LISTENER_NAME_SIZE = 32 };
 
-/* The values of both enums are stored in the metadata log and must not change. */
-enum listener_protocol {
-    LISTENER_NATIVE,
-    LISTENER_KAFKA,
-    LISTENER_HTTP,
-    LISTENER_AMQP,
-    LISTENER_SQS,
-    LISTENER_NATS,
-    LISTENER_MANAGEMENT, /* RabbitMQ's management HTTP API. */
-    LISTENER_STOMP,
-    LISTENER_PULSAR,
-    LISTENER_PROTOCOLS
-};
+/* The values are stored in the metadata log and must not change. */
 enum listener_security {
     LISTENER_PLAINTEXT,
     LISTENER_TLS,  /* A client certificate is optional if tls-client-ca-file is set, and ignored otherwise. */
@@ -36,12 +25,15 @@ enum listener_security {
     LISTENER_SECURITIES
 };
 
-/* The part of a listener that is published to other nodes and to clients. */
+/* The part of a listener that is published to other nodes and to clients. It is complete without the
+ * protocol's descriptor, which another node's build may lack. */
 struct endpoint {
     char name[LISTENER_NAME_SIZE];
-    enum listener_protocol protocol;
+    char protocol[PROTOCOL_NAME_SIZE];
     enum listener_security security;
     struct address address;
+    /* True if clients receive the addresses of other nodes and connect to them, so each core has a port. */
+    bool redirects;
 };
 
 struct listener_config {
@@ -59,29 +51,22 @@ struct listener_list {
     unsigned count;
 };
 
-/* Returns true if the protocol's clients receive the addresses of other nodes, and connect to them. */
-static inline bool listener_protocol_redirects(enum listener_protocol protocol)
-{
-    return protocol == LISTENER_NATIVE || protocol == LISTENER_KAFKA;
-}
-
-const char *listener_protocol_name(enum listener_protocol protocol);
+void endpoint_set_protocol(struct endpoint *endpoint, const struct protocol *protocol);
 const char *listener_security_name(enum listener_security security);
 
 /* Returns the first listener of the protocol, or NULL. */
-const struct listener_config *listener_list_first(const struct listener_list *list,
-                                                  enum listener_protocol protocol);
-
-unsigned listener_list_count(const struct listener_list *list, enum listener_protocol protocol);
+const struct listener_config *listener_list_first(const struct listener_list *list, const char *protocol);
 
 /* The functions below return 0, or ERR_INVALID_CONFIG and a message. */
 
 /* Appends the listeners of a comma-separated list in the compact form
  * [NAME=]PROTOCOL://[HOST]:PORT[?advertise=[HOST][:PORT]][&security=SECURITY]. */
-int listener_list_parse(struct listener_list *list, const char *text, char *message, size_t message_size);
+int listener_list_parse(struct listener_list *list, const struct protocol_list *protocols, const char *text,
+                        char *message, size_t message_size);
 
-/* A listener that is being read key by key. Start with a zeroed struct. */
+/* A listener that is being read key by key. Set `protocols`, and zero the rest. */
 struct listener_draft {
+    const struct protocol_list *protocols;
     struct listener_config listener;
     unsigned keys_seen; /* One bit for each key that has been set. */
 };

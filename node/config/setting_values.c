@@ -345,7 +345,7 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
         return host_parse(text, field, message, message_size);
     case SETTING_LISTENERS:
         config->listeners.count = 0;
-        return listener_list_parse(&config->listeners, text, message, message_size);
+        return listener_list_parse(&config->listeners, config->protocols, text, message, message_size);
     case SETTING_JOIN:
         return set_join(config, text, message, message_size);
     case SETTING_PEERS:

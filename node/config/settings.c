@@ -56,32 +56,12 @@ static const struct setting table[] = {
     {"listeners", SETTING_LISTENERS, FIELD(listeners), 0, LISTENERS_MAX, "",
      "one listener named default for each port setting",
      "Ports for clients, each with the address to advertise, for example "
-     "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. The protocols are native, kafka, amqp, sqs, "
-     "nats, stomp, pulsar, management and http. A client receives the addresses of the listeners that have "
-     "the same name as the one it connected to. Replaces client-port, kafka-port, amqp-port, sqs-port, "
-     "nats-port, stomp-port, pulsar-port, management-port and http-port."},
-    {"client-port", SETTING_PORT, FIELD(client_port), 0, 65535, "9192", NULL,
-     "Port for the native client protocol. 0 selects any free port."},
+     "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. A client receives the addresses of the "
+     "listeners that have the same name as the one it connected to. Replaces the protocols' port settings."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
      "the port of this node's entry in peers, otherwise 9292",
      "Port for connections from other nodes. 0 selects any free port. A single node without peer credentials "
      "binds it to loopback, unless it has insecure and lists itself in peers."},
-    {"http-port", SETTING_PORT, FIELD(http_port), 0, 65535, "9392", NULL,
-     "Port for the console, the HTTP API, /livez, /readyz and /metrics. 0 selects any free port."},
-    {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
-     "Port for the Kafka protocol. 0 selects any free port."},
-    {"amqp-port", SETTING_PORT, FIELD(amqp_port), 0, 65535, "5672", NULL,
-     "Port for AMQP 0-9-1 and 1.0, with or without TLS. 0 selects any free port."},
-    {"sqs-port", SETTING_PORT, FIELD(sqs_port), 1, 65535, "", "no SQS listener",
-     "Port for the JSON protocol of Amazon SQS, usually 9324."},
-    {"nats-port", SETTING_PORT, FIELD(nats_port), 1, 65535, "", "no NATS listener",
-     "Port for NATS and JetStream, usually 4222."},
-    {"stomp-port", SETTING_PORT, FIELD(stomp_port), 1, 65535, "", "no STOMP listener",
-     "Port for STOMP, usually 61613."},
-    {"pulsar-port", SETTING_PORT, FIELD(pulsar_port), 1, 65535, "", "no Pulsar listener",
-     "Port for the binary protocol of Apache Pulsar, usually 6650."},
-    {"management-port", SETTING_PORT, FIELD(management_port), 1, 65535, "", "no management listener",
-     "Port for the management HTTP API of RabbitMQ, usually 15672."},
     {"advertise-host", SETTING_HOST, FIELD(advertise_host), 0, 0, "",
      "this node's host in peers; without peers the listen-host",
      "Host that clients should connect to, without a port or a scheme; a listener can advertise another "
@@ -357,34 +337,79 @@ static const struct setting table[] = {
 };
 
 enum { SETTING_COUNT = sizeof(table) / sizeof(table[0]) };
-_Static_assert((int)SETTING_COUNT <= (int)SETTINGS_MAX, "settings_state has an entry for each setting");
+_Static_assert((int)SETTING_COUNT + (int)PROTOCOLS_MAX <= (int)SETTINGS_MAX,
+               "settings_state has an entry for each setting");
 
-const struct setting *settings_table(size_t *count)
+static void add_port(struct settings_table *t, const struct protocol *p, unsigned index)
 {
-    *count = SETTING_COUNT;
-    return table;
+    struct port_texts *texts = &t->ports[index];
+    if (p->is_default) {
+        snprintf(texts->default_value, sizeof(texts->default_value), "%u", p->usual_port);
+        snprintf(texts->help, sizeof(texts->help), "Port for %s. 0 selects any free port.", p->description);
+    } else {
+        snprintf(texts->derived, sizeof(texts->derived), "no %s listener", p->name);
+        snprintf(texts->help, sizeof(texts->help), "Port for %s, usually %u.", p->description, p->usual_port);
+    }
+    t->items[t->count++] =
+        (struct setting){.name = p->port_setting,
+                         .kind = SETTING_PORT,
+                         .field = offsetof(struct node_config, ports) + index * sizeof(uint16_t),
+                         .capacity = sizeof(uint16_t),
+                         .min = p->is_default ? 0 : 1,
+                         .max = UINT16_MAX,
+                         .default_value = texts->default_value,
+                         .derived = texts->derived,
+                         .help = texts->help};
+}
+
+void settings_table_init(struct settings_table *t, const struct protocol_list *protocols)
+{
+    char names[PROTOCOL_NAMES_SIZE];
+    memset(t, 0, sizeof(*t));
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        struct setting *s = &t->items[t->count++];
+        *s = table[i];
+        if (s->kind != SETTING_LISTENERS)
+            continue;
+        snprintf(t->listeners_help, sizeof(t->listeners_help), "%s The protocols are %s.", table[i].help,
+                 protocol_names(protocols, names));
+        s->help = t->listeners_help;
+        for (unsigned k = 0; k < protocols->count; k++)
+            add_port(t, protocols->items[k], k);
+    }
+}
+
+static const struct setting *find_among(const struct setting *items, size_t count, const char *name)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(items[i].name, name) == 0)
+            return &items[i];
+    return NULL;
 }
 
 const struct setting *settings_find(const char *name)
 {
-    for (size_t i = 0; i < SETTING_COUNT; i++)
-        if (strcmp(table[i].name, name) == 0)
-            return &table[i];
-    return NULL;
+    return find_among(table, SETTING_COUNT, name);
+}
+
+bool settings_contain(const struct protocol_list *protocols, const char *name)
+{
+    return settings_find(name) != NULL || protocol_index_of_setting(protocols, name) >= 0;
 }
 
 /* Returns the most similar setting name, or NULL if none is close. */
-static const char *settings_nearest(const char *name)
+static const char *settings_nearest(const struct settings_table *t, const char *name)
 {
-    const char *names[SETTING_COUNT];
-    for (size_t i = 0; i < SETTING_COUNT; i++)
-        names[i] = table[i].name;
-    return nearest_name(name, names, SETTING_COUNT);
+    const char *names[SETTINGS_MAX];
+    for (size_t i = 0; i < t->count; i++)
+        names[i] = t->items[i].name;
+    return nearest_name(name, names, t->count);
 }
 
-static int unknown_setting(const char *name, const char *origin, char *message, size_t message_size)
+static int unknown_setting(const struct settings_table *t, const char *name, const char *origin,
+                           char *message, size_t message_size)
 {
-    const char *nearest = settings_nearest(name);
+    const char *nearest = settings_nearest(t, name);
     if (nearest != NULL)
         snprintf(message, message_size, "%s: unknown setting \"%.80s\"; did you mean \"%s\"?", origin, name,
                  nearest);
@@ -397,15 +422,21 @@ static int unknown_setting(const char *name, const char *origin, char *message, 
 int settings_assign(struct settings_state *state, const char *name, const char *text,
                     enum setting_source source, const char *origin, char *message, size_t message_size)
 {
-    const struct setting *s = settings_find(name);
+    char reason[320];
+    if (protocol_is_omitted(state->config->protocols, name, "-port", reason, sizeof(reason))) {
+        snprintf(message, message_size, "%s: %s: %s", origin, name, reason);
+        return ERR_INVALID_CONFIG;
+    }
+    struct settings_table t;
+    settings_table_init(&t, state->config->protocols);
+    const struct setting *s = find_among(t.items, t.count, name);
     if (s == NULL)
-        return unknown_setting(name, origin, message, message_size);
-    enum setting_source *seen = &state->source[s - table];
+        return unknown_setting(&t, name, origin, message, message_size);
+    enum setting_source *seen = &state->source[s - t.items];
     if (*seen == source) {
         snprintf(message, message_size, "%s: \"%s\" is set twice", origin, name);
         return ERR_INVALID_CONFIG;
     }
-    char reason[320];
     if (setting_set(s, state->config, text, reason, sizeof(reason)) != 0) {
         snprintf(message, message_size, "%s: %s: %s", origin, name, reason);
         return ERR_INVALID_CONFIG;
@@ -416,7 +447,9 @@ int settings_assign(struct settings_state *state, const char *name, const char *
 
 enum setting_source settings_source(const struct settings_state *state, const char *name)
 {
-    const struct setting *s = settings_find(name);
+    struct settings_table t;
+    settings_table_init(&t, state->config->protocols);
+    const struct setting *s = find_among(t.items, t.count, name);
     ASSERT(s != NULL);
-    return state->source[s - table];
+    return state->source[s - t.items];
 }

@@ -34,8 +34,22 @@ struct setting {
     const char *help;
 };
 
-const struct setting *settings_table(size_t *count);
-/* Returns the setting with this name, or NULL. */
+enum { SETTINGS_MAX = 160 };
+
+/* All settings, including the protocols' ports. The items point into the struct, so it must not be copied. */
+struct settings_table {
+    struct setting items[SETTINGS_MAX];
+    size_t count;
+    /* Private. */
+    char listeners_help[640];
+    struct port_texts {
+        char default_value[8], derived[32], help[160];
+    } ports[PROTOCOLS_MAX];
+};
+
+void settings_table_init(struct settings_table *t, const struct protocol_list *protocols);
+bool settings_contain(const struct protocol_list *protocols, const char *name);
+/* Returns the setting with this name, or NULL if there is none or it is a protocol's port. */
 const struct setting *settings_find(const char *name);
 
 /* Parses `text` into the setting's field. Returns 0, or ERR_INVALID_CONFIG and a message with the value and
@@ -48,7 +62,6 @@ void setting_range(const struct setting *s, char *out, size_t out_size);
 /* The source of a setting's current value. A later source may override an earlier one, but one source must
  * not set it twice. */
 enum setting_source { SOURCE_DEFAULT, SOURCE_FILE, SOURCE_ENVIRONMENT, SOURCE_FLAG };
-enum { SETTINGS_MAX = 128 };
 struct settings_state {
     struct node_config *config;
     enum setting_source source[SETTINGS_MAX];

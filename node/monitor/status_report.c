@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* NodeInfo has one host for all protocols, so a listener on another host is reported as absent. */
-static uint16_t port_on_host(const struct session *session, uint32_t node_id, enum listener_protocol protocol,
+static uint16_t port_on_host(const struct session *session, uint32_t node_id, const char *protocol,
                              const char *host)
 {
     struct node_address address = service_node_address(session, node_id, protocol);
@@ -25,11 +25,11 @@ void status_report_node(const struct session *session, const struct node_view *n
         info->host = (char *)(uintptr_t)node->peer_host;
         return;
     }
-    struct node_address address = service_node_address(session, node->id, LISTENER_NATIVE);
+    struct node_address address = service_node_address(session, node->id, PROTOCOL_NATIVE);
     info->host = (char *)(uintptr_t)address.host;
     info->port = address.port;
-    info->http_port = port_on_host(session, node->id, LISTENER_HTTP, address.host);
-    info->kafka_port = port_on_host(session, node->id, LISTENER_KAFKA, address.host);
+    info->http_port = port_on_host(session, node->id, PROTOCOL_HTTP, address.host);
+    info->kafka_port = port_on_host(session, node->id, "kafka", address.host);
     info->rack = node->meta->rack;
     info->draining = node->meta->draining;
 }
@@ -45,7 +45,8 @@ static bool add_listeners(const struct session *session, struct arena *arena, Fl
     for (unsigned i = 0; i < count; i++) {
         flotilla__listener_info__init(&infos[i]);
         infos[i].name = (char *)(uintptr_t)listeners[i].name;
-        infos[i].protocol = (char *)(uintptr_t)listener_protocol_name(listeners[i].protocol);
+        infos[i].protocol = (char *)(uintptr_t)listeners[i].protocol;
+        infos[i].redirects = listeners[i].redirects;
         infos[i].security = (char *)(uintptr_t)listener_security_name(listeners[i].security);
         infos[i].host = (char *)(uintptr_t)listeners[i].address.host;
         infos[i].port = listeners[i].address.port;

@@ -1,6 +1,6 @@
 /* Keeps the current key set of each kind of connection, and replaces it when its files change. */
-#include "node/security/keyring.h"
 #include "node/security/key_files.h"
+#include "node/security/keyring.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -102,8 +102,8 @@ static void warn_about_uncovered_hosts(const struct keyring *k, struct tls_pem c
         if (e->security != LISTENER_PLAINTEXT && !tls_pem_covers_host(certificate, e->address.host))
             LOG(k->logger, LOG_WARN,
                 "the certificate does not cover an advertised host, so clients will reject it",
-                "setting=tls-cert-file listener=%s protocol=%s host=%s", e->name,
-                listener_protocol_name(e->protocol), e->address.host);
+                "setting=tls-cert-file listener=%s protocol=%s host=%s", e->name, e->protocol,
+                e->address.host);
     }
 }
 

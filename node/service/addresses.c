@@ -1,6 +1,6 @@
 /* Selects the address of a node that matches a session's listener. */
-#include "node/service/addresses.h"
 #include "node/cluster/cluster.h"
+#include "node/service/addresses.h"
 #include "node/service/service.h"
 #include <string.h>
 
@@ -17,23 +17,23 @@ static const struct node_meta *find_node(const struct cluster *cluster, uint32_t
 /* Returns the address from a node record that has no listener list. Such a record has only the node's primary
  * listeners and omits their name, so they are assumed to have the same name as this node's. */
 static struct node_address primary_address(const struct session *session, const struct node_meta *node,
-                                           enum listener_protocol protocol)
+                                           const char *protocol)
 {
     const struct node_meta *self = cluster_self_node(session->service->cluster);
     const struct endpoint *primary = self->listeners;
-    while (primary->protocol != LISTENER_NATIVE)
+    while (strcmp(primary->protocol, PROTOCOL_NATIVE) != 0)
         primary++;
-    uint16_t port = protocol == LISTENER_NATIVE  ? node->client_port
-                    : protocol == LISTENER_KAFKA ? node->kafka_port
-                    : protocol == LISTENER_HTTP  ? node->http_port
-                                                 : 0;
+    uint16_t port = strcmp(protocol, PROTOCOL_NATIVE) == 0 ? node->client_port
+                    : strcmp(protocol, "kafka") == 0       ? node->kafka_port
+                    : strcmp(protocol, PROTOCOL_HTTP) == 0 ? node->http_port
+                                                           : 0;
     if (port == 0 || strcmp(session->listener, primary->name) != 0)
         return no_address;
     return (struct node_address){node->client_host, port};
 }
 
 struct node_address service_node_address(const struct session *session, uint32_t node_id,
-                                         enum listener_protocol protocol)
+                                         const char *protocol)
 {
     const struct cluster *cluster = session->service->cluster;
     const struct node_meta *node = find_node(cluster, node_id);
@@ -44,7 +44,7 @@ struct node_address service_node_address(const struct session *session, uint32_t
     bool use_local_host = nodes_share_host(node_id, cluster_self(cluster)) && session->local_host[0] != '\0';
     for (unsigned i = 0; i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
-        if (e->protocol == protocol && strcmp(e->name, session->listener) == 0)
+        if (strcmp(e->protocol, protocol) == 0 && strcmp(e->name, session->listener) == 0)
             return (struct node_address){use_local_host ? session->local_host : e->address.host,
                                          e->address.port};
     }

@@ -15,7 +15,7 @@ struct node_address {
  * If the node has no such listener, or has not published it, the host is "" and the port is 0; the caller
  * must then treat the node as unavailable to this client. */
 struct node_address service_node_address(const struct session *session, uint32_t node_id,
-                                         enum listener_protocol protocol);
+                                         const char *protocol);
 /* Returns all listeners of a node, for administration; none if the node has not published a list. The array
  * is valid until control returns to the event loop. */
 const struct endpoint *service_node_listeners(const struct session *session, uint32_t node_id,

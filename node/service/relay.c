@@ -144,7 +144,7 @@ void relay_respond(struct relayed_request *r, int status, struct slice response)
 
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
-    static const struct endpoint listener = {.name = "relay", .protocol = LISTENER_HTTP};
+    static const struct endpoint listener = {.name = "relay", .protocol = PROTOCOL_HTTP};
     struct relay_server *server = data;
     Flotilla__Relay__Client *client =
         flotilla__relay__client__unpack(NULL, request->header_size, request->header);

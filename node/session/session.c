@@ -17,7 +17,7 @@ void session_init(struct session *session, struct sessions *sessions, const stru
                                 .service = sessions->service,
                                 .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
-                                .frontend = listener_protocol_name(listener->protocol),
+                                .frontend = listener->protocol,
                                 .listener = listener->name,
                                 .is_plaintext = listener->security == LISTENER_PLAINTEXT};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);

@@ -261,15 +261,14 @@ static bool has_listener(const Flotilla__NodeStatus *node, const Flotilla__Liste
 }
 
 /* Reports a problem if this node lacks a listener that another node has. Only the first such listener is
- * reported. Only native and Kafka clients are redirected to leaders, so the other listeners may differ. */
+ * reported. The listeners that redirect no clients may differ. */
 static void check_listeners(struct survey *s, const Flotilla__NodeStatus *node)
 {
     for (size_t i = 0; i < s->overview->n_nodes && node->n_listeners > 0; i++) {
         const Flotilla__NodeStatus *other = own_view(s, s->overview->nodes[i]);
         for (size_t k = 0; k < other->n_listeners; k++) {
             const Flotilla__ListenerInfo *l = other->listeners[k];
-            bool redirects = strcmp(l->protocol, "native") == 0 || strcmp(l->protocol, "kafka") == 0;
-            if (!redirects || has_listener(node, l))
+            if (!l->redirects || has_listener(node, l))
                 continue;
             problem_derive(
                 s, info_of(node)->id, "listener_missing",

@@ -94,7 +94,7 @@ static void await_op(struct large_cluster *c)
 
 static void configure(struct node_config *config, uint32_t id, uint32_t cores)
 {
-    config_defaults(config);
+    config_defaults(config, &built_protocols);
     config->node_id = id;
     config->cores = cores;
     config->http_off = config->security.insecure = true;
@@ -183,7 +183,7 @@ static void check_host_limit(struct large_cluster *c)
 {
     static struct node_config config;
     configure(&config, CLUSTER_HOSTS_MAX + 1, 1);
-    config.client_port = config.kafka_port = config.amqp_port = 0;
+    memset(config.ports, 0, sizeof config.ports);
     config.peer_port = 2 * PEER_PORT;
     snprintf(config.data_dir, sizeof config.data_dir, "/further");
     join(c, sim_host_env(c->machines[0].host), &config);

@@ -71,7 +71,6 @@ def wait_until(condition):
 class Node:
     def __init__(self, directory, cleanup):
         self.ports = json.loads((directory / "cluster.json").read_text())["nodes"][0]
-        self.ports.update(sqs_port=self.ports["client_port"] + 5, nats_port=self.ports["client_port"] + 6)
         self.process = pathlib.Path("/proc", (directory / "node-1/pid").read_text().split()[0])
         self.cleanup = cleanup
 

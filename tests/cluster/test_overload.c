@@ -483,7 +483,7 @@ static void test_waiting_kafka_consumers_all_receive_record(void **state)
     measure_baseline(s);
     unsigned index = find_led_partition(s, "quiet", topic_id);
     encode_kafka_fetch(&fetch, "quiet", index, 1, MIB);
-    crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, cap_connections(5000));
+    crowd_open(&crowd, local_port(&s->cluster.nodes[s->leader - 1], "kafka"), cap_connections(5000));
     assert_int_equal(crowd.count, cap_connections(5000));
     crowd_send(&crowd, fetch.data, fetch.size);
     check_under_load(s, "Kafka consumers that wait", crowd.count * 12288 + 8 * MIB);
@@ -506,7 +506,7 @@ static void test_slow_kafka_readers_use_limited_memory(void **state)
     fill_topic(s);
     measure_baseline(s);
     encode_kafka_fetch(&fetch, "siege", 0, 1, 4 * MIB);
-    crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 300);
+    crowd_open(&crowd, local_port(&s->cluster.nodes[s->leader - 1], "kafka"), 300);
     for (unsigned i = 0; i < 32; i++)
         crowd_send(&crowd, fetch.data, fetch.size);
     /* The limit allows for each connection's own memory budget and for heap fragmentation. */
@@ -527,7 +527,7 @@ static void test_long_kafka_partition_lists_use_limited_memory(void **state)
     measure_baseline(s);
     encode_kafka_fetch(&fetch, "lists", find_led_partition(s, "lists", topic_id), KAFKA_REQUEST_MAX_COUNT - 1,
                        MIB);
-    crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 30);
+    crowd_open(&crowd, local_port(&s->cluster.nodes[s->leader - 1], "kafka"), 30);
     for (size_t i = 0; i < crowd.count; i++)
         assert_true(raw_send(crowd.sockets[i], fetch.data, fetch.size));
     check_under_load(s, "long Kafka partition lists", (uint64_t)2 * CLIENTS_BYTES);

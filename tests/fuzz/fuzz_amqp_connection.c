@@ -117,7 +117,7 @@ static void step(struct amqp_client callers[CALLERS], struct reader *input)
 static bool has_released_callers(void *data)
 {
     const struct server *server = data;
-    const struct amqp_frontend *f = server->frontends[LISTENER_AMQP].state;
+    const struct amqp_frontend *f = server_connection_state(server, &amqp_protocol);
     return server->connection_count == 2 && server->requests_bytes == 0 && server->unsent_bytes == 0 &&
            f->channels == 2 && f->consumers == 0 && f->unacked == 0;
 }

@@ -1,4 +1,5 @@
 /* Fuzzes the configuration file. Any input must either load or be rejected with a message. */
+#include "node/app/frontends.h"
 #include "node/base/assert.h"
 #include "node/config/config.h"
 #include "tests/fuzz/support/scratch.h"
@@ -10,7 +11,7 @@ static void check_listeners(const struct node_config *config)
 {
     struct listener_list list;
     config_listeners(config, &list);
-    ASSERT(listener_list_first(&list, LISTENER_NATIVE) != NULL);
+    ASSERT(listener_list_first(&list, PROTOCOL_NATIVE) != NULL);
     for (unsigned i = 0; i < list.count; i++) {
         const struct endpoint *e = &list.items[i].advertised;
         ASSERT(e->name[0] != '\0' && e->address.host[0] != '\0' && list.items[i].bind.host[0] != '\0');
@@ -27,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char *arguments[] = {program, flag, path, NULL}, *environment[] = {NULL};
     scratch_write(s, "config.yaml", data, size);
     scratch_path(s, "config.yaml", path, sizeof(path));
-    int rc = config_load(&config, 3, arguments, environment, message, sizeof(message));
+    int rc = config_load(&config, &built_protocols, 3, arguments, environment, message, sizeof(message));
     if (rc != 0) {
         ASSERT(message[0] != '\0');
         return 0;

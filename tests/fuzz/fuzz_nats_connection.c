@@ -44,7 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     nats_client_send(&bystander, "SUB a.> 1\r\n");
     nats_client_flush(&bystander);
     for (unsigned i = 0; i < NODES; i++)
-        nats_client_connect(&callers[i], local_nodes_env(&cluster, i), node_nats_port(cluster.nodes[i]),
+        nats_client_connect(&callers[i], local_nodes_env(&cluster, i), node_port(cluster.nodes[i], "nats"),
                             NULL);
     for (unsigned i = 0; i < LINES_MAX && size > 0; i++) {
         const uint8_t *newline = memchr(data, '\n', size);

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """check_chart.py SOURCE HELM FLOTILLAD: checks that the rendered chart is consistent with the image, the program and itself."""
+import json
 import os
 import pathlib
 import re
@@ -102,8 +103,16 @@ def check_cores():
 
 
 def check_protocols():
-    specs = render("protocols.sqs=9324,protocols.nats=4222,protocols.stomp=61613,protocols.pulsar=6650,protocols.management=15672")
-    for name, port in (("sqs", 9324), ("nats", 4222), ("stomp", 61613), ("pulsar", 6650), ("management", 15672)):
+    """The chart and the image list the optional protocols, which must be those of the program's descriptors."""
+    usage = " ".join(subprocess.check_output([flotillad, "--help"], text=True).split())
+    ports = {name: int(port) for name, port in re.findall(r"--(\w+)-port Port for [^[]*, usually (\d+)\.", usage)}
+    schema = json.loads(pathlib.Path(source, "docker/chart/values.schema.json").read_text())
+    check(set(schema["properties"]["protocols"]["propertyNames"]["enum"]) == set(ports),
+          f"protocols in values.schema.json must allow exactly {sorted(ports)}")
+    exposed = re.search(r"^EXPOSE (.*)", pathlib.Path(source, "docker/Dockerfile").read_text(), re.M)[1].split()
+    specs = render(",".join(f"protocols.{name}={port}" for name, port in ports.items()))
+    for name, port in ports.items():
+        check(str(port) in exposed, f"the image does not expose the {name} port")
         check(f"{name}://:{port}" in variables(specs)["FLOTILLA_LISTENERS"].split(), f"the pods have no {name} listener")
         check({"name": name, "port": port} in specs["Service/flotilla"]["ports"], f"the service has no {name} port")
 

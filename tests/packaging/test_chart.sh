@@ -11,6 +11,7 @@ rejects() { fails_with "$2" "$helm" template flotilla "$chart" --set "$1"; }
 rejects replicas=0 replicas
 rejects replica=5 replica
 rejects founders=2 founders
+rejects settings.nats-port=1 'settings.nats-port: the chart determines'
 rejects settings.node-id=7 'settings.node-id: the chart determines'
 rejects outside.type=LoadBalancer 'needs outside.domain'
 rejects outside.type=NodePort,replicas=11 'ports for 10 pods'

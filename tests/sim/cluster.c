@@ -1,11 +1,11 @@
 /* Configures, starts, stops and restarts the nodes of a simulated cluster. */
-#include "tests/sim/cluster.h"
 #include "node/app/join.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
+#include "tests/sim/cluster.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +36,7 @@ static void configure_listeners(struct node_config *c, bool has_protocols)
     if (has_protocols)
         snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d stomp://:%d pulsar://:%d",
                  CLUSTER_AMQP_PORT, CLUSTER_NATS_PORT, CLUSTER_STOMP_PORT, CLUSTER_PULSAR_PORT);
-    ASSERT(listener_list_parse(&c->listeners, text, message, sizeof(message)) == 0);
+    ASSERT(listener_list_parse(&c->listeners, c->protocols, text, message, sizeof(message)) == 0);
 }
 
 static void configure_security(struct security_config *c, const struct sim_cluster_options *options)
@@ -57,7 +57,7 @@ static void configure_security(struct security_config *c, const struct sim_clust
 static void configure(struct sim_node *n, const struct sim_cluster_options *options)
 {
     struct node_config *c = &n->config;
-    config_defaults(c);
+    config_defaults(c, &built_protocols);
     c->node_id = n->id;
     c->cores = options->cores > 1 ? options->cores : 1;
     if (options->mixes_cores)

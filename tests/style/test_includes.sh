@@ -98,11 +98,13 @@ forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do
     for other in $frontends; do
-        # Both versions of AMQP share a port, on which 0-9-1 reads the protocol header.
-        [ "$frontend" = "$other" ] || [ "$frontend $other" = "amqp amqp1" ] ||
-            forbid "node/frontend/$frontend" "node/frontend/$other/" "must not include the $other frontend"
+        [ "$frontend" = "$other" ] || forbid "node/frontend/$frontend" "node/frontend/$other/" "must not include the $other frontend"
     done
 done
+
+while read -r file; do
+    fail "$file: includes a frontend; add what it needs to the descriptor, node/frontend/common/frontend.h"
+done < <(matching "#include \"node/frontend/($(paste -sd'|' <<<"$frontends"))/" node/app client | grep -vx node/app/main.c)
 
 # Requests resolve names behind node/service/name_gate.h.
 only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/host.c node/service/names/ \
@@ -116,7 +118,7 @@ only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
 only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
-    client/cli/local/retired.c client/cli/local/dev_settings.c client/cli/local/dev_ports.h client/cli/apply/ client/cli/yaml/ client/cli/commands/cmd_consume.c client/cli/pipe/plan.c \
+    client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/yaml/ client/cli/commands/cmd_consume.c client/cli/pipe/plan.c \
     client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c
 only "the client's driver" '#include "client/driver/' client/driver/ client/api/
 only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/ \

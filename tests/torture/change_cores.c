@@ -83,10 +83,10 @@ static void check_protocols(const struct local_node *node)
                       http[] = "GET /v1/topics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
                       sqs[] = "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Amz-Target: AmazonSQS.ListQueues\r\n"
                               "Content-Type: application/x-amz-json-1.0\r\nContent-Length: 2\r\n\r\n{}";
-    check_port(node->amqp_port, amqp, sizeof(amqp) - 1, "PLAIN");
-    check_port(node->nats_port, nats, sizeof(nats) - 1, "PONG");
-    check_port(node->http_port, http, sizeof(http) - 1, "orders");
-    check_port(node->sqs_port, sqs, sizeof(sqs) - 1, "200 OK");
+    check_port(local_port(node, "amqp"), amqp, sizeof(amqp) - 1, "PLAIN");
+    check_port(local_port(node, "nats"), nats, sizeof(nats) - 1, "PONG");
+    check_port(local_port(node, "http"), http, sizeof(http) - 1, "orders");
+    check_port(local_port(node, "sqs"), sqs, sizeof(sqs) - 1, "200 OK");
 }
 
 /* ---- steps ---- */

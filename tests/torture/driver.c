@@ -14,7 +14,8 @@ static void format_bootstrap(const struct local_cluster *cluster, bool is_amqp, 
     size_t used = 0;
     for (unsigned i = 0; i < cluster->count && used < size; i++) {
         used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", cluster->nodes[i].host,
-                                 is_amqp ? cluster->nodes[i].amqp_port : cluster->nodes[i].kafka_port);
+                                 is_amqp ? local_port(&cluster->nodes[i], "amqp")
+                                         : local_port(&cluster->nodes[i], "kafka"));
     }
 }
 

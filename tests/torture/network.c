@@ -169,8 +169,8 @@ static bool open_invalid_connections(struct torture *t)
     unsigned connected = 0;
     for (size_t i = 0; i < INVALID_CONNECTIONS; i++) {
         const struct local_node *node = &t->scenario->cluster.nodes[i % NODES];
-        const uint16_t ports[] = {node->client_port, node->peer_port, node->kafka_port, node->amqp_port,
-                                  node->http_port};
+        const uint16_t ports[] = {node->client_port, node->peer_port, local_port(node, "kafka"),
+                                  local_port(node, "amqp"), local_port(node, "http")};
         unsigned char bytes[GARBAGE_BYTES];
         size_t size = make_garbage(t, bytes);
         t->invalid_connections[i] = raw_connect_to(node->host, ONE_OF(t, ports));

@@ -1,6 +1,7 @@
 /* The command `flotilla doctor`, which checks a node's host and settings before or while the node runs. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/doctor/doctor.h"
+#include "node/app/frontends.h"
 
 #include <stdlib.h>
 
@@ -22,7 +23,7 @@ static bool load(const struct cli_command *self, struct node_config *config, con
         arguments[n++] = rest[i];
     }
     arguments[n] = NULL;
-    if (config_load(config, n, arguments, environ, message, sizeof(message)) != 0) {
+    if (config_load(config, &built_protocols, n, arguments, environ, message, sizeof(message)) != 0) {
         cli_error(self, "the node would not start: %s", message);
         return false;
     }

@@ -118,7 +118,7 @@ static void check_ports_of_core(struct doctor_report *r, const struct node_confi
     for (unsigned i = 0; i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
         char label[LISTENER_LABEL_SIZE];
-        if (core == 0 || listener_protocol_redirects(l->advertised.protocol)) {
+        if (core == 0 || l->advertised.redirects) {
             check_port(r, l->bind.host, l->bind.port, config_listener_label(config, &l->advertised, label));
         }
     }
@@ -157,7 +157,8 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
 {
     int error;
     const char *host = config->advertise_host;
-    struct addrinfo *list = resolve(host, config->client_port, &error);
+    uint16_t port = config->ports[protocol_index(config->protocols, PROTOCOL_NATIVE)];
+    struct addrinfo *list = resolve(host, port, &error);
     if (list == NULL) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "addresses", "advertise-host %s: %s", host, gai_strerror(error)),
@@ -170,7 +171,7 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
                       "set advertise-host to this host's name: clients on other machines cannot reach the "
                       "node at that address");
     } else {
-        doctor_add(r, DOCTOR_FINE, "addresses", "the node advertises %s:%u%s", host, config->client_port,
+        doctor_add(r, DOCTOR_FINE, "addresses", "the node advertises %s:%u%s", host, port,
                    is_local ? ", which only works on this machine" : "");
     }
     freeaddrinfo(list);

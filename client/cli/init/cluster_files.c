@@ -204,10 +204,18 @@ static void print_quoted(FILE *out, const char *name, const char *value)
 }
 
 /* Omits a default port, because a port setting cannot be combined with `listeners`. */
-static void print_port(FILE *out, const char *name, uint16_t port, uint16_t default_port)
+static uint16_t port_of(const struct planned_node *node, const char *protocol)
 {
-    if (port != default_port) {
-        fprintf(out, "%s: %u\n", name, port);
+    return node->ports[protocol_index(&built_protocols, protocol)];
+}
+
+static void print_ports(FILE *out, const struct planned_node *node)
+{
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        const struct protocol *p = built_protocols.items[i];
+        if (p->is_default && node->ports[i] != p->usual_port) {
+            fprintf(out, "%s: %u\n", p->port_setting, node->ports[i]);
+        }
     }
 }
 
@@ -265,10 +273,7 @@ static void print_configuration(FILE *out, const struct cluster_plan *plan, cons
     if (!is_shared(plan) && host_is_loopback(node->host)) {
         print_quoted(out, "listen-host", node->host);
     }
-    print_port(out, "client-port", node->client_port, PLAN_CLIENT_PORT);
-    print_port(out, "kafka-port", node->kafka_port, PLAN_KAFKA_PORT);
-    print_port(out, "amqp-port", node->amqp_port, PLAN_AMQP_PORT);
-    print_port(out, "http-port", node->http_port, PLAN_HTTP_PORT);
+    print_ports(out, node);
     fputs(plan->has_peer_secret
               ? "\npeer-secret-file: peer.secret\n"
               : "\npeer-cert-file: node.crt\npeer-key-file: node.key\npeer-ca-file: ca.crt\n",
@@ -323,7 +328,8 @@ static const char *crl_url_of(const struct cluster_plan *plan, const struct plan
                               char out[CRL_URL_SIZE])
 {
     char address[ADDRESS_TEXT_SIZE];
-    snprintf(out, CRL_URL_SIZE, "https://%s/crl/", address_format(node->host, node->http_port, address));
+    snprintf(out, CRL_URL_SIZE, "https://%s/crl/",
+             address_format(node->host, port_of(node, PROTOCOL_HTTP), address));
     return plan->crl_url != NULL ? plan->crl_url : out;
 }
 
@@ -363,7 +369,7 @@ static bool write_admin(struct writer *w)
     /* A client needs only some of the nodes, so the list ends when the field is full. */
     for (unsigned i = 0; i < w->plan->count; i++) {
         size_t used = strlen(profile.bootstrap);
-        address_format(w->plan->nodes[i].host, w->plan->nodes[i].client_port, address);
+        address_format(w->plan->nodes[i].host, port_of(&w->plan->nodes[i], PROTOCOL_NATIVE), address);
         if (used + 1 + strlen(address) >= sizeof(profile.bootstrap)) {
             break;
         }

@@ -15,24 +15,20 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/init/files.h"
+#include "client/cli/util/port_options.h"
 
 struct archive_config;
 
 #define CLUSTER_ADMIN_USER "admin"
 #define SECRETS_KEY_FILE   "secrets.key"
 
-enum {
-    PLAN_NODES_MAX = 7,
-    PLAN_CLIENT_PORT = 9192,
-    PLAN_KAFKA_PORT = 9092,
-    PLAN_AMQP_PORT = 5672,
-    PLAN_HTTP_PORT = 9392
-};
+enum { PLAN_NODES_MAX = 7 };
 
 struct planned_node {
     unsigned id;
     const char *host;
-    uint16_t peer_port, client_port, kafka_port, amqp_port, http_port;
+    uint16_t peer_port;
+    uint16_t ports[PROTOCOLS_MAX]; /* For each of built_protocols. Only the default protocols count. */
 };
 
 struct cluster_plan {

@@ -8,7 +8,7 @@
 
 struct new_node {
     const char *address, *join;
-    int64_t client_port, kafka_port, amqp_port, http_port;
+    struct port_options ports;
     struct node_config existing; /* The settings of a node that the directory has already. */
     struct node_config parsed;   /* The arguments, which the node's own parser has checked. */
     char join_text[CONFIG_PEERS_MAX * ADDRESS_TEXT_SIZE];
@@ -74,13 +74,10 @@ static bool make_plan(struct new_node *n)
     n->plan.archive = &n->existing.archive;
     n->plan.has_peer_secret = n->existing.security.peer_cert_file[0] == 0;
     n->plan.count = 1;
-    n->plan.nodes[0] = (struct planned_node){.id = node->id,
-                                             .host = node->host,
-                                             .peer_port = node->port,
-                                             .client_port = (uint16_t)n->client_port,
-                                             .kafka_port = (uint16_t)n->kafka_port,
-                                             .amqp_port = (uint16_t)n->amqp_port,
-                                             .http_port = (uint16_t)n->http_port};
+    n->plan.nodes[0] = (struct planned_node){.id = node->id, .host = node->host, .peer_port = node->port};
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        n->plan.nodes[0].ports[i] = port_options_get(&n->ports, i);
+    }
     return true;
 }
 
@@ -107,10 +104,8 @@ static int create_node(const struct cli_command *self, struct new_node *n)
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct new_node n = {.client_port = PLAN_CLIENT_PORT,
-                         .kafka_port = PLAN_KAFKA_PORT,
-                         .amqp_port = PLAN_AMQP_PORT,
-                         .http_port = PLAN_HTTP_PORT,
+    struct new_node n = {.ports = {.min = 1, .max = UINT16_MAX},
+                         .existing.protocols = &built_protocols,
                          .plan.directory = "flotilla-cluster"};
     const struct cli_option options[] = {
         {"dir", 'd', CLI_TEXT, &n.plan.directory, "DIR", "the directory that flotilla init created", 0, 0},
@@ -122,16 +117,11 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "another name or address at which clients reach the node; repeatable", 0, 0},
         {"data-dir", 0, CLI_TEXT, &n.plan.data_dir, "DIR",
          "the node's data directory (default: data, next to the configuration file)", 0, 0},
-        {"client-port", 0, CLI_NUMBER, &n.client_port, "PORT", "the native port", 1, 65535},
-        {"kafka-port", 0, CLI_NUMBER, &n.kafka_port, "PORT", "the Kafka port", 1, 65535},
-        {"amqp-port", 0, CLI_NUMBER, &n.amqp_port, "PORT", "the AMQP port", 1, 65535},
-        {"http-port", 0, CLI_NUMBER, &n.http_port, "PORT", "the HTTP port", 1, 65535},
         {"crl-url", 0, CLI_TEXT, &n.plan.crl_url, "URL",
          "where the revocation list is published (default: on the node's HTTP port)", 0, 0},
     };
     char **rest = NULL;
-    int count = 0;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
+    int status = port_options_parse(&n.ports, self, options, CLI_COUNT(options), argc, argv, &rest, 1);
     if (status < 0) {
         n.address = rest[0];
         status = create_node(self, &n);

@@ -14,7 +14,7 @@ _Static_assert((int)PLAN_NODES_MAX == (int)CONFIG_PEERS_MAX, "a plan holds every
 
 struct init {
     const char *peers, *cluster_id, *archive;
-    int64_t client_port, kafka_port, amqp_port, http_port;
+    struct port_options ports;
     struct node_config config; /* Holds the values that the node's own parser has checked. */
     struct cluster_plan plan;
     struct init_error error;
@@ -67,10 +67,10 @@ static bool shares_machine(const struct cluster_plan *plan, const struct planned
 static bool port_is_planned(const struct cluster_plan *plan, const struct planned_node *node, uint16_t port)
 {
     for (const struct planned_node *n = plan->nodes; n < plan->nodes + plan->count; n++) {
-        if (on_same_machine(n, node) &&
-            (port == n->peer_port || port == n->client_port || port == n->kafka_port ||
-             port == n->amqp_port || port == n->http_port)) {
-            return true;
+        for (unsigned i = 0; i < built_protocols.count; i++) {
+            if (on_same_machine(n, node) && (port == n->peer_port || port == n->ports[i])) {
+                return true;
+            }
         }
     }
     return false;
@@ -123,10 +123,10 @@ static bool make_plan(struct init *init)
                              "several nodes run on %s, and they cannot share --data-dir; omit it",
                              node->host);
         }
-        node->client_port = next_port(plan, node, init->client_port);
-        node->kafka_port = next_port(plan, node, init->kafka_port);
-        node->amqp_port = next_port(plan, node, init->amqp_port);
-        node->http_port = next_port(plan, node, init->http_port);
+        for (unsigned i = 0; i < built_protocols.count; i++) {
+            uint16_t first = port_options_get(&init->ports, i);
+            node->ports[i] = first != 0 ? next_port(plan, node, first) : 0;
+        }
     }
     return true;
 }
@@ -151,8 +151,11 @@ static void print_start_command(const struct cluster_plan *plan, const struct pl
     if (plan->has_peer_secret && shares_machine(plan, node)) {
         snprintf(data, sizeof(data), "data-%u", node->id);
         print_path(" --data-dir ", plan->directory, data);
-        printf(" --client-port %u --kafka-port %u --amqp-port %u --http-port %u", node->client_port,
-               node->kafka_port, node->amqp_port, node->http_port);
+        for (unsigned i = 0; i < built_protocols.count; i++) {
+            if (node->ports[i] != 0) {
+                printf(" --%s %u", built_protocols.items[i]->port_setting, node->ports[i]);
+            }
+        }
         if (host_is_loopback(node->host)) {
             printf(" --listen-host %s", node->host);
         }
@@ -205,14 +208,11 @@ static int create_cluster(const struct cli_command *self, struct init *init)
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct init init = {.client_port = PLAN_CLIENT_PORT,
-                        .kafka_port = PLAN_KAFKA_PORT,
-                        .amqp_port = PLAN_AMQP_PORT,
-                        .http_port = PLAN_HTTP_PORT,
-                        .plan.directory = "flotilla-cluster"};
+    struct init init = {.ports = {.min = 1, .max = 65000}, .plan.directory = "flotilla-cluster"};
     const struct cli_option options[] = {
-        {"peers", 0, CLI_TEXT, &init.peers, "ID@HOST:PORT,...", "all nodes, with their peer ports (required)",
-         0, 0},
+        {"peers", 0, CLI_TEXT, &init.peers, "ID@HOST:PORT,...",
+         "all nodes, with their peer ports (required); further nodes on a host get the next client ports", 0,
+         0},
         {"dir", 'd', CLI_TEXT, &init.plan.directory, "DIR", "the directory to create", 0, 0},
         {"san", 0, CLI_LIST, &init.plan.names, "[ID=]HOST",
          "another name or address at which clients reach all nodes, or node ID; repeatable", 0, 0},
@@ -228,15 +228,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "the " SECRETS_KEY_FILE " of the cluster to restore or follow (default: a new key)", 0, 0},
         {"crl-url", 0, CLI_TEXT, &init.plan.crl_url, "URL",
          "where the revocation list is published (default: on the nodes' HTTP port)", 0, 0},
-        {"client-port", 0, CLI_NUMBER, &init.client_port, "PORT",
-         "the native port; further nodes on the same host get the next ports", 1, 65000},
-        {"kafka-port", 0, CLI_NUMBER, &init.kafka_port, "PORT", "the same for the Kafka port", 1, 65000},
-        {"amqp-port", 0, CLI_NUMBER, &init.amqp_port, "PORT", "the same for the AMQP port", 1, 65000},
-        {"http-port", 0, CLI_NUMBER, &init.http_port, "PORT", "the same for the HTTP port", 1, 65000},
     };
     char **rest = NULL;
-    int count = 0;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    int status = port_options_parse(&init.ports, self, options, CLI_COUNT(options), argc, argv, &rest, 0);
     if (status < 0) {
         status = create_cluster(self, &init);
     }

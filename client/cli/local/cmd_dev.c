@@ -339,15 +339,6 @@ static int dev(const struct cli_command *self, int argc, char **argv)
          0, 0},
         {"cores", 0, CLI_NUMBER, &d.ports.cores, "N",
          "event loops; each further one takes the next native and Kafka port", 1, HOST_CORES_MAX},
-        dev_ports_option(&d.ports, LISTENER_NATIVE),
-        dev_ports_option(&d.ports, LISTENER_KAFKA),
-        dev_ports_option(&d.ports, LISTENER_AMQP),
-        dev_ports_option(&d.ports, LISTENER_NATS),
-        dev_ports_option(&d.ports, LISTENER_STOMP),
-        dev_ports_option(&d.ports, LISTENER_PULSAR),
-        dev_ports_option(&d.ports, LISTENER_SQS),
-        dev_ports_option(&d.ports, LISTENER_MANAGEMENT),
-        dev_ports_option(&d.ports, LISTENER_HTTP),
         {"any-ports", 0, CLI_FLAG, &d.any_ports, NULL, "use free ports instead of the default ones", 0, 0},
         {"listen", 0, CLI_TEXT, &d.listen, "HOST", "address to bind; anyone who reaches it has every right",
          0, 0},
@@ -364,8 +355,8 @@ static int dev(const struct cli_command *self, int argc, char **argv)
         {"json", 0, CLI_FLAG, &d.json, NULL, "when ready, print the addresses as one line of JSON", 0, 0},
     };
     char **rest = NULL;
-    int count = 0;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    int status =
+        port_options_parse(&d.ports.options, self, options, CLI_COUNT(options), argc, argv, &rest, 0);
     if (status < 0 && !check_options(&d))
         status = CLI_USAGE;
     if (status < 0) {

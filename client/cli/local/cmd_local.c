@@ -7,6 +7,7 @@
 #include "client/cli/util/profile.h"
 
 #include "proto/node_id.h"
+#include <ctype.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <signal.h>
@@ -148,14 +149,10 @@ static void print_status_json(const struct local_cluster *c)
         const struct local_node *n = &c->nodes[i];
         pid_t pid = 0;
         enum local_state state = local_node_state(c, n->id, &pid);
-        json_array_append_new(
-            nodes, json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id",
-                             (int)n->id, "state", state_name(n, state), "pid", (int)pid, "rss_bytes",
-                             (json_int_t)(pid != 0 ? resident_bytes(pid) : 0), "client_port", n->client_port,
-                             "kafka_port", n->kafka_port, "amqp_port", n->amqp_port, "sqs_port", n->sqs_port,
-                             "nats_port", n->nats_port, "stomp_port", n->stomp_port, "pulsar_port",
-                             n->pulsar_port, "management_port", n->management_port, "peer_port", n->peer_port,
-                             "http_port", n->http_port));
+        json_array_append_new(nodes, json_pack("{s:i, s:s, s:i, s:I}", "id", (int)n->id, "state",
+                                               state_name(n, state), "pid", (int)pid, "rss_bytes",
+                                               (json_int_t)(pid != 0 ? resident_bytes(pid) : 0)));
+        local_ports_to_json(n, json_array_get(nodes, i));
         if (state == LOCAL_DOWN) {
             char end[LOCAL_END_SIZE];
             json_object_set_new(json_array_get(nodes, i), "end",
@@ -173,13 +170,26 @@ static void print_status_json(const struct local_cluster *c)
     json_decref(root);
 }
 
+static struct cli_table *create_status_table(void)
+{
+    enum { FIXED = 5 };
+    const char *headings[FIXED + PROTOCOLS_MAX] = {"NODE", "STATE", "PID", "MEMORY", "PEERS"};
+    bool right[FIXED + PROTOCOLS_MAX] = {true, false, true, true, true};
+    char names[PROTOCOLS_MAX][PROTOCOL_NAME_SIZE] = {{0}};
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        const char *name = built_protocols.items[i]->name;
+        for (size_t k = 0; name[k] != 0; k++) {
+            names[i][k] = (char)toupper(name[k]);
+        }
+        headings[FIXED + i] = names[i];
+        right[FIXED + i] = true;
+    }
+    return cli_table_create(headings, right, FIXED + built_protocols.count);
+}
+
 static void print_status(const struct local_cluster *c)
 {
-    static const char *const headings[] = {"NODE", "STATE", "PID",   "MEMORY", "CLIENTS", "KAFKA", "AMQP",
-                                           "SQS",  "NATS",  "STOMP", "PULSAR", "PEERS",   "HTTP"};
-    static const bool right[] = {true, false, true, true, true, true, true,
-                                 true, true,  true, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
+    struct cli_table *table = create_status_table();
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         pid_t pid = 0;
@@ -192,15 +202,10 @@ static void print_status(const struct local_cluster *c)
         cli_table_cell(table, "%s", state_name(n, state));
         cli_table_cell(table, pid != 0 ? "%d" : "-", (int)pid);
         cli_table_cell(table, "%s", memory);
-        cli_table_cell(table, "%u", n->client_port);
-        cli_table_cell(table, "%u", n->kafka_port);
-        cli_table_cell(table, "%u", n->amqp_port);
-        cli_table_cell(table, "%u", n->sqs_port);
-        cli_table_cell(table, "%u", n->nats_port);
-        cli_table_cell(table, "%u", n->stomp_port);
-        cli_table_cell(table, "%u", n->pulsar_port);
         cli_table_cell(table, "%u", n->peer_port);
-        cli_table_cell(table, "%u", n->http_port);
+        for (unsigned k = 0; k < built_protocols.count; k++) {
+            cli_table_cell(table, "%u", n->ports[k]);
+        }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
@@ -413,47 +418,23 @@ static void print_credentials(const struct local_cluster *c)
  * is hexadecimal and needs no escaping in a URL. */
 #define ADMIN_LOGIN CLUSTER_ADMIN_USER ":$(cat \"$FLOTILLA_PASSWORD_FILE\")@"
 
-/* Exports one address per node. `port_field` is the offset of a port in struct local_node. */
-static void print_addresses(const struct local_cluster *c, const char *variable, const char *prefix,
-                            size_t port_field)
+/* Exports the address of each node for the protocol with this index. */
+static void print_addresses(const struct local_cluster *c, unsigned index)
 {
-    const char *quote = strchr(prefix, '$') != NULL ? "\"" : "";
-    printf("export %s=%s", variable, quote);
+    const struct protocol_url *url = &built_protocols.items[index]->url;
+    if (url->variable == NULL || c->nodes[0].ports[index] == 0) {
+        return;
+    }
+    const char *login = !c->secure ? url->guest_login : url->has_login ? ADMIN_LOGIN : NULL;
+    const char *quote = c->secure && url->has_login ? "\"" : "";
+    printf("export %s=%s", url->variable, quote);
     for (unsigned i = 0; i < c->count; i++) {
-        uint16_t port;
-        memcpy(&port, (const char *)&c->nodes[i] + port_field, sizeof(port));
-        printf("%s%s%s:%u", i > 0 ? "," : "", prefix, c->nodes[i].host, port);
+        if (i == 0 || !url->has_one_prefix) {
+            printf("%s%s", c->secure ? url->tls_prefix : url->prefix, login != NULL ? login : "");
+        }
+        printf("%s:%u%s", c->nodes[i].host, c->nodes[i].ports[index], i + 1 < c->count ? "," : "");
     }
     printf("%s\n", quote);
-}
-
-/* Pulsar's clients take one scheme, followed by all addresses. */
-static void print_pulsar_url(const struct local_cluster *c)
-{
-    printf("export PULSAR_URL=%s://", c->secure ? "pulsar+ssl" : "pulsar");
-    for (unsigned i = 0; i < c->count; i++) {
-        printf("%s%s:%u", i > 0 ? "," : "", c->nodes[i].host, c->nodes[i].pulsar_port);
-    }
-    putchar('\n');
-}
-
-static void print_protocol_urls(const struct local_cluster *c)
-{
-    print_addresses(c, "AMQP_URL", c->secure ? "amqps://" ADMIN_LOGIN : "amqp://guest:guest@",
-                    offsetof(struct local_node, amqp_port));
-    print_addresses(c, "SQS_ENDPOINT", c->secure ? "https://" : "http://",
-                    offsetof(struct local_node, sqs_port));
-    print_addresses(c, "NATS_URL", c->secure ? "tls://" ADMIN_LOGIN : "nats://",
-                    offsetof(struct local_node, nats_port));
-    if (c->nodes[0].stomp_port != 0) {
-        print_addresses(c, "STOMP_URL", c->secure ? "stomp+ssl://" ADMIN_LOGIN : "stomp://",
-                        offsetof(struct local_node, stomp_port));
-        print_pulsar_url(c);
-    }
-    print_addresses(c, "RABBITMQ_MANAGEMENT_URL", c->secure ? "https://" ADMIN_LOGIN : "http://guest:guest@",
-                    offsetof(struct local_node, management_port));
-    print_addresses(c, "SCHEMA_REGISTRY_URL", c->secure ? "https://" ADMIN_LOGIN : "http://",
-                    offsetof(struct local_node, http_port));
 }
 
 /* Leaves only the nodes that a client can connect to. Their positions no longer match their ids. */
@@ -479,9 +460,8 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     drop_retired(&t.cluster);
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
     printf("export FLOTILLA_BOOTSTRAP=%s\n", bootstrap);
-    print_addresses(&t.cluster, "KAFKA_BOOTSTRAP", "", offsetof(struct local_node, kafka_port));
     printf("export FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http", t.cluster.nodes[0].host,
-           t.cluster.nodes[0].http_port);
+           local_port(&t.cluster.nodes[0], PROTOCOL_HTTP));
     printf("export " DIRECTORY_VARIABLE "=");
     cli_print_shell_word(t.cluster.directory);
     putchar('\n');
@@ -489,7 +469,9 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     if (t.cluster.secure) {
         print_credentials(&t.cluster);
     }
-    print_protocol_urls(&t.cluster);
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        print_addresses(&t.cluster, i);
+    }
     return CLI_OK;
 }
 

@@ -12,45 +12,24 @@
 
 #define SEPARATORS ", \t\r\n"
 
-static const struct {
-    const char *option, *help;
-    uint16_t port;
-} protocols[LISTENER_PROTOCOLS] = {
-    [LISTENER_NATIVE] = {"client-port", "port of the native protocol (default: 9192)", 9192},
-    [LISTENER_KAFKA] = {"kafka-port", "port of the Kafka protocol (default: 9092)", 9092},
-    [LISTENER_HTTP] = {"http-port", "port of the console, the API and the registry (default: 9392)", 9392},
-    [LISTENER_AMQP] = {"amqp-port", "port of AMQP 0-9-1 and 1.0 (default: 5672)", 5672},
-    [LISTENER_SQS] = {"sqs-port", "port of SQS (default: 9324)", 9324},
-    [LISTENER_NATS] = {"nats-port", "port of NATS (default: 4222)", 4222},
-    [LISTENER_MANAGEMENT] = {"management-port", "port of RabbitMQ's management API (default: 15672)", 15672},
-    [LISTENER_STOMP] = {"stomp-port", "port of STOMP (default: 61613)", 61613},
-    [LISTENER_PULSAR] = {"pulsar-port", "port of Pulsar's protocol (default: 6650)", 6650},
-};
-
 void dev_ports_init(struct dev_ports *p, const struct cli_command *command)
 {
-    *p = (struct dev_ports){.command = command, .cores = 1};
-    for (size_t i = 0; i < LISTENER_PROTOCOLS; i++)
-        p->of[i] = (struct dev_port){.bound = DEV_PORT_DEFAULT};
-}
-
-struct cli_option dev_ports_option(struct dev_ports *p, enum listener_protocol protocol)
-{
-    return (struct cli_option){protocols[protocol].option, 0, CLI_NUMBER, &p->of[protocol].bound, "PORT",
-                               protocols[protocol].help,   0, UINT16_MAX};
+    *p = (struct dev_ports){
+        .command = command, .cores = 1, .options = {.has_optional = true, .max = UINT16_MAX}};
 }
 
 /* ---- advertised addresses ---- */
 
 static bool advertise_one(struct dev_ports *p, char *item)
 {
-    char message[512] = "use HOST, or PROTOCOL=HOST:PORT with native, kafka, amqp, sqs, nats, stomp, pulsar, "
-                        "management or http";
+    char message[512], names[PROTOCOL_NAMES_SIZE];
+    snprintf(message, sizeof(message), "use HOST, or PROTOCOL=HOST:PORT with one of %s",
+             protocol_names(&built_protocols, names));
     char *address = strchr(item, '=');
     if (address == NULL && host_parse(item, p->advertised_host, message, sizeof(message)) == 0)
         return true;
-    for (enum listener_protocol i = 0; address != NULL && i < LISTENER_PROTOCOLS; i++) {
-        const char *name = listener_protocol_name(i);
+    for (unsigned i = 0; address != NULL && i < built_protocols.count; i++) {
+        const char *name = built_protocols.items[i]->name;
         if (strlen(name) == (size_t)(address - item) && strncmp(item, name, strlen(name)) == 0 &&
             address_parse(address + 1, &p->of[i].advertised, message, sizeof(message)) == 0)
             return true;
@@ -144,13 +123,14 @@ static bool reserve_ipv6_loopback(struct dev_port *port, int64_t count, int64_t 
     return error != EADDRINUSE;
 }
 
-static bool reserve_protocol(struct dev_ports *p, enum listener_protocol protocol)
+static bool reserve_protocol(struct dev_ports *p, unsigned index)
 {
-    struct dev_port *port = &p->of[protocol];
+    const struct protocol *protocol = built_protocols.items[index];
+    struct dev_port *port = &p->of[index];
     bool is_any = port->bound == 0;
     bool is_mapped =
         p->advertised_host[0] != 0 || port->advertised.host[0] != 0 || port->advertised.port != 0;
-    int64_t count = listener_protocol_redirects(protocol) ? p->cores : 1, failed;
+    int64_t count = protocol->redirects ? p->cores : 1, failed;
     const char *host = p->listen_host, *reason = reserve(port, host, count, &failed);
     if (reason == NULL && !is_mapped && strcmp(host, "127.0.0.1") == 0 &&
         !reserve_ipv6_loopback(port, count, &failed) && !is_any) {
@@ -160,7 +140,7 @@ static bool reserve_protocol(struct dev_ports *p, enum listener_protocol protoco
     if (reason != NULL)
         cli_error(p->command,
                   "cannot listen on port %d of %s: %s. Choose another with --%s, or pass --any-ports",
-                  (int)failed, host, reason, protocols[protocol].option);
+                  (int)failed, host, reason, protocol->port_setting);
     return reason == NULL;
 }
 
@@ -172,10 +152,10 @@ bool dev_ports_reserve(struct dev_ports *p, bool prefers_any)
                                                           : p->listen_host;
     const char *reason;
     int64_t failed;
-    for (enum listener_protocol i = 0; i < LISTENER_PROTOCOLS; i++) {
+    for (unsigned i = 0; i < built_protocols.count; i++) {
         struct dev_port *port = &p->of[i];
-        if (port->bound == DEV_PORT_DEFAULT)
-            port->bound = prefers_any ? 0 : protocols[i].port;
+        port->bound =
+            prefers_any && p->options.values[i] == PORT_NOT_SET ? 0 : port_options_get(&p->options, i);
         if (!reserve_protocol(p, i))
             return false;
         if (port->advertised.host[0] == 0)
@@ -190,7 +170,7 @@ bool dev_ports_reserve(struct dev_ports *p, bool prefers_any)
 
 void dev_ports_release(struct dev_ports *p)
 {
-    for (size_t i = 0; i < LISTENER_PROTOCOLS; i++)
+    for (size_t i = 0; i < built_protocols.count; i++)
         release_from(&p->of[i], 0);
     release_from(&p->own, 0);
 }
@@ -200,46 +180,37 @@ void dev_ports_release(struct dev_ports *p)
 void dev_ports_write_listeners(const struct dev_ports *p, FILE *out)
 {
     char bound[ADDRESS_TEXT_SIZE], advertised[ADDRESS_TEXT_SIZE];
-    for (enum listener_protocol i = 0; i < LISTENER_PROTOCOLS; i++) {
+    for (unsigned i = 0; i < built_protocols.count; i++) {
         const struct dev_port *port = &p->of[i];
-        fprintf(out, "%s://%s?advertise=%s,", listener_protocol_name(i),
+        fprintf(out, "%s://%s?advertise=%s,", built_protocols.items[i]->name,
                 address_format(p->listen_host, (uint16_t)port->bound, bound),
                 address_format(port->advertised.host, port->advertised.port, advertised));
         if (port->has_ipv6)
-            fprintf(out, "ipv6=%s://[::1]:%d,", listener_protocol_name(i), (int)port->bound);
+            fprintf(out, "ipv6=%s://[::1]:%d,", built_protocols.items[i]->name, (int)port->bound);
     }
     fprintf(out, "dev=native://127.0.0.1:%d", (int)p->own.bound);
 }
 
+/* Adds the address to `json`, or prints it if that is NULL. */
+static void print_address(const struct dev_ports *p, unsigned index, const char *label, const char *key,
+                          const char *path, json_t *json)
+{
+    char address[ADDRESS_TEXT_SIZE];
+    const char *prefix = built_protocols.items[index]->url.prefix;
+    address_format(p->of[index].advertised.host, p->of[index].advertised.port, address);
+    if (json != NULL)
+        json_object_set_new(json, key, json_sprintf("%s%s%s", prefix, address, path));
+    else
+        printf("  %-22s %s%s%s\n", label, prefix, address, path);
+}
+
 void dev_ports_print(const struct dev_ports *p, bool json)
 {
-    static const struct {
-        const char *label, *key;
-        enum listener_protocol protocol;
-        const char *prefix, *suffix;
-    } rows[] = {
-        {"Console", "console", LISTENER_HTTP, "http://", "/"},
-        {"Kafka", "kafka", LISTENER_KAFKA, "", ""},
-        {"AMQP", "amqp", LISTENER_AMQP, "amqp://guest:guest@", ""},
-        {"RabbitMQ management", "management", LISTENER_MANAGEMENT, "http://", ""},
-        {"NATS", "nats", LISTENER_NATS, "nats://", ""},
-        {"STOMP", "stomp", LISTENER_STOMP, "stomp://", ""},
-        {"Pulsar", "pulsar", LISTENER_PULSAR, "pulsar://", ""},
-        {"SQS", "sqs", LISTENER_SQS, "http://", ""},
-        {"API, schema registry", "http", LISTENER_HTTP, "http://", ""},
-        {"flotilla, libflotilla", "native", LISTENER_NATIVE, "", ""},
-    };
     json_t *root = json ? json_object() : NULL;
-    for (size_t i = 0; i < CLI_COUNT(rows); i++) {
-        const struct address *a = &p->of[rows[i].protocol].advertised;
-        char address[ADDRESS_TEXT_SIZE];
-        address_format(a->host, a->port, address);
-        if (json)
-            json_object_set_new(root, rows[i].key,
-                                json_sprintf("%s%s%s", rows[i].prefix, address, rows[i].suffix));
-        else
-            printf("  %-22s %s%s%s\n", rows[i].label, rows[i].prefix, address, rows[i].suffix);
-    }
+    print_address(p, (unsigned)protocol_index(&built_protocols, PROTOCOL_HTTP), "Console", "console", "/",
+                  root);
+    for (unsigned i = 0; i < built_protocols.count; i++)
+        print_address(p, i, built_protocols.items[i]->title, built_protocols.items[i]->name, "", root);
     if (json)
         cli_print_json(root);
 }

@@ -3,14 +3,12 @@
 #ifndef CLI_LOCAL_DEV_PORTS_H
 #define CLI_LOCAL_DEV_PORTS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/util/port_options.h"
 #include "node/config/listener.h"
 #include "proto/node_id.h"
 
-enum { DEV_PORT_DEFAULT = -1 };
-
 struct dev_port {
-    int64_t bound;               /* DEV_PORT_DEFAULT, or 0 for any free port, until dev_ports_reserve. */
+    int64_t bound;               /* Set by dev_ports_reserve. */
     struct address advertised;   /* dev_ports_reserve fills the parts that are empty. */
     int fds[2 * HOST_CORES_MAX]; /* The sockets that reserve the port, and those of further cores. */
     unsigned fd_count;
@@ -22,13 +20,12 @@ struct dev_ports {
     int64_t cores;
     char listen_host[ADDRESS_HOST_SIZE];
     char advertised_host[ADDRESS_HOST_SIZE]; /* For the protocols without their own. May be empty. */
-    struct dev_port of[LISTENER_PROTOCOLS];
+    struct port_options options;
+    struct dev_port of[PROTOCOLS_MAX]; /* For each of built_protocols. */
     struct dev_port own; /* A native listener on loopback, which the command reaches whatever is mapped. */
 };
 
 void dev_ports_init(struct dev_ports *p, const struct cli_command *command);
-/* Returns the option that sets the port of a protocol. */
-struct cli_option dev_ports_option(struct dev_ports *p, enum listener_protocol protocol);
 /* Parses a list of HOST and PROTOCOL=[HOST][:PORT], separated by commas or white space. */
 bool dev_ports_advertise(struct dev_ports *p, const char *text);
 /* Chooses the ports and binds them without listening, so that the system hands them to no other program, but

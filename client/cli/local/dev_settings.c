@@ -1,6 +1,7 @@
 /* Checks the settings of the node of `flotilla dev`; see dev_settings.h. */
 #include "client/cli/local/dev_settings.h"
 
+#include "node/app/frontends.h"
 #include "node/config/settings.h"
 
 #include <ctype.h>
@@ -10,7 +11,7 @@
 #define PREFIX        "FLOTILLA_"
 #define FOR_A_CLUSTER "dev runs one open node; for more, use `flotilla local start`"
 
-enum { NAME_SIZE = 64 };
+enum { NAME_SIZE = 64, ADVICE_SIZE = NAME_SIZE + 32 };
 
 /* The settings that the command chooses itself, or that would make its node part of a real cluster. */
 static const struct {
@@ -23,15 +24,6 @@ static const struct {
     {"listen-host", "use --listen", false},
     {"advertise-host", "use --advertise", false},
     {"listeners", "use --listener", false},
-    {"client-port", "use the option --client-port of dev", false},
-    {"kafka-port", "use the option --kafka-port of dev", false},
-    {"amqp-port", "use the option --amqp-port of dev", false},
-    {"management-port", "use the option --management-port of dev", false},
-    {"nats-port", "use the option --nats-port of dev", false},
-    {"stomp-port", "use the option --stomp-port of dev", false},
-    {"pulsar-port", "use the option --pulsar-port of dev", false},
-    {"sqs-port", "use the option --sqs-port of dev", false},
-    {"http-port", "use the option --http-port of dev", false},
     {"peers", FOR_A_CLUSTER, false},
     {"join", FOR_A_CLUSTER, false},
     {"replaces", FOR_A_CLUSTER, false},
@@ -40,8 +32,12 @@ static const struct {
 };
 
 /* Returns NULL if the command can obey the setting, and otherwise what to do instead. */
-static const char *advice_for(const char *name, bool is_option)
+static const char *advice_for(const char *name, bool is_option, char buffer[ADVICE_SIZE])
 {
+    if (protocol_index_of_setting(&built_protocols, name) >= 0) {
+        snprintf(buffer, ADVICE_SIZE, "use the option --%s of dev", name);
+        return buffer;
+    }
     for (size_t i = 0; i < CLI_COUNT(reserved); i++)
         if (strcmp(name, reserved[i].name) == 0 && !(is_option && reserved[i].is_allowed_as_option))
             return reserved[i].advice;
@@ -58,23 +54,24 @@ static bool is_setting(const char *variable, char name[NAME_SIZE])
         *c = *c == '_' ? '-' : (char)tolower(*c);
     /* Kubernetes sets FLOTILLA_HTTP_PORT=tcp://... for a service named flotilla-http. */
     bool is_service_link = strstr(name, "-port") != NULL && strncmp(variable + end, "tcp://", 6) == 0;
-    return !is_service_link && (strcmp(name, "config") == 0 || settings_find(name) != NULL);
+    return !is_service_link && (strcmp(name, "config") == 0 || settings_contain(&built_protocols, name));
 }
 
 bool dev_settings_check(const struct cli_command *command, const struct cli_list *options)
 {
-    char name[NAME_SIZE];
+    char name[NAME_SIZE], buffer[ADVICE_SIZE];
     const char *advice;
     bool ok = true;
     for (char **variable = environ; *variable != NULL; variable++) {
-        if (is_setting(*variable, name) && (advice = advice_for(name, false)) != NULL) {
+        if (is_setting(*variable, name) && (advice = advice_for(name, false, buffer)) != NULL) {
             cli_error(command, "unset the variable %.*s: %s", (int)strcspn(*variable, "="), *variable,
                       advice);
             ok = false;
         }
     }
     for (size_t i = 0; i < options->count; i++) {
-        if (sscanf(options->items[i], "--%63[^=]", name) == 1 && (advice = advice_for(name, true)) != NULL) {
+        if (sscanf(options->items[i], "--%63[^=]", name) == 1 &&
+            (advice = advice_for(name, true, buffer)) != NULL) {
             cli_error(command, "remove the node option --%s: %s", name, advice);
             ok = false;
         }

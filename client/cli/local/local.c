@@ -15,9 +15,7 @@
 #include <unistd.h>
 
 enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_CLUSTER = 100 };
-/* Offsets from the AMQP port. */
-enum { SQS_PORT_OFFSET = 1, NATS_PORT_OFFSET, MANAGEMENT_PORT_OFFSET, STOMP_PORT_OFFSET, PULSAR_PORT_OFFSET };
-enum { CORES_MAX_LOWEST = 8 };
+enum { CORES_MAX_LOWEST = 8, PORT_KEY_SIZE = 32 };
 
 #define LOOPBACK "127.0.0.1"
 
@@ -63,27 +61,38 @@ static bool port_free(uint16_t port)
     return ok;
 }
 
-static int64_t ports_per_node(const struct local_cluster *c)
+uint16_t local_port(const struct local_node *n, const char *protocol)
 {
-    return 3 * (int64_t)c->cores_max + 2 + PULSAR_PORT_OFFSET;
+    int index = protocol_index(&built_protocols, protocol);
+    return index >= 0 ? n->ports[index] : 0;
 }
 
-/* The native, the peer and the Kafka port are each followed by those of the further cores. */
+/* Returns the distance of a protocol's port from the node's lowest. The peer port comes after the native one.
+ * It and the ports that redirect clients are each followed by those of the further cores. */
+static int64_t port_offset(const struct local_cluster *c, unsigned index)
+{
+    int64_t offset = index > 0 ? c->cores_max : 0;
+    for (unsigned i = 0; i < index; i++) {
+        offset += built_protocols.items[i]->redirects ? c->cores_max : 1;
+    }
+    return offset;
+}
+
+static int64_t ports_per_node(const struct local_cluster *c)
+{
+    return port_offset(c, built_protocols.count);
+}
+
 static struct local_node node_with_ports(const struct local_cluster *c, unsigned id, int64_t first)
 {
-    int64_t cores = c->cores_max, amqp = first + 3 * cores + 1;
-    return (struct local_node){.id = id,
-                               .host = LOOPBACK,
-                               .client_port = (uint16_t)first,
-                               .peer_port = (uint16_t)(first + cores),
-                               .http_port = (uint16_t)(first + 2 * cores),
-                               .kafka_port = (uint16_t)(first + 2 * cores + 1),
-                               .amqp_port = (uint16_t)amqp,
-                               .sqs_port = (uint16_t)(amqp + SQS_PORT_OFFSET),
-                               .nats_port = (uint16_t)(amqp + NATS_PORT_OFFSET),
-                               .management_port = (uint16_t)(amqp + MANAGEMENT_PORT_OFFSET),
-                               .stomp_port = (uint16_t)(amqp + STOMP_PORT_OFFSET),
-                               .pulsar_port = (uint16_t)(amqp + PULSAR_PORT_OFFSET)};
+    struct local_node n = {.id = id,
+                           .host = LOOPBACK,
+                           .client_port = (uint16_t)first,
+                           .peer_port = (uint16_t)(first + c->cores_max)};
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        n.ports[i] = (uint16_t)(first + port_offset(c, i));
+    }
+    return n;
 }
 
 static void assign_ports(struct local_cluster *c, int64_t base)
@@ -93,9 +102,9 @@ static void assign_ports(struct local_cluster *c, int64_t base)
     }
 }
 
-static bool node_ports_free(const struct local_node *n, uint16_t *taken)
+static bool node_ports_free(const struct local_cluster *c, const struct local_node *n, uint16_t *taken)
 {
-    for (unsigned port = n->client_port; port <= (unsigned)n->amqp_port + PULSAR_PORT_OFFSET; port++) {
+    for (unsigned port = n->client_port; port < n->client_port + ports_per_node(c); port++) {
         if (!port_free((uint16_t)port)) {
             *taken = (uint16_t)port;
             return false;
@@ -107,7 +116,7 @@ static bool node_ports_free(const struct local_node *n, uint16_t *taken)
 static bool ports_free(const struct local_cluster *c, uint16_t *taken)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        if (!node_ports_free(&c->nodes[i], taken)) {
+        if (!node_ports_free(c, &c->nodes[i], taken)) {
             return false;
         }
     }
@@ -162,6 +171,22 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
 
 /* ---- cluster.json ---- */
 
+static const char *port_key(unsigned index, char key[PORT_KEY_SIZE])
+{
+    const char *setting = built_protocols.items[index]->port_setting;
+    snprintf(key, PORT_KEY_SIZE, "%.*s_port", (int)strcspn(setting, "-"), setting);
+    return key;
+}
+
+void local_ports_to_json(const struct local_node *n, json_t *object)
+{
+    char key[PORT_KEY_SIZE];
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        json_object_set_new(object, port_key(i, key), json_integer(n->ports[i]));
+    }
+    json_object_set_new(object, "peer_port", json_integer(n->peer_port));
+}
+
 bool local_save(struct local_cluster *c)
 {
     char path[4200];
@@ -171,12 +196,9 @@ bool local_save(struct local_cluster *c)
                              "nodes", json_array());
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
-        json_array_append_new(json_object_get(root, "nodes"),
-                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id,
-                                        "client_port", n->client_port, "peer_port", n->peer_port, "http_port",
-                                        n->http_port, "kafka_port", n->kafka_port, "amqp_port", n->amqp_port,
-                                        "stomp_port", n->stomp_port, "pulsar_port", n->pulsar_port,
-                                        "replaces", n->replaces));
+        json_t *node = json_pack("{s:i, s:i}", "id", n->id, "replaces", n->replaces);
+        local_ports_to_json(n, node);
+        json_array_append_new(json_object_get(root, "nodes"), node);
     }
     int rc = json_dump_file(root, path, JSON_INDENT(2));
     json_decref(root);
@@ -195,14 +217,12 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
     *n = (struct local_node){.id = (unsigned)json_integer_value(json_object_get(json, "id")),
                              .host = LOOPBACK,
                              .replaces = (unsigned)json_integer_value(json_object_get(json, "replaces"))};
-    bool has_amqp_port = port_of(json, "amqp_port", &n->amqp_port);
-    n->sqs_port = (uint16_t)(n->amqp_port + SQS_PORT_OFFSET);
-    n->nats_port = (uint16_t)(n->amqp_port + NATS_PORT_OFFSET);
-    n->management_port = (uint16_t)(n->amqp_port + MANAGEMENT_PORT_OFFSET);
-    return n->id == expected_id && has_amqp_port && port_of(json, "client_port", &n->client_port) &&
-           port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
-           port_of(json, "kafka_port", &n->kafka_port) && port_of(json, "stomp_port", &n->stomp_port) &&
-           port_of(json, "pulsar_port", &n->pulsar_port);
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        char key[PORT_KEY_SIZE];
+        port_of(json, port_key(i, key), &n->ports[i]);
+    }
+    return n->id == expected_id && port_of(json, "client_port", &n->client_port) &&
+           port_of(json, "peer_port", &n->peer_port);
 }
 
 bool local_load(struct local_cluster *c, const char *directory)
@@ -375,13 +395,9 @@ void local_security_path(const struct local_cluster *c, const char *file, char *
 
 static struct planned_node plan_node(const struct local_node *n)
 {
-    return (struct planned_node){.id = n->id,
-                                 .host = n->host,
-                                 .peer_port = n->peer_port,
-                                 .client_port = n->client_port,
-                                 .kafka_port = n->kafka_port,
-                                 .amqp_port = n->amqp_port,
-                                 .http_port = n->http_port};
+    struct planned_node planned = {.id = n->id, .host = n->host, .peer_port = n->peer_port};
+    memcpy(planned.ports, n->ports, sizeof(planned.ports));
+    return planned;
 }
 
 bool local_secure(struct local_cluster *c)
@@ -413,7 +429,7 @@ static bool choose_next_ports(struct local_cluster *c, struct local_node *n)
     int64_t last = c->nodes[c->count - 1].client_port, step = ports_per_node(c);
     for (int64_t first = last + step; first + step <= UINT16_MAX; first += step) {
         *n = node_with_ports(c, c->count + 1, first);
-        if (node_ports_free(n, &taken)) {
+        if (node_ports_free(c, n, &taken)) {
             return true;
         }
     }

@@ -20,6 +20,8 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/util/profile.h"
+#include "node/app/frontends.h"
+#include <jansson.h>
 #include <sys/types.h>
 
 enum {
@@ -35,17 +37,12 @@ enum {
 struct local_node {
     unsigned id;
     char host[16]; /* 127.0.0.1, unless the caller puts the node on another network. It is not saved. */
-    uint16_t client_port;
+    uint16_t client_port; /* The native port, which is the node's lowest. */
     uint16_t peer_port;
-    uint16_t http_port;
-    uint16_t kafka_port;
-    uint16_t amqp_port;
-    uint16_t sqs_port;
-    uint16_t nats_port;
-    uint16_t management_port;
-    uint16_t stomp_port, pulsar_port; /* 0 in a cluster that was created without space for them. */
-    unsigned replaces;                /* The node that this one replaced when it joined, or 0. */
-    bool is_retired;                  /* See local_find_retired. */
+    /* For each of built_protocols, or 0 if a build without that protocol has created the cluster. */
+    uint16_t ports[PROTOCOLS_MAX];
+    unsigned replaces; /* The node that this one replaced when it joined, or 0. */
+    bool is_retired;   /* See local_find_retired. */
 };
 
 struct local_cluster {
@@ -67,12 +64,17 @@ struct local_cluster {
 
 enum local_state { LOCAL_DOWN, LOCAL_RUNNING, LOCAL_PAUSED };
 
+/* Returns the node's port for a protocol, or 0. */
+uint16_t local_port(const struct local_node *n, const char *protocol);
+/* Adds all ports of the node to an object, with keys such as "kafka_port". */
+void local_ports_to_json(const struct local_node *n, json_t *object);
+
 /* Creates the files of a new cluster without starting it. `port_base` 0 selects a free port range. Fails if
  * the directory already contains a cluster. */
 bool local_create(struct local_cluster *c, const char *directory, unsigned count, int64_t port_base,
                   const struct cli_list *node_options);
 /* Works like local_create for nodes with `cores` cores, and leaves ports for at least eight. 0 selects the
- * ten ports of a node that always has one core. */
+ * ports of a node that always has one core. */
 bool local_create_with_cores(struct local_cluster *c, const char *directory, unsigned count, unsigned cores,
                              int64_t port_base, const struct cli_list *node_options);
 /* Stores the number of cores with which nodes start from now on. Fails above `cores_max`. */

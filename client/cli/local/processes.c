@@ -257,24 +257,20 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--data-dir=%s", data);
     argument(a, "--cluster-id=%s", c->cluster_id);
     argument(a, "--listen-host=%s", n->host);
-    argument(a, "--client-port=%u", n->client_port);
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        if (n->ports[i] != 0) {
+            argument(a, "--%s=%u", built_protocols.items[i]->port_setting, n->ports[i]);
+        }
+    }
     argument(a, "--peer-port=%u", n->peer_port);
-    argument(a, "--http-port=%u", n->http_port);
-    argument(a, "--kafka-port=%u", n->kafka_port);
-    argument(a, "--amqp-port=%u", n->amqp_port);
     if (n->id <= c->founders) {
         peers_argument(c, a);
     } else {
         join_arguments(c, n, a);
     }
-    argument(a, "--sqs-port=%u", n->sqs_port);
-    argument(a, "--nats-port=%u", n->nats_port);
-    argument(a, "--management-port=%u", n->management_port);
     webhook_argument(c, n, a);
     secrets_key_argument(c, a);
     memory_argument(c, a);
-    argument(a, "--stomp-port=%u", n->stomp_port);
-    argument(a, "--pulsar-port=%u", n->pulsar_port);
     if (strstr(c->extra, "--cores") == NULL) {
         argument(a, "--cores=%u", c->cores);
     }

@@ -171,7 +171,8 @@ bool local_console_url(const struct local_cluster *c, char *out, size_t size)
 {
     for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
         if (local_node_state(c, n->id, NULL) == LOCAL_RUNNING) {
-            snprintf(out, size, "%s://%s:%u/", c->secure ? "https" : "http", n->host, n->http_port);
+            snprintf(out, size, "%s://%s:%u/", c->secure ? "https" : "http", n->host,
+                     local_port(n, PROTOCOL_HTTP));
             return true;
         }
     }

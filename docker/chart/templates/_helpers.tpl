@@ -64,7 +64,7 @@ native://:9192 kafka://:9092 amqp://:5672 http://:9392
 
 {{/* The variables for .Values.settings. toJson keeps large numbers out of the exponent notation. */}}
 {{- define "flotilla.settings" -}}
-{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "sqs-port" "nats-port" "stomp-port" "pulsar-port" "management-port" "http-port" }}
+{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" }}
 {{- if hasKey .Values.settings "leader-return-delay" }}
 {{- fail "settings.leader-return-delay: set addressDelaySeconds instead" }}
 {{- end }}
@@ -75,7 +75,7 @@ native://:9192 kafka://:9092 amqp://:5672 http://:9392
 {{- fail "settings.rack: each pod takes its rack from the label zoneLabel of its host; remove this setting" }}
 {{- end }}
 {{- range $name, $value := .Values.settings }}
-{{- if has $name $reserved }}
+{{- if or (has $name $reserved) (hasSuffix "-port" $name) }}
 {{- fail (printf "settings.%s: the chart determines the ids, addresses and directory of each pod; remove this setting" $name) }}
 {{- end }}
 - name: FLOTILLA_{{ $name | upper | replace "-" "_" }}

@@ -201,10 +201,9 @@ static int listen_clients(struct module_start *s)
                                 .service = &n->service,
                                 .monitoring = &n->monitoring,
                                 .keyring = n->keyring,
-                                .descriptors = built_frontends,
                                 .overflow_max = n->files.overflow_connections,
                                 .admin_max = n->files.admin_connections};
-    server_init(&n->server);
+    server_init(&n->server, built_frontends);
     n->server_open = true;
     return listeners_open(n, s->message, s->message_size);
 }

@@ -192,20 +192,15 @@ static void free_copy_runner(struct node *n)
     copy_runner_destroy(n->service.copy_runner);
 }
 
-static int start_endpoints(struct module_start *s)
+static int start_frontends(struct module_start *s)
 {
-    struct node *n = s->node;
-    n->endpoints.service = &n->service;
-    n->endpoints.api.monitoring = &n->monitoring;
-    api_start(&n->endpoints.api, &n->service);
-    server_start_frontends(&n->server);
+    s->node->server.api.monitoring = &s->node->monitoring;
+    server_start_frontends(&s->node->server);
     return 0;
 }
 
-static void stop_endpoints(struct node *n)
+static void stop_frontends(struct node *n)
 {
-    n->endpoints.service = NULL;
-    api_stop(&n->endpoints.api);
     server_stop_frontends(&n->server);
 }
 
@@ -307,7 +302,6 @@ static void await_other_cores(struct node *n)
 
 static void drain_clients(struct node *n)
 {
-    api_drain(&n->endpoints.api);
     server_drain(&n->server, n->is_stop_planned ? DRAIN_CLIENTS_MS : 0, node_stop_next, n);
 }
 
@@ -383,7 +377,7 @@ static const struct module modules[] = {
     {.start_service = inspector_start, .stop_service = inspector_stop},
     {.start = start_tracer, .stop = stop_tracer},
     {.start = start_copy_runner, .stop_async = stop_copy_runner, .free = free_copy_runner},
-    {.start = start_endpoints, .stop = stop_endpoints},
+    {.start = start_frontends, .stop = stop_frontends},
     /* Requests use all of the modules above, so they end first. */
     {.stop_service = service_stop},
     {.start = start_scrapes, .stop_async = stop_scrapes},

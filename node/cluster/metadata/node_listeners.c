@@ -1,6 +1,6 @@
 /* Encodes, validates, decodes and compares the listeners in a node's metadata record. */
-#include "node/cluster/metadata/node_listeners.h"
 #include "node/base/assert.h"
+#include "node/cluster/metadata/node_listeners.h"
 #include "proto/util/memory.h"
 #include <string.h>
 
@@ -14,6 +14,7 @@ void node_listeners_encode(const struct node_meta *node, struct listener_records
         flotilla__listener_record__init(to);
         to->name = from->name;
         to->protocol = from->protocol;
+        to->redirects = from->redirects;
         to->security = from->security;
         to->host = from->address.host;
         to->port = from->address.port;
@@ -24,7 +25,7 @@ void node_listeners_encode(const struct node_meta *node, struct listener_records
 
 static bool is_valid(const Flotilla__ListenerRecord *r)
 {
-    return strlen(r->name) < LISTENER_NAME_SIZE && r->protocol < LISTENER_PROTOCOLS &&
+    return strlen(r->name) < LISTENER_NAME_SIZE && strlen(r->protocol) < PROTOCOL_NAME_SIZE &&
            r->security < LISTENER_SECURITIES && strlen(r->host) < ADDRESS_HOST_SIZE && r->port <= UINT16_MAX;
 }
 
@@ -47,7 +48,8 @@ void node_listeners_decode(const Flotilla__NodeRecord *record, struct node_meta 
         const Flotilla__ListenerRecord *from = record->listeners[i];
         struct endpoint *to = &node->listeners[i];
         strcpy(to->name, from->name);
-        to->protocol = (enum listener_protocol)from->protocol;
+        strcpy(to->protocol, from->protocol);
+        to->redirects = from->redirects;
         to->security = (enum listener_security)from->security;
         strcpy(to->address.host, from->host);
         to->address.port = (uint16_t)from->port;
@@ -56,7 +58,8 @@ void node_listeners_decode(const Flotilla__NodeRecord *record, struct node_meta 
 
 static bool endpoints_equal(const struct endpoint *a, const struct endpoint *b)
 {
-    return strcmp(a->name, b->name) == 0 && a->protocol == b->protocol && a->security == b->security &&
+    return strcmp(a->name, b->name) == 0 && strcmp(a->protocol, b->protocol) == 0 &&
+           a->redirects == b->redirects && a->security == b->security &&
            strcmp(a->address.host, b->address.host) == 0 && a->address.port == b->address.port;
 }
 

@@ -2,7 +2,6 @@
 #include "node/frontend/amqp/amqp_connection.h"
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
-#include "node/frontend/amqp1/frontend.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/frame.h"
@@ -328,7 +327,7 @@ static int next_frame(struct connection *base)
     if (rv != 1)
         return rv;
     if (c->phase == AMQP_AWAITS_HEADER) {
-        if (amqp1_adopt(c->frontend->version_1, base, data))
+        if (server_hand_off(base, data))
             return 1;
         frame_reader_set_framing(&base->input, find_frame_end);
         amqp_handshake_start(c, data);
@@ -353,7 +352,7 @@ static void open(struct connection *base)
     struct amqp_connection *c = amqp_connection_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
-    c->frontend = s->frontends[LISTENER_AMQP].state;
+    c->frontend = server_connection_state(s, &amqp_protocol);
     c->frame_max = AMQP_FRAME_MIN_SIZE;
     list_init(&c->requests);
     list_init(&c->waiting_gets);
@@ -362,11 +361,9 @@ static void open(struct connection *base)
     env_timer_start(s->env, &base->timer, AMQP_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_timeout);
 }
 
-_Static_assert(sizeof(struct amqp_connection) <= AMQP1_CONNECTION_SIZE, "both versions use one allocation");
-
 const struct connection_protocol amqp_protocol = {
     .name = "AMQP",
-    .size = AMQP1_CONNECTION_SIZE,
+    .size = sizeof(struct amqp_connection),
     .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + MESSAGE_BODY_MAX,
     .start = amqp_frontend_start,

@@ -1,7 +1,6 @@
 /* Creates and frees the shared state of the AMQP frontend, and registers its metrics. */
 #include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/amqp/dispatch.h"
-#include "node/frontend/amqp1/frontend.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,7 +57,6 @@ void *amqp_frontend_start(struct server *s)
     struct amqp_frontend *f = memory_zalloc(sizeof(*f));
     amqp_import_init(&f->import);
     add_metrics(s->metrics, f);
-    f->version_1 = amqp1_frontend_create(s);
     return f;
 }
 
@@ -69,7 +67,6 @@ void amqp_frontend_stop(struct server *s, void *state)
     for (unsigned i = 0; i < f->registered->count; i++)
         metrics_remove(&f->registered->items[i]);
     free(f->registered);
-    amqp1_frontend_destroy(f->version_1);
     amqp_import_close(&f->import);
     bytes_close(&f->frames);
     bytes_close(&f->header);

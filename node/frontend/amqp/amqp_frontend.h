@@ -27,7 +27,6 @@ struct amqp_frontend {
     uint64_t opened_connections, opened_channels;
     uint64_t channels, consumers, unacked; /* Current numbers. */
     struct amqp_frontend_metrics *registered;
-    struct amqp1_frontend *version_1; /* Serves the connections that choose AMQP 1.0. */
 };
 
 void *amqp_frontend_start(struct server *s);

@@ -8,8 +8,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-_Static_assert(sizeof(struct amqp1_connection) <= AMQP1_CONNECTION_SIZE, "amqp1_adopt needs more space");
-
 enum {
     /* Deliveries pause and resume at these amounts of unsent output, as in the 0-9-1 frontend. */
     DELIVERY_PAUSE_BYTES = 1024 * 1024,
@@ -460,28 +458,15 @@ static const char *detect_nothing(const void *first)
     return NULL;
 }
 
-static const struct connection_protocol protocol = {
-    .name = "AMQP 1.0",
-    .needs_routing = true,
-    .unrequested_bytes = DELIVERY_PAUSE_BYTES + AMQP1_MESSAGE_MAX,
-    .next_frame = next_frame,
-    .foreign = detect_nothing,
-    .send_error = send_error,
-    .send_login_result = amqp1_sasl_result,
-    .output_ready = update_flow,
-    .end_streams = end_streams,
-    .end_waits = update_flow,
-    .detach = detach,
-};
-
-bool amqp1_adopt(struct amqp1_frontend *f, struct connection *base, const void *header)
+static bool adopt(void *state, struct connection *base, const void *header)
 {
+    struct amqp1_frontend *f = state;
     struct amqp1_connection *c = amqp1_connection_of(base);
     bool has_sasl = memcmp(header, AMQP1_SASL_HEADER, AMQP1_HEADER_SIZE) == 0;
     if (!has_sasl && memcmp(header, AMQP1_HEADER, AMQP1_HEADER_SIZE) != 0)
         return false;
     memset((char *)c + sizeof(*base), 0, sizeof(*c) - sizeof(*base));
-    base->protocol = &protocol;
+    base->protocol = &amqp1_protocol;
     base->session.frontend = "amqp-1.0";
     c->frontend = f;
     c->slot_bytes = AMQP1_DELIVERY_BYTES;
@@ -501,3 +486,21 @@ bool amqp1_adopt(struct amqp1_frontend *f, struct connection *base, const void *
         handle_header(c, header);
     return true;
 }
+
+const struct connection_protocol amqp1_protocol = {
+    .name = "AMQP 1.0",
+    .size = sizeof(struct amqp1_connection),
+    .needs_routing = true,
+    .unrequested_bytes = DELIVERY_PAUSE_BYTES + AMQP1_MESSAGE_MAX,
+    .start = amqp1_frontend_start,
+    .stop = amqp1_frontend_stop,
+    .adopt = adopt,
+    .next_frame = next_frame,
+    .foreign = detect_nothing,
+    .send_error = send_error,
+    .send_login_result = amqp1_sasl_result,
+    .output_ready = update_flow,
+    .end_streams = end_streams,
+    .end_waits = update_flow,
+    .detach = detach,
+};

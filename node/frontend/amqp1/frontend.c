@@ -7,7 +7,7 @@ static double read_number(void *data)
     return (double)*(const uint64_t *)data;
 }
 
-struct amqp1_frontend *amqp1_frontend_create(struct server *s)
+void *amqp1_frontend_start(struct server *s)
 {
     static const char *const scopes[] = {"scope=\"connection\"", "scope=\"link\"", "scope=\"transfer\""};
     struct amqp1_frontend *f = memory_zalloc(sizeof(*f));
@@ -27,8 +27,10 @@ struct amqp1_frontend *amqp1_frontend_create(struct server *s)
     return f;
 }
 
-void amqp1_frontend_destroy(struct amqp1_frontend *f)
+void amqp1_frontend_stop(struct server *s, void *state)
 {
+    (void)s;
+    struct amqp1_frontend *f = state;
     for (size_t i = 0; i < sizeof(f->metrics) / sizeof(f->metrics[0]); i++)
         metrics_remove(&f->metrics[i]);
     amqp1_import_close(&f->import);

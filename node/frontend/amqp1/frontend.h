@@ -11,15 +11,10 @@
 
 #include "node/frontend/common/connection.h"
 
-/* The least size of the struct that embeds a connection for amqp1_adopt. */
-enum { AMQP1_CONNECTION_SIZE = sizeof(struct connection) + 2048 };
+extern const struct connection_protocol amqp1_protocol;
 
-/* The state that a node's connections share. */
-struct amqp1_frontend *amqp1_frontend_create(struct server *s);
-void amqp1_frontend_destroy(struct amqp1_frontend *f);
-
-/* Takes over a connection whose first frame is `header`, and returns true, if that selects AMQP 1.0. The
- * former protocol must hold no resources but the input and the timer of the handshake. */
-bool amqp1_adopt(struct amqp1_frontend *f, struct connection *c, const void *header);
+/* These functions implement its `start` and `stop`. */
+void *amqp1_frontend_start(struct server *s);
+void amqp1_frontend_stop(struct server *s, void *state);
 
 #endif

@@ -105,7 +105,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
 {
     struct server *s = listener->server;
     const struct connection_protocol *protocol = listener->protocol;
-    struct connection *c = memory_zalloc(protocol->size);
+    struct connection *c = memory_zalloc(listener->connection_size);
     c->protocol = protocol;
     c->server = s;
     c->listener = listener;

@@ -58,8 +58,7 @@ struct connection_protocol {
     /* Output that the node can queue without a request. Unless the node is out of memory, this much does not
      * stop the reading, because a client may have to finish a write before it reads. */
     size_t unrequested_bytes;
-    /* Creates the state that the protocol's connections share (struct frontend), before the first connection.
-     */
+    /* Creates the state that the protocol's connections share, before the first connection. */
     void *(*start)(struct server *s);
     /* Frees the state that `start` created. All connections and requests have ended by then. */
     void (*stop)(struct server *s, void *state);
@@ -69,6 +68,9 @@ struct connection_protocol {
     /* Initializes a new connection, including its `input`. The common fields are set and the rest is
      * zeroed. */
     void (*open)(struct connection *c);
+    /* Replaces `open` for a protocol that shares another one's port; see server_hand_off. `state` is that
+     * from `start`. */
+    bool (*adopt)(void *state, struct connection *c, const void *header);
     /* Removes the next complete frame from `input` and handles it. Returns 1 if it handled a frame, 0 if more
      * bytes are needed, or a negative error if the stream cannot be parsed any further. */
     int (*next_frame)(struct connection *c);

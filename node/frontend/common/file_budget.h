@@ -11,10 +11,10 @@ enum { FILE_LIMIT_MIN = 160 };
 /* All fields count descriptors; a connection needs one. They are the part of one core, except that all cores
  * share `client_connections`. */
 struct file_budget {
-    uint32_t http_connections;   /* Total for all HTTP listeners, with at least two for each. */
-    uint32_t sqs_connections;    /* Likewise for the SQS listeners. */
-    uint32_t peer_handshakes;    /* Connections to the peer port that have not sent HELLO yet. */
-    uint32_t client_connections; /* Regular client connections; at most max-connections. */
+    uint32_t http_connections;    /* Total for the API's listeners, with at least two for each. */
+    uint32_t message_connections; /* Likewise for those of TRANSPORT_HTTP_MESSAGES. */
+    uint32_t peer_handshakes;     /* Connections to the peer port that have not sent HELLO yet. */
+    uint32_t client_connections;  /* Regular client connections; at most max-connections. */
     /* Connections beyond client_connections, kept until their HELLO shows whether they are administrative. */
     uint32_t overflow_connections;
     uint32_t admin_connections; /* Additional connections that are reserved for administration. */
@@ -27,5 +27,8 @@ struct file_budget {
 uint64_t file_budget_minimum(const struct node_config *config);
 /* Returns the budget for config->file_limit, which must be 0 (unlimited) or at least file_budget_minimum. */
 struct file_budget file_budget_divide(const struct node_config *config);
+/* Returns the connections of each listener of an HTTP transport, or 0 if there is no such listener. */
+unsigned file_budget_per_listener(const struct file_budget *b, const struct node_config *config,
+                                  enum transport transport);
 
 #endif

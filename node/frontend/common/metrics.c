@@ -74,8 +74,7 @@ void listener_metric_add(struct metrics *m, struct metric *metric, const struct 
                          double (*read)(void *data), void *data)
 {
     char labels[LISTENER_NAME_SIZE + 64];
-    snprintf(labels, sizeof(labels), "listener=\"%s\",protocol=\"%s\"", listener->name,
-             listener_protocol_name(listener->protocol));
+    snprintf(labels, sizeof(labels), "listener=\"%s\",protocol=\"%s\"", listener->name, listener->protocol);
     metrics_add_gauge(m, metric, "flotilla_listener_connections", "Open client connections, by listener.",
                       labels, read, data);
 }

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-void server_init(struct server *s)
+void server_init(struct server *s, const struct frontend *const *frontends)
 {
     ASSERT(s->env != NULL && s->config != NULL);
     read_pool_init(&s->pool);
@@ -25,42 +25,101 @@ void server_init(struct server *s)
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
-    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
-        if (s->descriptors[i]->state_size > 0)
-            s->states[i] = memory_zalloc(s->descriptors[i]->state_size);
+    s->api.logins = &s->http_logins;
+    for (; *frontends != NULL; frontends++) {
+        const struct frontend *f = *frontends;
+        void *state = f->state_size > 0 ? memory_zalloc(f->state_size) : NULL;
+        ASSERT(s->slot_count < PROTOCOLS_MAX);
+        s->slots[s->slot_count++] = (struct frontend_slot){.frontend = f, .state = state};
+        if (f->init != NULL)
+            f->init(s, state);
+    }
 }
+
+/* ---- frontends ---- */
 
 void server_start_frontends(struct server *s)
 {
-    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
-        if (s->descriptors[i]->start != NULL)
-            s->descriptors[i]->start(s, s->states[i]);
+    api_start(&s->api, s->service);
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++)
+        if (slot->frontend->start != NULL)
+            slot->frontend->start(s, slot->state);
     s->are_frontends_started = true;
 }
 
 void server_stop_frontends(struct server *s)
 {
     s->are_frontends_started = false;
-    for (unsigned i = 0; s->descriptors[i] != NULL; i++)
-        if (s->descriptors[i]->stop != NULL)
-            s->descriptors[i]->stop(s, s->states[i]);
+    api_stop(&s->api);
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++)
+        if (slot->frontend->stop != NULL)
+            slot->frontend->stop(s, slot->state);
+}
+
+const struct frontend_slot *server_slot(const struct server *s, const char *protocol)
+{
+    const struct protocol *wanted = config_protocol(s->config, protocol);
+    unsigned i = 0;
+    for (; s->slots[i].frontend->protocol != wanted; i++)
+        ASSERT(i + 1 < s->slot_count);
+    return &s->slots[i];
 }
 
 void *server_state(const struct server *s, const struct frontend *frontend)
 {
     unsigned i = 0;
-    for (; s->descriptors[i] != frontend; i++)
-        ASSERT(s->descriptors[i] != NULL);
-    return s->states[i];
+    for (; s->slots[i].frontend != frontend; i++)
+        ASSERT(i + 1 < s->slot_count);
+    return s->slots[i].state;
+}
+
+void *server_connection_state(const struct server *s, const struct connection_protocol *protocol)
+{
+    unsigned i = 0;
+    for (; s->slots[i].frontend->connections != protocol; i++)
+        ASSERT(i + 1 < s->slot_count);
+    return s->slots[i].connection_state;
 }
 
 bool server_republish(void *data, const struct stored_message *stored)
 {
     struct server *s = data;
-    for (unsigned i = 0; s->are_frontends_started && s->descriptors[i] != NULL; i++)
-        if (s->descriptors[i]->republish != NULL)
-            return s->descriptors[i]->republish(s, stored);
+    bool is_sent = false;
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++)
+        if (s->are_frontends_started && slot->frontend->republish != NULL)
+            is_sent |= slot->frontend->republish(s, stored);
+    return is_sent;
+}
+
+/* ---- listeners ---- */
+
+static bool shares_port(const struct frontend *f, const struct listener *l)
+{
+    return f->shares_port_of != NULL && strcmp(f->shares_port_of, l->config->advertised.protocol) == 0;
+}
+
+bool server_hand_off(struct connection *c, const void *header)
+{
+    struct server *s = c->server;
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++)
+        if (shares_port(slot->frontend, c->listener) &&
+            slot->frontend->connections->adopt(slot->connection_state, c, header))
+            return true;
     return false;
+}
+
+static void start_protocols(struct listener *l)
+{
+    struct server *s = l->server;
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++) {
+        const struct connection_protocol *protocol = slot->frontend->connections;
+        if (protocol != l->protocol && !shares_port(slot->frontend, l))
+            continue;
+        if (l->connection_size < protocol->size)
+            l->connection_size = protocol->size;
+        if (slot->connection_state == NULL)
+            slot->connection_state = protocol->start(s);
+    }
 }
 
 static void on_accept(void *data, struct env_stream *stream)
@@ -88,7 +147,7 @@ static int open_port(struct listener *l, unsigned index, uint16_t *port)
     struct server *s = l->server;
     const struct listener_config *config = l->config;
     *port = config->bind.port;
-    if (s->spread != NULL && !listener_protocol_redirects(config->advertised.protocol))
+    if (s->spread != NULL && !config->advertised.redirects)
         return spread_open(s->spread, index, config->bind.host, port,
                            &(struct spread_sink){.accept = on_socket, .data = l}, &l->shared);
     int rv = env_listen(s->env, config->bind.host, *port, &l->socket, on_accept, l);
@@ -97,20 +156,18 @@ static int open_port(struct listener *l, unsigned index, uint16_t *port)
     return rv;
 }
 
-int server_listen(struct server *s, const struct connection_protocol *protocol,
-                  const struct listener_config *config, unsigned index, uint16_t *port)
+int server_listen(struct server *s, const struct listener_config *config, unsigned index, uint16_t *port)
 {
     ASSERT(s->listener_count < LISTENERS_MAX);
     struct listener *l = &s->listeners[s->listener_count];
-    *l = (struct listener){.server = s, .protocol = protocol, .config = config};
+    const struct frontend *f = server_slot(s, config->advertised.protocol)->frontend;
+    *l = (struct listener){.server = s, .protocol = f->connections, .config = config};
     int rv = open_port(l, index, port);
     if (rv != 0)
         return rv;
     s->listener_count++;
     server_metrics_add_listener(l);
-    struct frontend_slot *frontend = &s->frontends[config->advertised.protocol];
-    if (frontend->protocol == NULL)
-        *frontend = (struct frontend_slot){protocol, protocol->start(s)};
+    start_protocols(l);
     return 0;
 }
 
@@ -125,6 +182,9 @@ static void announce_stop(struct listener *l)
 
 void server_stop_listening(struct server *s)
 {
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++)
+        if (slot->frontend->announce_stop != NULL)
+            slot->frontend->announce_stop(slot->state);
     for (unsigned i = 0; i < s->listener_count; i++) {
         struct listener *l = &s->listeners[i];
         if (l->is_stopped)
@@ -187,6 +247,7 @@ static void on_drain_timeout(struct env_timer *timer)
 
 void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data)
 {
+    api_drain(&s->api);
     server_stop_listening(s);
     s->draining = true;
     s->drained = drained;
@@ -255,11 +316,11 @@ void server_close(struct server *s)
     env_task_stop(s->env, &s->read_queue.grant);
     server_metrics_remove(s);
     prelogin_table_close(s);
-    for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
-        if (s->frontends[i].protocol != NULL)
-            s->frontends[i].protocol->stop(s, s->frontends[i].state);
-    for (unsigned i = 0; i < PROTOCOLS_MAX; i++)
-        free(s->states[i]);
+    for (struct frontend_slot *slot = s->slots; slot < s->slots + s->slot_count; slot++) {
+        if (slot->connection_state != NULL)
+            slot->frontend->connections->stop(s, slot->connection_state);
+        free(slot->state);
+    }
     request_pool_close(s);
     read_pool_close(&s->pool);
     server_close_pools(s);

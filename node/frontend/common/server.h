@@ -1,7 +1,7 @@
 /* The protocol-independent part of the frontends: listeners, connections and the limits that they share.
  *
- * `struct server` owns one `struct listener` per open port and one `struct frontend` per protocol that has a
- * listener. A frontend plugs in through `struct connection_protocol` (connection.h); this folder includes
+ * `struct server` owns one `struct listener` per open port and the state of each frontend.
+ * A frontend plugs in through its descriptor (frontend.h); this folder includes
  * none of them. The limits on connections and memory apply to all listeners together. All functions run on
  * the node's event loop. */
 #ifndef FRONTEND_COMMON_SERVER_H
@@ -10,6 +10,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
 #include "node/config/config.h"
+#include "node/frontend/common/api/api.h"
 #include "node/frontend/common/frontend.h"
 #include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/prelogin.h"
@@ -42,18 +43,19 @@ struct server_metrics;
 struct spread_member;
 struct spread_port;
 
-struct connection_protocol;
+struct connection;
 
-/* A protocol and the state that its connections share. Both are NULL while the protocol has no listener. */
 struct frontend_slot {
-    const struct connection_protocol *protocol;
-    void *state;
+    const struct frontend *frontend;
+    void *state;            /* See frontend.state_size. */
+    void *connection_state; /* From connection_protocol.start. NULL while the protocol has no listener. */
 };
 
 struct listener {
     struct server *server;
     const struct connection_protocol *protocol;
     const struct listener_config *config;
+    size_t connection_size; /* Suffices for every protocol on this port. */
     /* One of these two is set: the second if the cores of the host share the port. */
     struct env_listener *socket;
     struct spread_port *shared;
@@ -70,13 +72,16 @@ struct server {
     struct service *service;
     const struct monitoring *monitoring;
     struct keyring *keyring;
-    const struct frontend *const *descriptors; /* Ends with NULL. */
-    unsigned overflow_max;                     /* Limits from struct file_budget. */
+    unsigned overflow_max; /* Limits from struct file_budget. */
     unsigned admin_max;
     struct spread_member *spread; /* NULL if the host has one core. */
 
-    struct frontend_slot frontends[LISTENER_PROTOCOLS]; /* The fields below are private. */
-    void *states[PROTOCOLS_MAX];
+    /* The frontends that serve the operations of the API over HTTP share these. */
+    struct api api;
+    struct http_logins http_logins;
+
+    struct frontend_slot slots[PROTOCOLS_MAX]; /* The fields below are private. */
+    unsigned slot_count;
     bool are_frontends_started;
     struct listener listeners[LISTENERS_MAX];
     unsigned listener_count;
@@ -113,23 +118,30 @@ struct server {
     void *drained_data;
 };
 
-/* Initializes the server. The caller must have zeroed the struct and set its public fields. */
-void server_init(struct server *s);
+/* Initializes the server. The caller must have zeroed the struct and set its public fields.
+ * `frontends` ends with NULL. */
+void server_init(struct server *s, const struct frontend *const *frontends);
 /* These two call the `start` and `stop` of every frontend. */
 void server_start_frontends(struct server *s);
 void server_stop_frontends(struct server *s);
 /* Returns the frontend's own state; see frontend.state_size. */
 void *server_state(const struct server *s, const struct frontend *frontend);
+/* Returns the slot of a protocol, which the build must have. */
+const struct frontend_slot *server_slot(const struct server *s, const char *protocol);
+/* Returns what the `start` of the protocol has returned, or NULL if it has no listener. */
+void *server_connection_state(const struct server *s, const struct connection_protocol *protocol);
+/* Offers a connection whose first frame is `header` to the protocols that share its port. Returns true if one
+ * has taken it over. The caller must hold no resources but the input and the timer of the handshake. */
+bool server_hand_off(struct connection *c, const void *header);
 /* A republish_fn that offers the message to the frontends of the server in `data`. */
 bool server_republish(void *data, const struct stored_message *stored);
 /* server_init and server_close call these. */
 void server_open_pools(struct server *s);
 void server_close_pools(struct server *s);
-/* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
+/* Opens a listener of TRANSPORT_STREAM, and starts its connection_protocol if it is the first. `config` must
  * outlive the server. Returns 0 and the bound port, or the error of env_listen. `index` is the position in
  * the host's list. */
-int server_listen(struct server *s, const struct connection_protocol *protocol,
-                  const struct listener_config *config, unsigned index, uint16_t *port);
+int server_listen(struct server *s, const struct listener_config *config, unsigned index, uint16_t *port);
 /* Must follow a change of the listener's `connection_count`. */
 void server_report_connections(const struct listener *l);
 void server_stop_listening(struct server *s);

@@ -117,7 +117,7 @@ static bool serve_readyz(struct endpoints *e, const struct http_request *request
     if (response->state == NULL && e->service == NULL)
         on_health(begin_wait(e, response), NULL);
     else if (response->state == NULL)
-        host_health_query(e->api.monitoring, HEALTH_PROBLEMS, on_health, begin_wait(e, response));
+        host_health_query(e->api->monitoring, HEALTH_PROBLEMS, on_health, begin_wait(e, response));
     return poll_wait(response);
 }
 
@@ -179,12 +179,12 @@ static bool serve_metrics(struct endpoints *e, const struct http_request *reques
     (void)request;
     if (wait == NULL) {
         wait = begin_wait(e, response);
-        wait->prints = e->service == NULL || !scrape_is_merged(e->api.monitoring->scrapes);
+        wait->prints = e->service == NULL || !scrape_is_merged(e->api->monitoring->scrapes);
         response->content_type = "text/plain; version=0.0.4; charset=utf-8";
         if (wait->prints)
             metrics_print_start(e->metrics, &wait->printer);
         else
-            scrape_host(e->api.monitoring->scrapes, on_scraped, wait);
+            scrape_host(e->api->monitoring->scrapes, on_scraped, wait);
     }
     if (wait->prints) {
         bool more = metrics_print_some(&wait->printer, &response->body);
@@ -218,13 +218,13 @@ static bool serve_crl(struct endpoints *e, const struct http_request *request, s
 
 static bool serve_api(struct endpoints *e, const struct http_request *request, struct http_response *response)
 {
-    return api_handle(&e->api, &api_v1, request, response);
+    return api_handle(e->api, &api_v1, request, response);
 }
 
 static bool serve_auth(struct endpoints *e, const struct http_request *request,
                        struct http_response *response)
 {
-    return auth_handle(&e->logins, e->service, request, response);
+    return auth_handle(e->logins, e->service, request, response);
 }
 
 static bool serve_openapi(struct endpoints *e, const struct http_request *request,
@@ -308,7 +308,7 @@ static enum verdict admit(struct endpoints *e, const struct http_request *reques
         return REJECTED;
     }
     if (response->state == NULL)
-        response->state = http_login_start(&e->logins, e->service, request, response);
+        response->state = http_login_start(e->logins, e->service, request, response);
     struct http_login *login = response->state;
     if (http_login_is_pending(login)) {
         http_wait(response);
@@ -357,14 +357,14 @@ bool endpoints_is_writable(const char *path)
 
 bool endpoints_admit_body(void *data, const struct http_request *request, struct http_response *response)
 {
-    return api_admit_body(&((struct endpoints *)data)->api, request, response);
+    return api_admit_body(((struct endpoints *)data)->api, request, response);
 }
 
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     struct endpoints *e = data;
     if (confluent_has_path(request->path))
-        return api_handle(&e->api, &confluent_dialect, request, response);
+        return api_handle(e->api, &confluent_dialect, request, response);
     const struct http_route *route = routes;
     while (!route_matches(route, request->path))
         route++;

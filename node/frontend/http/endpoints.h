@@ -14,11 +14,13 @@ struct endpoints {
     struct metrics *metrics;
     const struct keyring *keyring;
     enum access_control access_control;
-    struct http_logins logins;
-    struct api api;
+    struct http_logins *logins;
+    struct api *api;
     const struct console_file *console; /* May be NULL. */
     bool stopping;
 };
+
+extern const struct frontend http_descriptor; /* Its state is the struct endpoints. */
 
 /* Enumerates the paths apart from the registry's, from index 0 until the result is NULL. */
 const char *endpoints_path(size_t index);

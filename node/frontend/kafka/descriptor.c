@@ -1,5 +1,9 @@
 #include "node/frontend/common/frontend.h"
+#include "node/frontend/kafka/kafka_frontend.h"
+
+extern const struct protocol kafka_listening;
 
 const struct frontend kafka_descriptor = {
-    .protocol = {.name = "kafka"},
+    .protocol = &kafka_listening,
+    .connections = &kafka_protocol,
 };

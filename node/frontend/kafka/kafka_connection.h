@@ -35,8 +35,6 @@ struct kafka_connection {
     uint64_t muted_until_ns;
 };
 
-extern const struct connection_protocol kafka_protocol;
-
 static inline struct kafka_connection *kafka_connection_of(struct connection *c)
 {
     return container_of(c, struct kafka_connection, base);

@@ -28,13 +28,15 @@ struct kafka_frontend {
     struct kafka_frontend_metrics *registered;
 };
 
+extern const struct connection_protocol kafka_protocol;
+
 /* These functions implement `start` and `stop` of kafka_protocol. */
 void *kafka_frontend_start(struct server *s);
 void kafka_frontend_stop(struct server *s, void *state);
 
 static inline struct kafka_frontend *kafka_frontend(const struct server *s)
 {
-    return s->frontends[LISTENER_KAFKA].state;
+    return server_connection_state(s, &kafka_protocol);
 }
 
 #endif

@@ -66,5 +66,5 @@ struct node_address kafka_node_address(const struct request *r, uint32_t node_id
 {
     if (r->connection == NULL) /* The response will be discarded. */
         return (struct node_address){"", 0};
-    return service_node_address(request_session(r), node_id, LISTENER_KAFKA);
+    return service_node_address(request_session(r), node_id, "kafka");
 }

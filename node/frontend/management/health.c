@@ -123,8 +123,8 @@ static void check_protocol(struct api_call *call)
     json_t *names = api_keep(call, json_array());
     bool is_found = false;
     for (size_t i = 0; i < count; i++) {
-        const char *name = management_protocol_name(listener_protocol_name(listeners[i].protocol),
-                                                    listeners[i].security != LISTENER_PLAINTEXT);
+        const char *name =
+            management_protocol_name(listeners[i].protocol, listeners[i].security != LISTENER_PLAINTEXT);
         is_found |= strcasecmp(name, wanted) == 0;
         json_array_append_new(names, json_string(name));
     }

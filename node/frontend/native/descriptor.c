@@ -1,5 +1,9 @@
 #include "node/frontend/common/frontend.h"
+#include "node/frontend/native/native_frontend.h"
+
+extern const struct protocol native_listening;
 
 const struct frontend native_descriptor = {
-    .protocol = {.name = "native"},
+    .protocol = &native_listening,
+    .connections = &native_protocol,
 };

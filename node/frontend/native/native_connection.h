@@ -45,8 +45,6 @@ struct native_connection {
     struct member_channel members; /* Receives the assignments of consumer group members. */
 };
 
-extern const struct connection_protocol native_protocol;
-
 /* Queues one frame, which is written at the end of the loop iteration. Takes ownership of the payload's
  * references. */
 void native_send(struct native_connection *c, uint16_t type, uint16_t flags, uint64_t correlation,

@@ -18,13 +18,15 @@ struct native_frontend {
     struct native_metrics *registered; /* Private. */
 };
 
+extern const struct connection_protocol native_protocol;
+
 /* These functions implement `start` and `stop` of native_protocol. */
 void *native_frontend_start(struct server *s);
 void native_frontend_stop(struct server *s, void *state);
 
 static inline struct native_frontend *native_frontend(const struct server *s)
 {
-    return s->frontends[LISTENER_NATIVE].state;
+    return server_connection_state(s, &native_protocol);
 }
 
 #endif

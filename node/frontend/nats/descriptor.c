@@ -1,5 +1,6 @@
 #include "node/frontend/common/server.h"
 #include "node/frontend/nats/jetstream/republish.h"
+#include "node/frontend/nats/nats_frontend.h"
 #include "node/frontend/nats/subjects/subjects.h"
 
 static void start(struct server *s, void *state)
@@ -19,8 +20,11 @@ static bool republish(struct server *s, const struct stored_message *stored)
     return js_republish(s->service, stored);
 }
 
+extern const struct protocol nats_listening;
+
 const struct frontend nats_descriptor = {
-    .protocol = {.name = "nats"},
+    .protocol = &nats_listening,
+    .connections = &nats_protocol,
 
     .start = start,
     .stop = stop,

@@ -21,7 +21,7 @@ static void digest_node(void *data, const struct node_meta *node)
     uint32_t *digest = data;
     for (unsigned i = 0; core_of_node(node->id) == 0 && i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
-        if (e->protocol != LISTENER_NATS)
+        if (strcmp(e->protocol, "nats") != 0)
             continue;
         *digest = crc32c(*digest, e->name, strlen(e->name) + 1);
         *digest = crc32c(*digest, e->address.host, strlen(e->address.host) + 1);
@@ -48,7 +48,7 @@ static void add_url(void *data, const struct node_meta *node)
 {
     struct url_list *list = data;
     char url[ADDRESS_TEXT_SIZE];
-    struct node_address address = service_node_address(list->session, node->id, LISTENER_NATS);
+    struct node_address address = service_node_address(list->session, node->id, "nats");
     if (address.port != 0 && core_of_node(node->id) == 0) /* The cores of a host share the port. */
         json_array_append_new(list->urls, json_string(address_format(address.host, address.port, url)));
 }

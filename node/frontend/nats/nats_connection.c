@@ -226,7 +226,7 @@ static void open(struct connection *base)
     struct nats_connection *c = nats_connection_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
-    c->frontend = s->frontends[LISTENER_NATS].state;
+    c->frontend = server_connection_state(s, &nats_protocol);
     c->options = (struct nats_options){.verbose = true, .pedantic = true, .echo = true};
     list_init(&c->informed_node);
     list_init(&c->withdrawn);

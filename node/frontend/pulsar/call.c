@@ -331,7 +331,7 @@ void pulsar_call_start(struct pulsar_connection *c, const unsigned char *command
 void pulsar_lookup(struct pulsar_connection *c, const Pulsar__Lookup *lookup)
 {
     struct node_address own =
-        service_node_address(&c->base.session, c->base.server->config->node_id, LISTENER_PULSAR);
+        service_node_address(&c->base.session, c->base.server->config->node_id, "pulsar");
     const char *host = own.host[0] != '\0' && strchr(own.host, ':') == NULL ? own.host : "localhost";
     char url[320], tls_url[320];
     snprintf(url, sizeof url, "pulsar://%s:%u", host, own.port);

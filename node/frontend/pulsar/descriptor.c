@@ -1,5 +1,9 @@
 #include "node/frontend/common/frontend.h"
+#include "node/frontend/pulsar/pulsar_frontend.h"
+
+extern const struct protocol pulsar_listening;
 
 const struct frontend pulsar_descriptor = {
-    .protocol = {.name = "pulsar"},
+    .protocol = &pulsar_listening,
+    .connections = &pulsar_protocol,
 };

@@ -2,9 +2,9 @@
 #ifndef FRONTEND_PULSAR_MESSAGE_H
 #define FRONTEND_PULSAR_MESSAGE_H
 
+#include "node/frontend/pulsar/pulsar.pb-c.h"
 #include "node/service/queues/publish/sequencer.h"
 #include "proto/arena.h"
-#include "proto/schema/pulsar.pb-c.h"
 
 #define HEADER_PULSAR_PRODUCER   "flotilla-pulsar-producer"
 #define HEADER_PULSAR_SEQUENCE   "flotilla-pulsar-sequence"

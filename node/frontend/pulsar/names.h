@@ -8,7 +8,7 @@
 #ifndef FRONTEND_PULSAR_NAMES_H
 #define FRONTEND_PULSAR_NAMES_H
 
-#include "proto/schema/pulsar.pb-c.h"
+#include "node/frontend/pulsar/pulsar.pb-c.h"
 #include <stdbool.h>
 
 enum { PULSAR_TOPIC_SIZE = 250, PULSAR_NAME_SIZE = 320 }; /* Both include the terminating zero. */

@@ -267,7 +267,7 @@ static void open(struct connection *base)
     struct pulsar_connection *c = pulsar_connection_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
-    c->frontend = s->frontends[LISTENER_PULSAR].state;
+    c->frontend = server_connection_state(s, &pulsar_protocol);
     frame_reader_init(&base->input, &s->pool, find_end, PULSAR_FRAME_MAX_BYTES);
     env_timer_start(s->env, &base->timer, PRELOGIN_TIMEOUT_MS * NS_PER_MS, on_handshake_timeout);
     env_timer_start(s->env, &c->keep_alive, PULSAR_KEEP_ALIVE_MS * NS_PER_MS, on_keep_alive);

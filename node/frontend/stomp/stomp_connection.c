@@ -309,7 +309,7 @@ static void open(struct connection *base)
     struct stomp_connection *c = stomp_connection_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
-    c->frontend = s->frontends[LISTENER_STOMP].state;
+    c->frontend = server_connection_state(s, &stomp_protocol);
     list_init(&c->suspended_list);
     list_init(&c->aliases);
     list_init(&c->receipts);

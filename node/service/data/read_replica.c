@@ -1,7 +1,7 @@
 /* Matches the client's rack against those of a partition's replicas. */
-#include "node/service/data/read_replica.h"
 #include "node/partition/partition.h"
 #include "node/service/addresses.h"
+#include "node/service/data/read_replica.h"
 #include "node/service/metadata_view.h"
 #include <string.h>
 
@@ -26,7 +26,7 @@ static bool can_serve(const struct session *session, const struct raft_group *gr
            consensus_in_sync(s->consensus, raft_group_id(group), node_id) &&
            !consensus_disk_is_slow(s->consensus, node_id) && !view_node(s, node_id)->draining &&
            view_node(s, node_id)->state != NODE_LEAVING &&
-           service_node_address(session, node_id, LISTENER_KAFKA).port != 0;
+           service_node_address(session, node_id, session->frontend).port != 0;
 }
 
 uint32_t read_replica_choose(const struct session *session, const struct partition *leader,

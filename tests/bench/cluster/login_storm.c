@@ -236,7 +236,7 @@ bool login_storm(const struct local_node *node, const struct cli_profile *profil
                  struct login_storm_result *result)
 {
     struct storm s = {.user = profile->user,
-                      .address = {.sin_family = AF_INET, .sin_port = htons(node->kafka_port)}};
+                      .address = {.sin_family = AF_INET, .sin_port = htons(local_port(node, "kafka"))}};
     if (!user_read_password(profile, s.password) || !raise_file_limit(count + SPARE_FILES)) {
         return false;
     }

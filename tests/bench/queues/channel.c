@@ -10,7 +10,7 @@ void cluster_urls(const struct bench_cluster *b, unsigned node, char urls[URLS_S
     for (const struct local_node *n = b->local.nodes; n < b->local.nodes + b->local.count; n++) {
         if (node == 0 || node == n->id) {
             used += (size_t)snprintf(urls + used, URLS_SIZE - used, "%samqp://guest:guest@%s:%u",
-                                     used > 0 ? "," : "", n->host, n->amqp_port);
+                                     used > 0 ? "," : "", n->host, local_port(n, "amqp"));
         }
     }
 }

@@ -28,8 +28,8 @@ char *scrape(const struct local_node *node, const struct cli_profile *profile, c
     if (curl == NULL || body == NULL) {
         abort();
     }
-    snprintf(url, sizeof(url), "%s://%s:%u%s", is_secure ? "https" : "http", node->host, node->http_port,
-             path);
+    snprintf(url, sizeof(url), "%s://%s:%u%s", is_secure ? "https" : "http", node->host,
+             local_port(node, "http"), path);
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);

@@ -1,9 +1,10 @@
 /* Walks the cuts of a bucket without the searches of the product, and reads their extents. */
-#include "tests/sim/backup/audit.h"
+#include "node/app/frontends.h"
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/backup/audit.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,7 +66,7 @@ static void open_bucket(struct archive_audit *a, const struct sim_bucket *origin
     struct sim_bucket *copy = sim_bucket_clone(original);
     a->sim = sim_create(1);
     struct sim_host *host = sim_host_create(a->sim, "auditor");
-    config_defaults(&a->config);
+    config_defaults(&a->config, &built_protocols);
     sim_bucket_configure(&a->config.archive);
     sim_bucket_attach(copy, host);
     const struct bucket_options options = {.env = sim_host_env(host),

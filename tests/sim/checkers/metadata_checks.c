@@ -97,11 +97,11 @@ void metadata_checks_step(struct metadata_checks *c)
 static bool knows_outside_addresses(struct node *node, uint32_t id)
 {
     struct session session;
-    static const struct endpoint outside = {.name = "outside"};
+    static const struct endpoint outside = {.name = "outside", .protocol = PROTOCOL_NATIVE};
     session_init(&session, &node->service.sessions, &outside, "checker");
-    return service_node_address(&session, id, LISTENER_NATIVE).port ==
+    return service_node_address(&session, id, PROTOCOL_NATIVE).port ==
                cluster_outside_port(CLUSTER_OUTSIDE_CLIENT_PORT, id) &&
-           service_node_address(&session, id, LISTENER_KAFKA).port ==
+           service_node_address(&session, id, "kafka").port ==
                cluster_outside_port(CLUSTER_OUTSIDE_KAFKA_PORT, id);
 }
 

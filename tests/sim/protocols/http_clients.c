@@ -1,6 +1,8 @@
 /* The clients of SQS, of SNS and of the HTTP API. They call the handlers that the HTTP library would, on
  * random nodes. */
 #include "node/api/gather.h"
+#include "node/frontend/http/endpoints.h"
+#include "node/frontend/sqs/server.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/clients.h"
 #include "tests/sim/queues/sessions.h"
@@ -71,7 +73,8 @@ static void on_resume(struct http_response *response)
 static struct call *call(struct http_client *c, const char *method, const char *path, json_t *body,
                          response_cb cb)
 {
-    static const struct endpoint listener = {.name = "simulator", .address = {.host = "node", .port = 80}};
+    static const struct endpoint listener = {
+        .name = "simulator", .protocol = PROTOCOL_NATIVE, .address = {.host = "node", .port = 80}};
     struct call *k = c->call = memory_alloc(sizeof *k);
     *k = (struct call){{.method = method, .host = "node", .peer = "10.0.0.7:4000", .listener = &listener},
                        {.status = 200, .max_body_bytes = SIZE_MAX, .resume = on_resume},
@@ -152,7 +155,7 @@ static void advance_call(struct http_client *c)
     else if (!k->response.waits &&
              (k->target.name != NULL
                   ? sqs_server_handle(server_state(&n->server, &sqs_descriptor), &k->request, &k->response)
-                  : endpoints_handle(&n->endpoints, &k->request, &k->response)))
+                  : endpoints_handle(server_state(&n->server, &http_descriptor), &k->request, &k->response)))
         end_call(c, k->response.status);
     else if (message_history_now_ms(c->all->history) >= c->due_ms)
         cancel(k);

@@ -3,10 +3,10 @@
 #define SIM_PROTOCOLS_PULSAR_WIRE_H
 
 #include "node/base/assert.h"
+#include "node/frontend/pulsar/pulsar.pb-c.h"
 #include "proto/arena.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"
-#include "proto/schema/pulsar.pb-c.h"
 
 #define PULSAR_TEXT(text)  ((char *)(uintptr_t)(text))
 #define PULSAR_BYTES(text) ((ProtobufCBinaryData){strlen(text), (uint8_t *)(uintptr_t)(text)})

@@ -9,7 +9,7 @@
 /* Starts a session of the super user. Returns false if the node does not serve clients. */
 static inline bool sessions_open(struct sim_node *n, struct session *session)
 {
-    static const struct endpoint listener = {.name = "simulator"};
+    static const struct endpoint listener = {.name = "simulator", .protocol = PROTOCOL_NATIVE};
     if (!cluster_node_is_up(n) || n->node->cluster == NULL || n->node->cluster->is_opening)
         return false;
     session_init(session, &n->node->service.sessions, &listener, "127.0.0.1:1");

@@ -67,7 +67,7 @@ static void check(const struct cookies *c, const struct access_history *h, const
 
 void cookies_step(struct cookies *c, const struct access_history *h, const char *user)
 {
-    static const struct endpoint listener = {.name = "http", .protocol = LISTENER_HTTP};
+    static const struct endpoint listener = {.name = "http", .protocol = PROTOCOL_HTTP};
     const struct sim_node *n = cluster_draw_core(&h->cluster->nodes[++c->steps % h->cluster->count]);
     if (!cluster_node_is_up(n) || n->node->service.draining || !access_is_ready(&n->node->service.sessions))
         return;

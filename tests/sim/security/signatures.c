@@ -7,7 +7,7 @@
 /* Returns true if the node immediately accepts the signature as `user`. A login that waits is abandoned. */
 static bool is_accepted(struct service *s, const char *user, const char *secret)
 {
-    static const struct endpoint listener = {.name = "sqs", .protocol = LISTENER_SQS};
+    static const struct endpoint listener = {.name = "sqs", .protocol = "sqs"};
     static const struct login_callbacks callbacks;
     struct sigv4_claim claim = {
         .key_id = TARGET_KEY_ID, .service = "sqs", .time_ms = cluster_time_ms(s->cluster)};

@@ -87,7 +87,7 @@ static bool open_channel(struct amqp_client *client)
     }
     amqp_set_handshake_timeout(connection, &timeout);
     amqp_set_rpc_timeout(connection, &timeout);
-    if (amqp_socket_open_noblock(socket, node->host, node->amqp_port, &timeout) != AMQP_STATUS_OK ||
+    if (amqp_socket_open_noblock(socket, node->host, local_port(node, "amqp"), &timeout) != AMQP_STATUS_OK ||
         !check_reply(client, amqp_login(connection, "/", 0, AMQP_DEFAULT_FRAME_SIZE, HEARTBEAT_S,
                                         AMQP_SASL_METHOD_PLAIN, w->cluster->secure ? w->user.user : "guest",
                                         w->cluster->secure ? w->password : "guest"))) {

@@ -103,7 +103,7 @@ static int set_up_open(void **state)
 
 static struct session session_of(unsigned index, const char *user)
 {
-    static const struct endpoint listener = {.name = LISTENER_DEFAULT_NAME};
+    static const struct endpoint listener = {.name = LISTENER_DEFAULT_NAME, .protocol = PROTOCOL_NATIVE};
     struct session session;
     session_init(&session, &cluster.nodes[index]->service.sessions, &listener, "10.0.0.1:5000");
     strcpy(session.user, user);

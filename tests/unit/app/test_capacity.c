@@ -3,6 +3,7 @@
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include <setjmp.h>
@@ -103,15 +104,15 @@ enum { FIXED_FILES = 51 };
 
 static uint64_t budget_total(const struct file_budget *b)
 {
-    return (uint64_t)b->http_connections + b->sqs_connections + b->peer_handshakes + b->client_connections +
-           b->overflow_connections + b->admin_connections + b->segment_files;
+    return (uint64_t)b->http_connections + b->message_connections + b->peer_handshakes +
+           b->client_connections + b->overflow_connections + b->admin_connections + b->segment_files;
 }
 
 static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
 {
     (void)state;
     struct node_config config;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     config.peer_count = CONFIG_PEERS_MAX;
     for (uint64_t limit = FILE_LIMIT_MIN; limit < 3000000; limit += 1 + limit / 50) {
         config.file_limit = limit;
@@ -127,7 +128,7 @@ static void test_descriptor_budget_leaves_files_for_nodes_that_join_later(void *
 {
     (void)state;
     struct node_config config;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     config.file_limit = 16384;
     struct file_budget b = file_budget_divide(&config);
     assert_true(budget_total(&b) + config.file_limit / ENV_REMOVAL_FILES_PART + 2 * 127 + FIXED_FILES <=
@@ -138,11 +139,11 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
 {
     (void)state;
     struct node_config config;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     config.peer_count = CONFIG_PEERS_MAX;
-    config.listeners.count = 1; /* The first listener is a native one. */
+    strcpy(config.listeners.items[config.listeners.count++].advertised.protocol, PROTOCOL_NATIVE);
     for (unsigned http = 1; http < LISTENERS_MAX; http++) {
-        config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_HTTP;
+        strcpy(config.listeners.items[config.listeners.count++].advertised.protocol, PROTOCOL_HTTP);
         config.file_limit = file_budget_minimum(&config);
         struct file_budget b = file_budget_divide(&config);
         uint64_t listeners = 1 + 3 * http;
@@ -153,32 +154,34 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
     }
 }
 
+#if HAS_SQS
 static void test_descriptor_budget_with_sqs_keeps_other_connections(void **state)
 {
     (void)state;
     struct node_config config;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     config.peer_count = CONFIG_PEERS_MAX;
     config.file_limit = FILE_LIMIT_MIN;
     struct file_budget without = file_budget_divide(&config);
-    config.sqs_port = 9324;
+    *config_port(&config, "sqs") = 9324;
     struct file_budget with = file_budget_divide(&config);
-    assert_int_equal(without.sqs_connections, 0);
+    assert_int_equal(without.message_connections, 0);
     assert_int_equal(with.client_connections, without.client_connections);
     assert_int_equal(budget_total(&with) + 3, budget_total(&without));
-    config.listeners.count = 1;
+    strcpy(config.listeners.items[config.listeners.count++].advertised.protocol, PROTOCOL_NATIVE);
     for (unsigned sqs = 1; sqs < LISTENERS_MAX; sqs++) {
-        config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_SQS;
+        strcpy(config.listeners.items[config.listeners.count++].advertised.protocol, "sqs");
         config.file_limit = file_budget_minimum(&config);
-        assert_true(file_budget_divide(&config).sqs_connections >= 2 * sqs);
+        assert_true(file_budget_divide(&config).message_connections >= 2 * sqs);
     }
 }
+#endif
 
 static void test_descriptor_budget_accounts_for_every_flush_thread(void **state)
 {
     (void)state;
     struct node_config config;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     config.file_limit = 1024;
     struct file_budget usual = file_budget_divide(&config);
     config.flush_threads = 64;
@@ -379,7 +382,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_descriptor_budget_leaves_files_for_nodes_that_join_later),
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
+#if HAS_SQS
         cmocka_unit_test(test_descriptor_budget_with_sqs_keeps_other_connections),
+#endif
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_flush_thread),
         cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
         cmocka_unit_test_setup_teardown(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node,

@@ -289,7 +289,7 @@ static void test_wildcard_address_is_rejected_as_advertised_host(void **state)
     struct node_config config;
     char message[256];
     (void)state;
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     snprintf(config.advertise_host, sizeof(config.advertise_host), "0.0.0.0");
     assert_int_equal(config_complete(&config, message, sizeof(message)), ERR_INVALID_CONFIG);
     assert_non_null(strstr(message, "advertise-host"));

@@ -5,6 +5,7 @@
 #include "node/env/http/http_client.h"
 #include "node/service/queues/consume/consumers.h"
 #include "proto/util/units.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
@@ -32,7 +33,7 @@ static void run_ms(uint64_t ms)
 
 static void configure(struct node_config *config)
 {
-    nats_enable(config);
+    local_nodes_enable_protocols(config);
     snprintf(config->webhook_hosts, sizeof config->webhook_hosts, "hook.example");
 }
 
@@ -168,6 +169,7 @@ static void test_basic_get_is_listed_only_while_it_holds_a_message(void **state)
     amqp_client_close(&c);
 }
 
+#if HAS_SQS
 static void test_requests_of_one_host_are_one_consumer(void **state)
 {
     struct sqs_client c = {.cluster = cluster, .index = 1};
@@ -194,7 +196,9 @@ static void test_requests_of_one_host_are_one_consumer(void **state)
                     30000);
     sqs_client_close(&c);
 }
+#endif
 
+#if HAS_NATS
 static void test_jetstream_pull_is_listed_while_it_waits_or_holds(void **state)
 {
     static struct nats_client c;
@@ -216,6 +220,7 @@ static void test_jetstream_pull_is_listed_while_it_waits_or_holds(void **state)
     run_ms(SETTLE_MS);
     expect(holder("S:C", 0), "{'protocol': 'nats', 'node': 3, 'connection': null}");
 }
+#endif
 
 static struct http_transfer *post(struct http_client *http, const struct http_outbound *request)
 {
@@ -489,8 +494,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_closing_the_listed_connection_returns_its_messages),
         TEST(test_basic_get_is_listed_only_while_it_holds_a_message),
+#if HAS_SQS
         TEST(test_requests_of_one_host_are_one_consumer),
+#endif
+#if HAS_NATS
         TEST(test_jetstream_pull_is_listed_while_it_waits_or_holds),
+#endif
         TEST(test_webhook_holds_its_messages),
         TEST(test_moves_hold_messages_that_their_target_rejects),
         TEST(test_age_survives_extensions_and_later_traffic),

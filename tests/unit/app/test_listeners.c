@@ -33,31 +33,29 @@ static uint8_t topic_id[16];
 
 /* ---- setup ---- */
 
-static void add_listener(struct node_config *config, const struct network *network,
-                         enum listener_protocol protocol)
+static void add_listener(struct node_config *config, const struct network *network, const char *protocol)
 {
     char text[200], message[320];
-    bool native = protocol == LISTENER_NATIVE;
-    snprintf(text, sizeof(text), "%s=%s://:%u?advertise=[%s%u]:%u", network->name,
-             listener_protocol_name(protocol), native ? network->native_bind : network->kafka_bind,
-             network->host, config->node_id,
+    bool native = strcmp(protocol, PROTOCOL_NATIVE) == 0;
+    snprintf(text, sizeof(text), "%s=%s://:%u?advertise=[%s%u]:%u", network->name, protocol,
+             native ? network->native_bind : network->kafka_bind, network->host, config->node_id,
              (native ? network->native_advertised : network->kafka_advertised) + config->node_id);
-    if (listener_list_parse(&config->listeners, text, message, sizeof(message)) != 0)
+    if (listener_list_parse(&config->listeners, config->protocols, text, message, sizeof(message)) != 0)
         fail_msg("%s", message);
 }
 
 static void inside_only(struct node_config *config)
 {
     config->listeners.count = 0;
-    add_listener(config, &inside, LISTENER_NATIVE);
-    add_listener(config, &inside, LISTENER_KAFKA);
+    add_listener(config, &inside, PROTOCOL_NATIVE);
+    add_listener(config, &inside, "kafka");
 }
 
 static void both_networks(struct node_config *config)
 {
     inside_only(config);
-    add_listener(config, &outside, LISTENER_KAFKA);
-    add_listener(config, &outside, LISTENER_NATIVE);
+    add_listener(config, &outside, "kafka");
+    add_listener(config, &outside, PROTOCOL_NATIVE);
 }
 
 static void settle(void)
@@ -383,7 +381,7 @@ static void test_max_connections_applies_to_all_listeners_together(void **state)
 
 static void native_only(struct node_config *config)
 {
-    add_listener(config, &inside, LISTENER_NATIVE);
+    add_listener(config, &inside, PROTOCOL_NATIVE);
 }
 
 static void test_protocol_without_a_listener_is_not_started(void **state)
@@ -391,7 +389,7 @@ static void test_protocol_without_a_listener_is_not_started(void **state)
     (void)state;
     open_cluster(native_only);
     assert_int_equal(node_kafka_port(cluster.nodes[0]), 0);
-    assert_null(cluster.nodes[0]->server.frontends[LISTENER_KAFKA].state);
+    assert_null(server_slot(&cluster.nodes[0]->server, "kafka")->connection_state);
 }
 
 int main(void)

@@ -17,16 +17,16 @@ static void test_start_reports_conflict_when_directory_or_port_is_in_use(void **
     struct node_config config = cluster->configs[0];
     assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)), ERR_LOCKED);
     snprintf(config.data_dir, sizeof(config.data_dir), "%s/second", cluster->directory);
-    config.client_port = node_client_port(cluster->nodes[0]);
+    *config_port(&config, "native") = node_client_port(cluster->nodes[0]);
     assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
                      ERR_ADDRESS_IN_USE);
     assert_non_null(strstr(message, "client-port"));
-    config.client_port = 0;
-    config.http_port = node_http_port(cluster->nodes[0]);
+    *config_port(&config, "native") = 0;
+    *config_port(&config, "http") = node_http_port(cluster->nodes[0]);
     assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
                      ERR_ADDRESS_IN_USE);
     assert_non_null(strstr(message, "http-port"));
-    config.http_port = 0;
+    *config_port(&config, "http") = 0;
     config.peer_port = node_peer_port(cluster->nodes[0]);
     assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
                      ERR_ADDRESS_IN_USE);

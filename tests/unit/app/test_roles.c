@@ -6,6 +6,7 @@
 #include "node/env/http/http_client.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/kafka_client.h"
@@ -34,7 +35,7 @@ static void run_ms(uint64_t ms)
 
 static void configure(struct node_config *config)
 {
-    nats_enable(config);
+    local_nodes_enable_protocols(config);
     config->offsets_retention_ms = EXPIRY_MS;
     config->retention_check_ms = 100;
     snprintf(config->webhook_hosts, sizeof config->webhook_hosts, "hook.example");
@@ -271,6 +272,7 @@ static void test_amqp_connections_close_with_the_role(void **state)
     }
 }
 
+#if HAS_NATS
 static void test_jetstream_reports_the_role(void **state)
 {
     static struct nats_client c;
@@ -294,7 +296,9 @@ static void test_jetstream_reports_the_role(void **state)
     assert_string_equal(nats_client_request(&c, "$JS.API.CONSUMER.MSG.NEXT.S.C", NULL, "1"), "m");
     nats_client_close(&c);
 }
+#endif
 
+#if HAS_SQS
 static void test_sqs_is_unavailable_with_the_role(void **state)
 {
     struct sqs_client c = {.cluster = cluster};
@@ -308,6 +312,7 @@ static void test_sqs_is_unavailable_with_the_role(void **state)
     assert_string_equal(sqs_client_call(&c, "SendMessage", "{'QueueUrl': 'q', 'MessageBody': 'm'}"), "");
     sqs_client_close(&c);
 }
+#endif
 
 /* ---- the pause ---- */
 
@@ -414,8 +419,12 @@ int main(void)
         TEST(test_overdue_transaction_is_aborted_only_after_resume),
         TEST(test_kafka_clients_get_errors_that_they_retry),
         TEST(test_amqp_connections_close_with_the_role),
+#if HAS_NATS
         TEST(test_jetstream_reports_the_role),
+#endif
+#if HAS_SQS
         TEST(test_sqs_is_unavailable_with_the_role),
+#endif
         TEST(test_nothing_expires_until_the_pause_ends),
         TEST(test_offsets_do_not_age_during_an_outage),
         TEST(test_webhook_fires_only_on_active_primary),

@@ -1,5 +1,6 @@
 /* Tests settings from the file, the environment and flags: values, precedence, and the message for each kind
  * of mistake. */
+#include "node/app/frontends.h"
 #include "node/config/config.h"
 #include "node/config/identify.h"
 #include "proto/error.h"
@@ -35,7 +36,7 @@ static void load(struct load *l, const char *arguments, const char *environment)
     for (char *rest = variables, *item; rest != NULL && *rest != '\0' && (item = strsep(&rest, "|")) != NULL;)
         env[count++] = item;
     l->message[0] = '\0';
-    l->status = config_load(&l->config, argc, argv, env, l->message, sizeof(l->message));
+    l->status = config_load(&l->config, &built_protocols, argc, argv, env, l->message, sizeof(l->message));
 }
 
 static void assert_contains(const char *text, const char *part)
@@ -61,9 +62,9 @@ static void test_empty_configuration_uses_defaults(void **state)
     load_ok(&l, "", "");
     assert_int_equal(l.config.node_id, 1);
     assert_string_equal(l.config.data_dir, "flotilla-data");
-    assert_int_equal(l.config.client_port, 9192);
+    assert_int_equal(*config_port(&l.config, "native"), 9192);
     assert_int_equal(l.config.peer_port, 9292);
-    assert_int_equal(l.config.http_port, 9392);
+    assert_int_equal(*config_port(&l.config, "http"), 9392);
     assert_string_equal(l.config.listen_host, "127.0.0.1");
     assert_string_equal(l.config.advertise_host, "127.0.0.1");
     assert_int_equal(l.config.heartbeat_ms, 100);
@@ -204,7 +205,7 @@ static const struct {
     {"--peers|1@tcp://host:9292", "", "is not a peer"},
     {"--listeners|host:9192", "", "is not a listener; use NAME=PROTOCOL://HOST:PORT"},
     {"--listeners|PLAINTEXT://:9092", "",
-     "protocol \"PLAINTEXT\" is not supported; allowed: native, kafka, http, amqp"},
+     "protocol \"PLAINTEXT\" is not supported; allowed: native, http, kafka, amqp"},
     {"--listeners|native://:1?security=ssl", "",
      "security \"ssl\" is not supported; allowed: plaintext, tls, mtls"},
     {"--listeners|native://:1?advertize=a", "", "key \"advertize\" is not supported; allowed: name, "},
@@ -262,7 +263,7 @@ static void test_unrelated_environment_variables_are_ignored(void **state)
         &l, "",
         "FLOTILLA_BOOTSTRAP=localhost:9192|FLOTILLA_PORT=tcp://10.0.0.1:9192|FLOTILLA_SERVICE_HOST=10.0.0.1|"
         "FLOTILLA_CLIENT_PORT=tcp://10.0.0.1:9192|FLOTILLA_CLIENT_PORT_9192_TCP_ADDR=10.0.0.1|HOME=/|BROKEN");
-    assert_int_equal(l.config.client_port, 9192);
+    assert_int_equal(*config_port(&l.config, "native"), 9192);
 }
 
 /* ---- configuration file ---- */
@@ -304,8 +305,8 @@ static void test_flags_override_environment_which_overrides_file(void **state)
     const char *file = "client-port: 1001\nhttp-port: 1002\nlog-level: warn\n";
     with_file(&l, file, "--client-port|3001", "FLOTILLA_CLIENT_PORT=2001|FLOTILLA_HTTP_PORT=2002");
     assert_string_equal(l.message, "");
-    assert_int_equal(l.config.client_port, 3001);
-    assert_int_equal(l.config.http_port, 2002);
+    assert_int_equal(*config_port(&l.config, "native"), 3001);
+    assert_int_equal(*config_port(&l.config, "http"), 2002);
     assert_int_equal(l.config.log_level, LOG_WARN);
 }
 
@@ -359,8 +360,8 @@ static void assert_listeners(const struct load *l, const char *expected)
         const struct listener_config *item = &list.items[i];
         const struct endpoint *e = &item->advertised;
         size_t used = strlen(text);
-        snprintf(text + used, sizeof(text) - used, "%s %s %s %s%s\n", e->name,
-                 listener_protocol_name(e->protocol), address_format(item->bind.host, item->bind.port, bind),
+        snprintf(text + used, sizeof(text) - used, "%s %s %s %s%s\n", e->name, e->protocol,
+                 address_format(item->bind.host, item->bind.port, bind),
                  address_format(e->address.host, e->address.port, advertised),
                  item->advertises_local_address ? " local" : "");
     }
@@ -464,14 +465,13 @@ static void test_security_defaults_are_strict_once_credentials_are_set(void **st
     load_ok(&l, "", "");
     assert_int_equal(l.config.security.peer_security, PEER_SECURITY_OFF);
     assert_int_equal(l.config.security.access_control, ACCESS_OFF);
-    load_ok(&l,
-            REMOTE PEER_FILES TLS_FILES ADMIN "--sqs-port=9324|--nats-port=4222|--management-port=15672|"
-                                              "--stomp-port=61613|--pulsar-port=6650",
-            "");
+    load_ok(&l, REMOTE PEER_FILES TLS_FILES ADMIN "--management-port=15672", "");
     assert_int_equal(l.config.security.peer_security, PEER_SECURITY_REQUIRE);
     assert_int_equal(l.config.security.access_control, ACCESS_ENFORCE);
+    for (unsigned i = 0; i < built_protocols.count; i++)
+        l.config.ports[i] = built_protocols.items[i]->usual_port;
     config_listeners(&l.config, &list);
-    for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
+    for (unsigned i = 0; i < built_protocols.count; i++)
         assert_int_equal(list.items[i].advertised.security, LISTENER_TLS);
     load_ok(&l,
             REMOTE PEER_SECRET TLS_FILES ADMIN
@@ -636,16 +636,52 @@ static void test_credential_variables_of_the_tool_are_ignored(void **state)
 
 /* ---- generated text ---- */
 
-static char *printed(void (*print)(int fd))
+static char *printed(void (*print)(const struct protocol_list *protocols, int fd))
 {
     FILE *file = tmpfile();
     assert_non_null(file);
-    print(fileno(file));
+    print(&built_protocols, fileno(file));
     long size = lseek(fileno(file), 0, SEEK_END);
     char *text = calloc(1, (size_t)size + 1);
     assert_int_equal(pread(fileno(file), text, (size_t)size, 0), size);
     fclose(file);
     return text;
+}
+
+static void test_protocol_that_is_not_built_is_rejected_with_advice(void **state)
+{
+    (void)state;
+    static struct node_config config;
+    const struct protocol_list protocols = {{built_protocols.items[0]}, 1, {"kafka"}};
+    char message[512], *flags[] = {"--kafka-port=1", "--listeners=native://:1,kafka://:2"};
+    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+        char *argv[] = {"flotillad", flags[i]};
+        assert_int_equal(config_load(&config, &protocols, 2, argv, NULL, message, sizeof(message)),
+                         ERR_INVALID_CONFIG);
+        assert_contains(message, "built without the protocol kafka");
+        assert_contains(message, "FLOTILLA_PROTOCOLS");
+    }
+}
+
+static void test_port_setting_of_each_protocol_defines_its_listener(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        const struct protocol *p = built_protocols.items[i];
+        struct load l;
+        struct listener_list list;
+        char flag[64];
+        load_ok(&l, "", "");
+        config_listeners(&l.config, &list);
+        assert_int_equal(listener_list_first(&list, p->name) != NULL, p->is_default);
+        snprintf(flag, sizeof(flag), "--%s-port=77", i == 0 ? "client" : p->name);
+        load_ok(&l, flag, "");
+        config_listeners(&l.config, &list);
+        assert_int_equal(listener_list_first(&list, p->name)->bind.port, 77);
+        assert_true(p->title != NULL && p->url.prefix != NULL && p->url.tls_prefix != NULL);
+        for (unsigned k = 0; k < i; k++)
+            assert_int_not_equal(built_protocols.items[k]->usual_port, p->usual_port);
+    }
 }
 
 static void test_printed_defaults_are_a_valid_file(void **state)
@@ -656,7 +692,7 @@ static void test_printed_defaults_are_a_valid_file(void **state)
     with_file(&l, text, "", "");
     free(text);
     assert_string_equal(l.message, "");
-    assert_int_equal(l.config.client_port, 9192);
+    assert_int_equal(*config_port(&l.config, "native"), 9192);
 }
 
 static void test_help_lists_settings_and_examples(void **state)
@@ -672,6 +708,8 @@ static void test_help_lists_settings_and_examples(void **state)
 static void test_documentation_matches_settings_table(void **state)
 {
     (void)state;
+    if (built_protocols.omitted[0] != NULL)
+        skip(); /* The page describes a build with all protocols. */
     FILE *file = fopen(DOCUMENTATION, "re");
     assert_non_null(file);
     static char page[65536];
@@ -701,7 +739,7 @@ int main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "--write") == 0) {
         int fd = open(DOCUMENTATION, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-        config_print_table(fd);
+        config_print_table(&built_protocols, fd);
         return close(fd);
     }
     const struct CMUnitTest tests[] = {
@@ -729,6 +767,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_security_paths_in_a_file_are_relative_to_that_file),
         cmocka_unit_test(test_security_error_names_the_configuration_file),
         cmocka_unit_test(test_credential_variables_of_the_tool_are_ignored),
+        cmocka_unit_test(test_protocol_that_is_not_built_is_rejected_with_advice),
+        cmocka_unit_test(test_port_setting_of_each_protocol_defines_its_listener),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),
         cmocka_unit_test(test_help_lists_settings_and_examples),
         cmocka_unit_test(test_documentation_matches_settings_table),

@@ -1,9 +1,11 @@
 /* Tests that the cores of a host divide its settings and its descriptors. */
+#include "node/app/frontends.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/core_budget.h"
 #include "node/frontend/common/file_budget.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -16,7 +18,7 @@
 static struct node_config core_of(uint32_t core, uint32_t cores, uint32_t core_count)
 {
     struct node_config c;
-    config_defaults(&c);
+    config_defaults(&c, &built_protocols);
     c.node_id = node_id_of(7, core);
     c.cores = cores;
     c.core_count = core_count;
@@ -77,12 +79,12 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
     for (uint32_t cores = 2; cores <= HOST_CORES_MAX; cores++) {
         struct node_config c = core_of(0, cores, cores);
         c.peer_count = cores % (CONFIG_PEERS_MAX + 1);
-        c.sqs_port = 9324;
+        local_nodes_enable_protocols(&c);
         strcpy(c.webhook_hosts, "example.org");
         for (c.file_limit = file_budget_minimum(&c); c.file_limit < 4 * MIB;
              c.file_limit += c.file_limit / 2) {
             const struct file_budget b = file_budget_divide(&c);
-            uint64_t own = 2 * c.peer_count * cores + b.http_connections + b.sqs_connections +
+            uint64_t own = 2 * c.peer_count * cores + b.http_connections + b.message_connections +
                            b.segment_files + b.peer_handshakes + b.overflow_connections + b.admin_connections;
             assert_true(cores * own + b.client_connections < c.file_limit);
             assert_true(b.segment_files > 0 && b.client_connections > 0);
@@ -91,7 +93,7 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
 
         c.file_limit = MIB; /* The documented limit covers the largest cluster. */
         const struct file_budget b = file_budget_divide(&c);
-        uint64_t own = 2 * CLUSTER_NODES_MAX + b.http_connections + b.sqs_connections + b.segment_files;
+        uint64_t own = 2 * CLUSTER_NODES_MAX + b.http_connections + b.message_connections + b.segment_files;
         assert_true(cores * own + b.client_connections < c.file_limit);
     }
 }

@@ -1,4 +1,5 @@
 /* Tests the choice of the number of cores, and the ports and directories of each core. */
+#include "node/app/frontends.h"
 #include "node/config/cores.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
@@ -44,7 +45,7 @@ static uint32_t choose(struct fixture *f, uint32_t cpus, const char *flags)
     snprintf(line, sizeof line, "flotillad --data-dir=%s %s", f->directory, flags);
     for (char *word = strtok_r(line, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest))
         argv[argc++] = word;
-    int rv = config_load(&f->config, argc, argv, NULL, f->message, sizeof f->message);
+    int rv = config_load(&f->config, &built_protocols, argc, argv, NULL, f->message, sizeof f->message);
     if (rv == 0)
         rv = config_choose_cores(f->env, &f->config, cpus, f->message, sizeof f->message);
     return rv == 0 ? f->config.cores : 0;

@@ -1,6 +1,7 @@
 /* Tests that every core of a simulated host shows the cluster by host. */
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
+#include "node/frontend/http/endpoints.h"
 #include "node/service/admin/admin.h"
 #include "node/service/admin/background_io.h"
 #include "node/service/metadata_view.h"
@@ -50,7 +51,8 @@ static const char *get(struct node *n, const char *path)
     bytes_close(&response.body);
     response = (struct http_response){.status = 200, .max_body_bytes = SIZE_MAX, .resume = on_resumed};
     snprintf(request.path, sizeof(request.path), "%s", path);
-    while (response.waits || !endpoints_handle(&n->endpoints, &request, &response))
+    while (response.waits ||
+           !endpoints_handle(server_state(&n->server, &http_descriptor), &request, &response))
         sim_run_for(cluster.sim, NS_PER_MS);
     bytes_append(&response.body, "", 1);
     http_status = response.status;

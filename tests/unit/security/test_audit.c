@@ -45,7 +45,8 @@ static int set_up(void **state)
     f->sim = sim_create(1);
     f->host = sim_host_create(f->sim, "node");
     metrics_init(&f->metrics);
-    config_defaults(&f->config);
+    static const struct protocol_list protocols;
+    config_defaults(&f->config, &protocols);
     f->config.security.access_control = ACCESS_ENFORCE;
     strcpy(f->config.security.audit_log_file, "/audit");
     return open_log(f);

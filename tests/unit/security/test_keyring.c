@@ -53,7 +53,10 @@ static int set_up(void **state)
     f->log = tmpfile();
     f->logger = logger_create(fileno(f->log), 1, LOG_INFO, wall_ms, f->env);
     metrics_init(&f->metrics);
-    config_defaults(&f->config);
+    static const struct protocol native = {
+        .name = PROTOCOL_NATIVE, .description = "tests", .port_setting = "client-port", .is_default = true};
+    static const struct protocol_list protocols = {.items = {&native}, .count = 1};
+    config_defaults(&f->config, &protocols);
     f->config.node_id = 1;
     strcpy(f->config.cluster_id, "my cluster");
     strcpy(f->config.advertise_host, "host");

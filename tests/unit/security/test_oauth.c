@@ -77,7 +77,8 @@ static int set_up(void **state)
     f->env = env_uv_create(0);
     metrics_init(&f->metrics);
     assert_int_equal(env_listen(f->env, "127.0.0.1", 0, &f->listener, on_accepted, f), 0);
-    config_defaults(&f->config);
+    static const struct protocol_list protocols;
+    config_defaults(&f->config, &protocols);
     strcpy(c->oauth_issuer, "issuer");
     strcpy(c->oauth_audience, "flotilla");
     snprintf(c->oauth_jwks_url, sizeof(c->oauth_jwks_url), "http://127.0.0.1:%u/keys",

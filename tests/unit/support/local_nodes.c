@@ -28,9 +28,9 @@ enum { READY_MS = 20000 };
 static void configure(struct local_nodes *cluster, unsigned index, const uint16_t *ports)
 {
     struct node_config *c = &cluster->configs[index];
-    config_defaults(c);
+    config_defaults(c, &built_protocols);
     c->node_id = index + 1;
-    c->client_port = c->kafka_port = c->amqp_port = c->http_port = 0;
+    memset(c->ports, 0, sizeof c->ports);
     c->http_off = cluster->sim != NULL;          /* The HTTP library cannot use the simulated network. */
     c->security.insecure = cluster->sim != NULL; /* Simulated hosts are not on loopback. */
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
@@ -536,4 +536,11 @@ unsigned read_back(struct client *c, const uint8_t id[16], uint32_t partition, i
         received_free(r);
     }
     return next;
+}
+
+void local_nodes_enable_protocols(struct node_config *config)
+{
+    for (unsigned i = 0; i < config->protocols->count; i++)
+        if (!config->protocols->items[i]->is_default)
+            config->ports[i] = config->protocols->items[i]->usual_port;
 }

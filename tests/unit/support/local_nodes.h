@@ -106,4 +106,12 @@ unsigned read_back(struct client *c, const uint8_t id[16], uint32_t partition, i
  * Returns the N that follows the last record. */
 unsigned check_batches(const struct slice *payload, const char *prefix, unsigned next);
 
+/* Adds a listener on its usual port for each protocol of the build that has none by default. */
+void local_nodes_enable_protocols(struct node_config *config);
+/* These return the port of the first listener of a default protocol. */
+#define node_client_port(n) node_port(n, "native")
+#define node_kafka_port(n)  node_port(n, "kafka")
+#define node_amqp_port(n)   node_port(n, "amqp")
+#define node_http_port(n)   node_port(n, "http")
+
 #endif

@@ -10,12 +10,12 @@
 
 #include <cmocka.h>
 
-static enum listener_protocol listener_protocol;
+static const char *listener_protocol;
 static struct certificate authority, server_certificate, alice_certificate;
 static cjose_jwk_t *issuer;
 static struct tls *tls;
 
-void secure_config_init(enum listener_protocol protocol)
+void secure_config_init(const char *protocol)
 {
     listener_protocol = protocol;
     certificate_create_authority(&authority, "ca");
@@ -47,10 +47,13 @@ void secure(struct node_config *config)
     write_file(config, s->tls_cert_file, "crt", server_certificate.pem);
     write_file(config, s->tls_key_file, "key", server_certificate.key_pem);
     config->listeners = (struct listener_list){
-        {{.advertised = {"plain", LISTENER_NATIVE}, .security_is_set = true},
-         [PLAINTEXT_LISTENER] = {.advertised = {"plain", listener_protocol}, .security_is_set = true},
-         [TLS_LISTENER] = {.advertised = {"tls", listener_protocol, LISTENER_TLS}}},
+        {{.advertised = {"plain", PROTOCOL_NATIVE, .redirects = true}, .security_is_set = true},
+         [PLAINTEXT_LISTENER] = {.advertised = {.name = "plain"}, .security_is_set = true},
+         [TLS_LISTENER] = {.advertised = {.name = "tls", .security = LISTENER_TLS}}},
         3};
+    for (unsigned i = PLAINTEXT_LISTENER; i <= TLS_LISTENER; i++)
+        endpoint_set_protocol(&config->listeners.items[i].advertised,
+                              config_protocol(config, listener_protocol));
 }
 
 void secure_with_issuer(struct node_config *config)

@@ -10,7 +10,7 @@
 enum { PLAINTEXT_LISTENER = 1, TLS_LISTENER };
 
 /* Creates the keys. Both listeners will have `protocol`. */
-void secure_config_init(enum listener_protocol protocol);
+void secure_config_init(const char *protocol);
 /* Call this after closing the clients, and before closing the node. */
 void secure_config_close(void);
 

@@ -367,6 +367,20 @@ const char *http_header(const struct http_request *request, const char *name)
     return NULL;
 }
 
+bool http_is_any_path(const char *path)
+{
+    (void)path;
+    return true;
+}
+
+/* Requests in progress occupy connections that cannot be evicted. They leave three sixteenths to waiting
+ * logins and health checks, and those that wait for messages leave another eighth to the others. */
+void http_size_pools(unsigned connections, struct fair_pool *requests, struct fair_pool *waits)
+{
+    requests->capacity = 13 * connections / 16;
+    waits->capacity = 11 * connections / 16;
+}
+
 bool http_is_read(const struct http_request *request)
 {
     return strcmp(request->method, MHD_HTTP_METHOD_GET) == 0 ||

@@ -126,6 +126,12 @@ struct http_options {
     const struct keyring *keyring; /* Required unless `security` is LISTENER_PLAINTEXT. */
 };
 
+/* Implements http_options.is_writable for a listener on which every path accepts a body. */
+bool http_is_any_path(const char *path);
+/* Derives the capacities of the pools for requests in progress, and for those that wait for messages, from
+ * http_options.connections_max. */
+void http_size_pools(unsigned connections, struct fair_pool *requests, struct fair_pool *waits);
+
 /* Binds the port and starts the thread. Returns 0, or an error such as ERR_ADDRESS_IN_USE, ERR_PERMISSION,
  * ERR_UNREACHABLE (the host is not an address of this machine) or ERR_TLS (the log has the reason). */
 int http_start(const struct http_options *options, struct http **http);

@@ -217,7 +217,7 @@ static inline int set_up(void **state)
     w->sim = sim_create(getenv("SEED") != NULL ? strtoull(getenv("SEED"), NULL, 10) : 1);
     for (unsigned i = 1; i <= MACHINES; i++) {
         struct node_config *c = &w->at[i].config;
-        config_defaults(c);
+        config_defaults(c, &built_protocols);
         c->http_off = c->security.insecure = true;
         c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_INFO : LOG_ERROR;
         c->memory_bytes = UINT64_C(4) << 30;

@@ -38,11 +38,12 @@ static unsigned http_status(struct access_node *node, const char *path, const ch
     struct endpoints endpoints = {.service = &n->service,
                                   .metrics = &n->metrics,
                                   .keyring = n->keyring,
+                                  .logins = &n->server.http_logins,
+                                  .api = &(struct api){0},
                                   .access_control = ACCESS_ENFORCE};
     struct http_request request = {
         .method = "GET", .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
     struct http_response response = {.status = 200, .max_body_bytes = SIZE_MAX};
-    http_logins_init(&endpoints.logins, 1);
     bytes_init(&response.body);
     snprintf(request.path, sizeof(request.path), "%s", path);
     if (user != NULL) {

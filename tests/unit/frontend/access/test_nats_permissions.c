@@ -37,7 +37,7 @@ static void check_nats_response(struct access_node *node, const struct nats_row 
     if (user != NULL)
         nats_client_open(&c, &node->cluster, 0, user);
     else
-        nats_client_connect(&c, node->cluster.env, node_nats_port(node->cluster.nodes[0]), NULL);
+        nats_client_connect(&c, node->cluster.env, node_port(node->cluster.nodes[0], "nats"), NULL);
     nats_client_send(&c, "%s %s\r\nPING\r\n", nats_verb_name(row->verb), row->arguments);
     assert_string_equal(nats_client_receive(&c), expected);
     if (expected[0] == '-')

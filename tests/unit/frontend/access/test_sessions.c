@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
+#include "node/frontend/http/endpoints.h"
 #include "node/session/login/browser_session.h"
 #include "node/session/login/login_internal.h"
 #include "proto/util/units.h"
@@ -37,7 +38,8 @@ static void on_resume(struct http_response *response)
 
 static unsigned send_once(struct request r)
 {
-    static const struct endpoint listener = {.name = "test", .address = {.host = "node"}};
+    static const struct endpoint listener = {
+        .name = "test", .protocol = PROTOCOL_NATIVE, .address = {.host = "node"}};
     struct http_parameter cookie = {"Cookie", r.cookie};
     struct http_request request = {.method = r.method != NULL ? r.method : "GET",
                                    .headers = &cookie,
@@ -62,7 +64,9 @@ static unsigned send_once(struct request r)
     if (r.json != NULL)
         bytes_append(&request.body, r.json, strlen(r.json));
     for (unsigned ms = 0;
-         response.waits || !endpoints_handle(&cluster.nodes[r.node]->endpoints, &request, &response); ms++) {
+         response.waits || !endpoints_handle(server_state(&cluster.nodes[r.node]->server, &http_descriptor),
+                                             &request, &response);
+         ms++) {
         assert_true(ms < PATIENCE_MS);
         sim_run_for(cluster.sim, NS_PER_MS);
     }
@@ -81,7 +85,7 @@ static unsigned send_once(struct request r)
 
 static void await_ready(unsigned node)
 {
-    for (unsigned ms = 0; cluster.nodes[node]->endpoints.service == NULL ||
+    for (unsigned ms = 0; !cluster.nodes[node]->server.are_frontends_started ||
                           !access_is_ready(&cluster.nodes[node]->service.sessions);
          ms += 10) {
         assert_true(ms < PATIENCE_MS);

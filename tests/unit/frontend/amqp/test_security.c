@@ -28,7 +28,7 @@ static void permit(struct node_config *config)
 static int set_up(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_AMQP);
+    secure_config_init("amqp");
     return 0;
 }
 

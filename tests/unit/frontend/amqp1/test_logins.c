@@ -42,7 +42,7 @@ static void log_in(unsigned listener, const char *mechanism, const char *passwor
 static void test_login_and_rights_are_required(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_AMQP);
+    secure_config_init("amqp");
     access_node_open(&secured, 0, secure_with_issuer);
     connect_secured(TLS_LISTENER, AMQP1_HEADER);
     amqp1_client_flush(c);
@@ -88,7 +88,7 @@ static void expect_denial(const char *user)
 static void test_scram_logs_in(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_AMQP);
+    secure_config_init("amqp");
     access_node_open(&secured, 0, secure);
     log_in_with_scram("wrong", "code=1");
     log_in_with_scram(test_password("alice"), NULL);
@@ -101,7 +101,7 @@ static void test_scram_logs_in(void **state)
 static void test_external_logs_in_with_certificate(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_AMQP);
+    secure_config_init("amqp");
     access_node_open(&secured, 0, secure_with_client_ca);
     log_in(TLS_LISTENER, "EXTERNAL", "", "code=0");
     expect_denial("user CN=alice");

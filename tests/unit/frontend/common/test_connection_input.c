@@ -124,7 +124,10 @@ static struct client *connect_client(void)
 {
     static struct env_stream stream = {&stream_ops};
     static const struct listener_config listener_config = {.advertised.name = "test"};
-    static struct listener listener = {.server = &server, .protocol = &protocol, .config = &listener_config};
+    static struct listener listener = {.server = &server,
+                                       .protocol = &protocol,
+                                       .connection_size = sizeof(struct client),
+                                       .config = &listener_config};
     server.connection_count++;
     return clients[client_count++] = (struct client *)connection_create(&listener, &stream);
 }

@@ -4,6 +4,7 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include "tests/unit/support/protocols/kafka_client.h"
@@ -340,7 +341,7 @@ enum { QUOTA_BYTES_PER_S = 100 };
 static void low_quota(struct node_config *config)
 {
     config->quota_produce_bytes_per_s = QUOTA_BYTES_PER_S;
-    nats_enable(config);
+    local_nodes_enable_protocols(config);
 }
 
 static bool has_no_connection(void *data)
@@ -475,6 +476,7 @@ static void test_amqp_messages_without_confirms_outlast_long_quota_wait_after_di
     amqp_node_close(&n);
 }
 
+#if HAS_NATS
 static void test_nats_messages_outlast_long_quota_wait_after_disconnect(void **state)
 {
     static struct nats_client publisher, subscriber;
@@ -500,6 +502,7 @@ static void test_nats_messages_outlast_long_quota_wait_after_disconnect(void **s
     nats_client_close(&subscriber);
     local_nodes_close(&simulated);
 }
+#endif
 
 static void test_closed_connection_with_stalled_request_is_released(void **state)
 {
@@ -541,7 +544,9 @@ int main(void)
         cmocka_unit_test(test_kafka_records_without_acks_outlast_long_quota_wait_after_disconnect),
         cmocka_unit_test(test_native_records_without_acks_outlast_long_quota_wait_after_disconnect),
         cmocka_unit_test(test_amqp_messages_without_confirms_outlast_long_quota_wait_after_disconnect),
+#if HAS_NATS
         cmocka_unit_test(test_nats_messages_outlast_long_quota_wait_after_disconnect),
+#endif
         cmocka_unit_test(test_closed_connection_with_stalled_request_is_released),
     };
     return cmocka_run_group_tests(tests, set_up_node, tear_down_node);

@@ -5,15 +5,20 @@
 #include "node/env/env_ops.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/util/units.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/proto/helper_cmocka.h"
-#include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/protocols/stomp_client.h"
+#if HAS_AMQP1
+#include "tests/unit/support/protocols/amqp1_client.h"
+#endif
+#if HAS_PULSAR
+#include "tests/unit/support/protocols/pulsar_client.h"
+#endif
 
 #define CHANGE(...) assert_int_equal(client_run(&admin, NULL, __VA_ARGS__), 0)
 
@@ -22,17 +27,10 @@ static struct client admin, native;
 static uint64_t outage_ms;
 static struct env_timer heal_timer;
 
-static void enable_protocols(struct node_config *config)
-{
-    nats_enable(config);
-    stomp_enable(config);
-    pulsar_enable(config);
-}
-
 static int set_up(void **state)
 {
     (void)state;
-    local_nodes_open_simulated(cluster, 1, 3, enable_protocols);
+    local_nodes_open_simulated(cluster, 1, 3, local_nodes_enable_protocols);
     local_nodes_connect(cluster, 0, &native);
     local_nodes_connect(cluster, 1, &admin);
     return 0;
@@ -109,6 +107,7 @@ static bool amqp_sees_change(void)
     return code == 0 && queue_is_gone();
 }
 
+#if HAS_SQS
 static bool sqs_sees_change(void)
 {
     struct sqs_client c = {.cluster = cluster};
@@ -117,7 +116,9 @@ static bool sqs_sees_change(void)
     sqs_client_close(&c);
     return has_succeeded && queue_is_gone();
 }
+#endif
 
+#if HAS_NATS
 /* The stream that node 1 still knows has become a plain topic. */
 static bool nats_sees_change(void)
 {
@@ -131,7 +132,9 @@ static bool nats_sees_change(void)
     nats_client_close(&c);
     return is_missing;
 }
+#endif
 
+#if HAS_STOMP
 static bool stomp_sees_change(void)
 {
     struct stomp_client c = {0};
@@ -143,7 +146,9 @@ static bool stomp_sees_change(void)
     stomp_client_close(&c);
     return has_message;
 }
+#endif
 
+#if HAS_PULSAR
 static bool pulsar_sees_change(void)
 {
     struct pulsar_client c = {0};
@@ -156,22 +161,43 @@ static bool pulsar_sees_change(void)
     pulsar_client_close(&c);
     return count == 2;
 }
+#endif
+
+static const struct probe {
+    const char *protocol;
+    bool (*sees_change)(void);
+} probes[] = {
+    {"native", api_sees_change},
+    {"kafka", kafka_sees_change},
+    {"amqp", amqp_sees_change},
+#if HAS_SQS
+    {"sqs", sqs_sees_change},
+#endif
+#if HAS_NATS
+    {"nats", nats_sees_change},
+#endif
+#if HAS_STOMP
+    {"stomp", stomp_sees_change},
+#endif
+#if HAS_PULSAR
+    {"pulsar", pulsar_sees_change},
+#endif
+    {NULL, NULL},
+};
 
 static void expect_of_each_protocol(bool sees_change)
 {
-    static bool (*const probes[LISTENER_PROTOCOLS])(void) = {
-        [LISTENER_NATIVE] = api_sees_change,    [LISTENER_KAFKA] = kafka_sees_change,
-        [LISTENER_AMQP] = amqp_sees_change,     [LISTENER_SQS] = sqs_sees_change,
-        [LISTENER_NATS] = nats_sees_change,     [LISTENER_STOMP] = stomp_sees_change,
-        [LISTENER_PULSAR] = pulsar_sees_change,
-    };
-    for (enum listener_protocol p = 0; p < LISTENER_PROTOCOLS; p++) {
-        if (p == LISTENER_HTTP || p == LISTENER_MANAGEMENT) /* They only run operations of the API. */
-            continue;
-        if (probes[p] == NULL)
-            fail_msg("add a probe for %s", listener_protocol_name(p));
-        if (probes[p]() != sees_change)
-            fail_msg("%s %s the change", listener_protocol_name(p), sees_change ? "missed" : "saw");
+    for (unsigned i = 0; i < built_protocols.count; i++) {
+        const struct protocol *p = built_protocols.items[i];
+        const struct probe *probe = probes;
+        if (p->transport == TRANSPORT_HTTP_API || p->transport == TRANSPORT_HTTP_ADMIN)
+            continue; /* They only run operations of the API. */
+        while (probe->protocol != NULL && strcmp(probe->protocol, p->name) != 0)
+            probe++;
+        if (probe->protocol == NULL)
+            fail_msg("add a probe for %s", p->name);
+        if (probe->sees_change() != sees_change)
+            fail_msg("%s %s the change", p->name, sees_change ? "missed" : "saw");
         run_loop_for(cluster->env, outage_ms + 3000);
         (void)client_run(&admin, NULL, "deleteQueue", "{'queue': 'q'}");
         (void)client_run(&admin, NULL, "deleteTopic", "{'topic': 't'}");
@@ -200,6 +226,7 @@ static void test_each_protocol_without_the_gate_misses_the_change(void **state)
     expect_of_each_protocol(false);
 }
 
+#if HAS_AMQP1
 static void test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue(void **state)
 {
     (void)state;
@@ -213,6 +240,7 @@ static void test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue(voi
     amqp1_client_expect_nothing(&c, 3000); /* The link to the deleted queue would be detached. */
     amqp1_client_close(&c);
 }
+#endif
 
 /* ---- without a majority ---- */
 
@@ -415,7 +443,9 @@ int main(void)
         TEST(test_each_protocol_on_a_node_that_lags_briefly_sees_the_change),
         TEST(test_each_protocol_on_a_node_that_is_cut_off_sees_the_change),
         TEST(test_each_protocol_without_the_gate_misses_the_change),
+#if HAS_AMQP1
         TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
+#endif
         TEST(test_each_operation_without_a_majority_obeys_its_gate),
         TEST(test_read_without_a_majority_fails_within_its_timeout),
         TEST(test_wait_on_a_busy_node_ends_on_time),

@@ -4,6 +4,7 @@
 #include "node/cluster/routing_lease.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/util/units.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/amqp_node.h"
@@ -14,7 +15,9 @@ enum { SHORT_MS = 6000, LONG_MS = 16000, HUNG_MS = 90000 };
 static struct amqp_node node;
 static struct local_nodes *const cluster = &node.cluster;
 static struct amqp_client *const consumer = &node.client, *const publisher = &node.other;
+#if HAS_NATS
 static struct nats_client nats;
+#endif
 static struct client admin, receiver, sender;
 
 static void post(struct client *c, uint16_t type, const char *fields, const struct bytes *payload)
@@ -30,10 +33,12 @@ static void post(struct client *c, uint16_t type, const char *fields, const stru
 static void start(unsigned count)
 {
     struct bytes batch = {0};
-    amqp_node_open(&node, count, nats_enable);
+    amqp_node_open(&node, count, local_nodes_enable_protocols);
     amqp_client_declare(consumer, "idle", "");
     amqp_client_consume(consumer, "idle", "tag");
+#if HAS_NATS
     nats_client_open(&nats, cluster, 0, NULL);
+#endif
     local_nodes_connect(cluster, 0, &admin);
     local_nodes_connect(cluster, 0, &receiver);
     local_nodes_connect(cluster, 0, &sender);
@@ -46,7 +51,9 @@ static void start(unsigned count)
 static int tear_down(void **state)
 {
     (void)state;
+#if HAS_NATS
     nats_client_close(&nats);
+#endif
     client_close(&admin);
     client_close(&receiver);
     client_close(&sender);
@@ -57,7 +64,10 @@ static int tear_down(void **state)
 static void expect_connected_after(uint64_t ms)
 {
     run_loop_for(cluster->env, ms);
-    assert_false(consumer->wire.ended || publisher->wire.ended || nats.wire.ended);
+    assert_false(consumer->wire.ended || publisher->wire.ended);
+#if HAS_NATS
+    assert_false(nats.wire.ended);
+#endif
     assert_false(sender.wire.ended);
 }
 
@@ -73,8 +83,11 @@ static void expect_dismissed(const char *cause, uint64_t within_ms)
     run_loop_for(cluster->env, within_ms);
     expect_forced(consumer, cause);
     expect_forced(publisher, cause);
-    assert_true(nats.wire.ended && sender.wire.ended);
+    assert_true(sender.wire.ended);
+#if HAS_NATS
+    assert_true(nats.wire.ended);
     assert_string_equal(nats_client_receive(&nats), ""); /* After -ERR, a client would not reconnect. */
+#endif
 
     assert_false(receiver.wire.ended);
     post(&receiver, FRAME_QUEUE_RECEIVE, "vhost=/ queue=idle receiver=1 prefetch=1", &(struct bytes){0});
@@ -96,8 +109,10 @@ static void expect_recovery(void)
     run_loop_for(cluster->env, LONG_MS);
     amqp_node_reconnect(&node, consumer, NULL);
     amqp_client_consume(consumer, "idle", "tag");
+#if HAS_NATS
     nats_client_close(&nats);
     nats_client_open(&nats, cluster, 0, NULL);
+#endif
 }
 
 static void test_isolated_node_dismisses_clients_until_it_rejoins(void **state)
@@ -107,7 +122,9 @@ static void test_isolated_node_dismisses_clients_until_it_rejoins(void **state)
     sim_host_isolate(cluster->hosts[0]);
     expect_connected_after(SHORT_MS);
     amqp_client_publish(publisher, "", "q", "waits");
+#if HAS_NATS
     nats_client_publish(&nats, "$JS.API.STREAM.LIST", "inbox", NULL, "");
+#endif
     expect_dismissed("cut off", 3500);
     sim_heal_all(cluster->sim);
     expect_recovery();

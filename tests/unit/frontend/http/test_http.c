@@ -225,7 +225,7 @@ static void test_large_body_or_header_is_rejected(void **state)
 static void test_readyz_gives_no_reason_when_access_control_is_enforced(void **state)
 {
     (void)state;
-    struct endpoints e = {.access_control = ACCESS_ENFORCE};
+    struct endpoints e = {.access_control = ACCESS_ENFORCE, .api = &(struct api){0}};
     struct http_response response = {0};
     assert_true(endpoints_handle(&e, &(struct http_request){.path = "/readyz"}, &response));
     assert_int_equal(response.status, 503);

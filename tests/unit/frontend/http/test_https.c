@@ -1,4 +1,5 @@
 /* Tests what an HTTPS handler learns about the client. tests/cluster/test_tls.py covers the TLS policy. */
+#include "node/app/frontends.h"
 #include "node/frontend/common/http/http.h"
 #include "proto/util/units.h"
 #include "tests/unit/run_until.h"
@@ -125,7 +126,7 @@ static void test_handler_gets_same_name_as_other_listeners(void **state)
                                                      .not_after_ms = EXPIRY_MS});
     const struct tls_options options = certificate_tls_options(&client, &ca);
     metrics_init(&metrics);
-    config_defaults(&config);
+    config_defaults(&config, &built_protocols);
     write_temporary(env, security->tls_cert_file, server.pem);
     write_temporary(env, security->tls_key_file, server.key_pem);
     write_temporary(env, security->tls_client_ca_file, ca.pem);

@@ -29,7 +29,7 @@ static void reconnect(struct nats_client *c)
 {
     if (c->wire.connected)
         nats_client_close(c);
-    nats_client_connect(c, local_nodes_env(&cluster, 0), node_nats_port(cluster.nodes[0]), NULL);
+    nats_client_connect(c, local_nodes_env(&cluster, 0), node_port(cluster.nodes[0], "nats"), NULL);
 }
 
 static int set_up(void **state)
@@ -353,7 +353,7 @@ static void test_info_announces_a_stop_and_a_changed_address(void **state)
     local_nodes_stop_node(&cluster, 2, true);
     EXPECT(b, ""); /* An error would keep the client from reconnecting. */
     assert_non_null(strstr(b->info, "\"ldm\":true"));
-    cluster.configs[2].nats_port = 4333;
+    *config_port(&cluster.configs[2], "nats") = 4333;
     local_nodes_start_node(&cluster, 2);
     run_loop_for(cluster.env, 5000);
     nats_client_flush(a);

@@ -18,7 +18,7 @@ static struct nats_client client, *const c = &client;
 static int set_up(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_NATS);
+    secure_config_init("nats");
     client = (struct nats_client){0};
     return 0;
 }

@@ -16,7 +16,7 @@ static struct pulsar_client client, *const c = &client;
 static int set_up(void **state)
 {
     (void)state;
-    secure_config_init(LISTENER_PULSAR);
+    secure_config_init("pulsar");
     return 0;
 }
 

@@ -107,8 +107,7 @@ static const char *get(const char *queue, const char *name)
 
 static void use_tls(struct sqs_client *client)
 {
-    static const struct endpoint listener = {
-        .name = "tls", .protocol = LISTENER_SQS, .security = LISTENER_TLS};
+    static const struct endpoint listener = {.name = "tls", .protocol = "sqs", .security = LISTENER_TLS};
     client->request.listener = &listener;
 }
 

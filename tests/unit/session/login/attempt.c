@@ -22,7 +22,7 @@ static void on_ended(struct login *login, const char *reason)
 
 void open_session(struct session *session, struct local_nodes *cluster, unsigned index)
 {
-    static const struct endpoint listener = {.name = "test", .protocol = LISTENER_KAFKA};
+    static const struct endpoint listener = {.name = "test", .protocol = "kafka"};
     session_init(session, &cluster->nodes[index]->service.sessions, &listener, "10.0.0.1:1");
 }
 

@@ -1,7 +1,7 @@
 /* Builds the rules with which the tests of permissions run; see rights.h. */
-#include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/protocols/nats_client.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/permissions/rights.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,7 +67,7 @@ void check_is_documented(const char *name)
 
 static void adjust(struct node_config *config)
 {
-    nats_enable(config);
+    local_nodes_enable_protocols(config);
     config->auto_create_topics = true;
     config->group_initial_delay_ms = 0;
 }

@@ -1,7 +1,7 @@
 /* Implements the NATS test client. */
-#include "tests/unit/support/protocols/nats_client.h"
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
+#include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@ enum { READ_SIZE = 64 * 1024, NATS_PORT = 4222 };
 
 void nats_enable(struct node_config *config)
 {
-    config->nats_port = NATS_PORT;
+    *config_port(config, "nats") = NATS_PORT;
 }
 
 /* ---- receiving ---- */
@@ -177,7 +177,7 @@ const char *nats_client_handshake(struct nats_client *c, const char *options)
 void nats_client_open(struct nats_client *c, const struct local_nodes *cluster, unsigned index,
                       const char *user)
 {
-    nats_client_connect(c, local_nodes_env(cluster, index), node_nats_port(cluster->nodes[index]), NULL);
+    nats_client_connect(c, local_nodes_env(cluster, index), node_port(cluster->nodes[index], "nats"), NULL);
     struct connection *newest =
         LIST_ITEM(cluster->nodes[index]->server.connections.prev, struct connection, node);
     if (user != NULL) /* A real login would need TLS. */

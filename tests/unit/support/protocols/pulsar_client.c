@@ -8,7 +8,7 @@ enum { READ_SIZE = 64 * 1024 };
 
 void pulsar_enable(struct node_config *config)
 {
-    config->pulsar_port = PULSAR_TEST_PORT;
+    *config_port(config, "pulsar") = PULSAR_TEST_PORT;
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)

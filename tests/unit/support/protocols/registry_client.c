@@ -1,6 +1,7 @@
 /* Plays the part of the HTTP server for the schema registry and the management API; see registry_client.h. */
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
+#include "node/frontend/http/endpoints.h"
 #include "node/frontend/http/registry/confluent.h"
 #include "node/frontend/management/management.h"
 #include "proto/util/memory.h"
@@ -19,8 +20,8 @@ static bool is_management(const struct registry_client *c)
 static void run_handler(struct env_task *task)
 {
     struct registry_client *c = container_of(task, struct registry_client, task);
-    struct endpoints *e = &c->cluster->nodes[0]->endpoints;
-    c->is_done = is_management(c) ? management_handle(&e->api, &c->request, &c->response)
+    struct endpoints *e = server_state(&c->cluster->nodes[0]->server, &http_descriptor);
+    c->is_done = is_management(c) ? management_handle(e->api, &c->request, &c->response)
                                   : endpoints_handle(e, &c->request, &c->response);
 }
 

@@ -1,6 +1,7 @@
 /* Plays the part of the HTTP server for the SQS frontend; see sqs_client.h. */
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
+#include "node/frontend/sqs/server.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/sqs_client.h"
@@ -27,7 +28,7 @@ static void resume(struct http_response *response)
 void sqs_client_send_bytes(struct sqs_client *c, const char *action, const void *body, size_t size)
 {
     static const struct endpoint listener = {
-        .name = "default", .protocol = LISTENER_SQS, .address = {.host = "node", .port = 9324}};
+        .name = "default", .protocol = "sqs", .address = {.host = "node", .port = 9324}};
     sqs_client_close(c);
     snprintf(c->target, sizeof(c->target), "AmazonSQS.%s", action != NULL ? action : "");
     c->headers[0] = (struct http_parameter){"X-Amz-Target", c->target};

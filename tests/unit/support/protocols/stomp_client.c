@@ -9,7 +9,7 @@ enum { STOMP_PORT = 61613, READ_SIZE = 65536 };
 
 void stomp_enable(struct node_config *config)
 {
-    config->stomp_port = STOMP_PORT;
+    *config_port(config, "stomp") = STOMP_PORT;
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)

@@ -1,0 +1,2 @@
+protobuf_library(pulsar_messages node/frontend/pulsar)
+list(APPEND libraries pulsar_messages)
