@@ -4,6 +4,7 @@
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
 #include "proto/record.h"
+#include "proto/reserved_headers.h"
 #include <stdio.h>
 
 enum {
@@ -165,24 +166,27 @@ int batch_validate_copy(const void *data, size_t size, struct batch_header *head
     return validate(data, size, true, header, reason, reason_size);
 }
 
-static bool record_headers_ok(struct record_fields *f)
+static bool record_headers_ok(struct record_fields *f, bool *has_restricted)
 {
     struct record_header h;
 
-    for (size_t i = 0; i < f->header_count; i++)
+    for (size_t i = 0; i < f->header_count; i++) {
         if (!record_header_read(&f->headers, &h))
             return false;
+        if (header_may_be_restricted(&h))
+            *has_restricted = true;
+    }
     return reader_left(&f->headers) == 0;
 }
 
 /* Reads a record whose offset delta must be from `min_delta` to `max_delta`. Returns NULL, or a description
  * of the problem. */
 static inline const char *record_check(struct reader *r, int64_t min_delta, int64_t max_delta,
-                                       struct record_fields *f)
+                                       struct record_fields *f, bool *has_restricted)
 {
     if (!record_read(r, f))
         return "is missing or malformed";
-    if (f->header_count > 0 && !record_headers_ok(f))
+    if (f->header_count > 0 && !record_headers_ok(f, has_restricted))
         return "has malformed headers";
     return f->offset_delta >= min_delta && f->offset_delta <= max_delta
                ? NULL
@@ -191,7 +195,8 @@ static inline const char *record_check(struct reader *r, int64_t min_delta, int6
 
 int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
                         struct record_limits limits, struct record_visitor *visitor,
-                        struct batch_timestamps *timestamps, char *reason, size_t reason_size)
+                        struct batch_timestamps *timestamps, bool *has_restricted, char *reason,
+                        size_t reason_size)
 {
     struct batch_timestamps range = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
     const int64_t holes = (header->attributes & BATCH_SPARSE) != 0
@@ -203,7 +208,7 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
     reader_init(&r, records, size);
     for (int32_t i = 0; i < header->record_count; i++) {
         const unsigned char *start = r.at;
-        const char *problem = record_check(&r, f.offset_delta + 1, i + holes, &f);
+        const char *problem = record_check(&r, f.offset_delta + 1, i + holes, &f, has_restricted);
         if (problem != NULL) {
             snprintf(reason, reason_size, "record %d of %d %s", i, header->record_count, problem);
             return ERR_INVALID_ARGUMENT;
@@ -248,8 +253,9 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
                            struct batch_timestamps *timestamps, char *reason, size_t reason_size)
 {
+    bool has_restricted;
     return batch_visit_records(header, records, size, (struct record_limits){SIZE_MAX, SIZE_MAX}, NULL,
-                               timestamps, reason, reason_size);
+                               timestamps, &has_restricted, reason, reason_size);
 }
 
 int32_t batch_find_keyless(const void *records, size_t size)

@@ -1,4 +1,4 @@
-/* Implements struct batch_builder, which encodes and compresses records into a batch. */
+/* Implements struct batch_builder, which encodes and compresses records into a batch, and records_filter. */
 #include "proto/batch.h"
 #include "proto/codec.h"
 #include "proto/error.h"
@@ -98,19 +98,16 @@ static int64_t batch_builder_timestamp_delta(struct batch_builder *b, int64_t ti
     return (int64_t)((uint64_t)timestamp_ms - (uint64_t)b->base_timestamp_ms);
 }
 
-static inline void add_record(struct batch_builder *b, int64_t offset_delta, int64_t timestamp_ms,
-                              const void *key, size_t key_size, const void *value, size_t value_size,
-                              const struct record_header *headers, size_t header_count)
+__attribute__((always_inline)) static inline void
+put_record(struct bytes *out, int64_t offset_delta, int64_t timestamp_delta, const void *key, size_t key_size,
+           const void *value, size_t value_size, const struct record_header *headers, size_t header_count)
 {
-    int64_t timestamp_delta = batch_builder_timestamp_delta(b, timestamp_ms);
     size_t size = 1 + varint_size(timestamp_delta) + varint_size(offset_delta) +
                   nullable_size(key, key_size) + nullable_size(value, value_size) +
                   headers_size(headers, header_count);
 
-    if (b->bytes.size == 0)
-        bytes_extend(&b->bytes, BATCH_HEADER_SIZE);
-    bytes_reserve(&b->bytes, VARINT_MAX_SIZE + size);
-    unsigned char *at = b->bytes.data + b->bytes.size;
+    bytes_reserve(out, VARINT_MAX_SIZE + size);
+    unsigned char *at = out->data + out->size;
     at = varint_store(at, (int64_t)size);
     *at++ = 0; /* Record attributes, which are unused. */
     at = varint_store(at, timestamp_delta);
@@ -118,7 +115,17 @@ static inline void add_record(struct batch_builder *b, int64_t offset_delta, int
     at = nullable_store(at, key, key_size);
     at = nullable_store(at, value, value_size);
     at = headers_store(at, headers, header_count);
-    b->bytes.size = (size_t)(at - b->bytes.data);
+    out->size = (size_t)(at - out->data);
+}
+
+static inline void add_record(struct batch_builder *b, int64_t offset_delta, int64_t timestamp_ms,
+                              const void *key, size_t key_size, const void *value, size_t value_size,
+                              const struct record_header *headers, size_t header_count)
+{
+    if (b->bytes.size == 0)
+        bytes_extend(&b->bytes, BATCH_HEADER_SIZE);
+    put_record(&b->bytes, offset_delta, batch_builder_timestamp_delta(b, timestamp_ms), key, key_size, value,
+               value_size, headers, header_count);
     b->count++;
 }
 
@@ -239,4 +246,35 @@ int batch_builder_finish_copy(struct batch_builder *b, int64_t base_offset, int3
     if (rc == 0)
         batch_stamp(out->data, base_offset, -1);
     return rc;
+}
+
+bool records_filter(const void *records, size_t size, header_filter_fn *filter, void *data, struct bytes *out)
+{
+    const unsigned char *uncopied = records;
+    struct record_header *headers = NULL;
+    size_t capacity = 0;
+    struct bytes scratch = {0};
+    struct record_fields f;
+    struct reader r;
+
+    reader_init(&r, records, size);
+    for (const unsigned char *start = r.at; reader_left(&r) > 0 && record_read(&r, &f); start = r.at) {
+        struct record record = {0};
+        if (f.header_count == 0 || !record_decode(&f, &headers, &capacity, &record))
+            continue;
+        bytes_clear(&scratch);
+        struct record_header *kept = (void *)bytes_extend(&scratch, record.header_count * sizeof *kept);
+        size_t count = filter(data, &record, kept);
+        if (count < record.header_count) {
+            bytes_append(out, uncopied, (size_t)(start - uncopied));
+            put_record(out, f.offset_delta, f.timestamp_delta, f.key, f.key_size, f.value, f.value_size, kept,
+                       count);
+            uncopied = r.at;
+        }
+    }
+    free(headers);
+    bytes_close(&scratch);
+    if (uncopied != records)
+        bytes_append(out, uncopied, (size_t)(r.end - uncopied));
+    return uncopied != records;
 }

@@ -18,8 +18,8 @@ enum {
 bool core_error_is_denial(int error)
 {
     return error == ERR_TOPIC_DENIED || error == ERR_GROUP_DENIED || error == ERR_CLUSTER_DENIED ||
-           error == ERR_TRANSACTIONAL_ID_DENIED || error == ERR_QUEUE_DENIED || error == ERR_EXCHANGE_DENIED ||
-           error == ERR_SCHEMA_DENIED;
+           error == ERR_TRANSACTIONAL_ID_DENIED || error == ERR_QUEUE_DENIED ||
+           error == ERR_EXCHANGE_DENIED || error == ERR_SUBJECT_DENIED || error == ERR_SCHEMA_DENIED;
 }
 
 bool core_error_is_rejection(int error)

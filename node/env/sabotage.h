@@ -77,6 +77,7 @@
     X(COPIES_COUNT_AS_MESSAGES, "a carried message counts as published again")                               \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
+    X(HEADERS_TRUSTED, "a client may set the headers that the broker vouches for")                           \
     X(POLICY_ONLY_FOR_NEW, "a new policy does not reach the queues that exist")                              \
     X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \
     X(SWAP_BEFORE_SYNC, "a cleaned segment replaces the old one before it is synced")                        \

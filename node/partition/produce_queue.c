@@ -127,16 +127,20 @@ static struct validation_options options_of(const struct partition *p, const str
         .memory_bytes_max = decode_pool_large_bytes(p->broker->env),
         .is_from_client = req->is_from_client,
         .names_records = req->is_from_client,
+        .header_check = req->header_check,
         .visitor = req->check != NULL ? &req->check->visitor : NULL,
         .held_bytes = req->check != NULL ? &req->check->held_bytes : NULL};
 }
 
 static void resume(void *data);
 
-/* Ends a pass of the request's check, and returns true if the check needs another one. */
+/* Ends a pass of the request's checks, and returns true if they need another one. */
 static bool check_is_pending(struct partition *p, struct produce_req *req)
 {
-    if (req->check == NULL)
+    if (req->header_check != NULL)
+        req->check_status =
+            req->header_check->authorize(req->header_check, req->message, sizeof req->message);
+    if (req->check == NULL || req->check_status < 0)
         return false;
     /* As before a job, an earlier rejected batch must be noticed before its callback runs. */
     req->check_status = produce_check_order(p, req);

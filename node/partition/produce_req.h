@@ -60,6 +60,7 @@ struct produce_req {
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of
      * a batch that the partition already has. */
     struct record_check *check;
+    struct header_check *header_check; /* The same. */
     /* NULL, or the conditions and verdicts of a router's records (node/queue/stream/screen.h). */
     struct append_screen *screen;
     int64_t base_offset;        /* The offset assigned to the first record, or -1 on an error. */

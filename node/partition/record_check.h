@@ -30,6 +30,14 @@ struct record_check {
     void *resume_data;
 };
 
+/* A higher layer's rule for the reserved headers of a client's batch. */
+struct header_check {
+    /* Works like records_filter. It runs in each pass over a batch with such a header, on any thread. */
+    bool (*filter)(struct header_check *check, const void *records, size_t size, struct bytes *out);
+    /* Runs on the event loop after each complete pass. Returns 0, or an error and a message. */
+    int (*authorize)(struct header_check *check, char *message, size_t message_size);
+};
+
 enum { RECORD_ERRORS_MAX = 64 }; /* Limit on the errors that are reported for one batch. */
 
 /* Explains why a check has rejected a record. */

@@ -261,17 +261,30 @@ static bool parsing_exceeds(const struct records *records, size_t max_bytes)
     return false;
 }
 
-static int check_and_convert(struct validation *v, const struct slice *batch, const struct records *records,
+/* Returns true if the check has removed headers. The records are then its result. */
+static bool filter_headers(struct records *records, struct header_check *check)
+{
+    struct bytes filtered = {0};
+    if (!check->filter(check, records->data, records->size, &filtered))
+        return false;
+    bytes_close(&records->decompressed);
+    *records = (struct records){filtered.data, filtered.size, filtered, records->portable};
+    return true;
+}
+
+static int check_and_convert(struct validation *v, const struct slice *batch, struct records *records,
                              enum batch_codec codec, const struct validation_options *options)
 {
     struct batch_timestamps timestamps;
+    bool has_restricted = false;
     if (options->visitor != NULL && options->memory_bytes != 0 &&
         parsing_exceeds(records, options->memory_bytes))
         return VALIDATION_GAVE_UP;
     if (options->held_bytes != NULL)
         *options->held_bytes = records->decompressed.size;
-    int status = batch_visit_records(&v->header, records->data, records->size, limits_of(options),
-                                     options->visitor, &timestamps, v->reason, sizeof v->reason);
+    int status =
+        batch_visit_records(&v->header, records->data, records->size, limits_of(options), options->visitor,
+                            &timestamps, &has_restricted, v->reason, sizeof v->reason);
     if (status != 0)
         return status;
     v->only_deletes = topic_config_compacts(&options->config) && has_only_tombstones(records);
@@ -284,8 +297,13 @@ static int check_and_convert(struct validation *v, const struct slice *batch, co
     if (status != 0)
         return status;
     repair_header(v, &timestamps, options->is_copy);
-    if (codec != batch_codec_of(&v->header) || !records->portable)
-        return options->effort_bytes != 0 ? VALIDATION_GAVE_UP : recompress(v, records, codec, options);
+    bool needs_filter = has_restricted && options->header_check != NULL;
+    if (needs_filter && records->size > records_bytes_max(options, 2))
+        return reject_expansion(v, records_bytes_max(options, 2));
+    bool is_filtered = needs_filter && filter_headers(records, options->header_check);
+    if (is_filtered || codec != batch_codec_of(&v->header) || !records->portable)
+        return options->effort_bytes != 0 && codec != BATCH_NONE ? VALIDATION_GAVE_UP
+                                                                 : recompress(v, records, codec, options);
     if (v->header_repaired)
         batch_seal(batch->data, &v->header);
     return 0;

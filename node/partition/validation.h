@@ -4,6 +4,7 @@
  * - The records are decompressed and parsed, and each timestamp is checked against the topic's limits.
  * - The header's maximum timestamp is set from the records, and all attributes except the codec and the
  *   transactional bit are cleared.
+ * - Reserved headers that the client may not set are removed, and the batch is then encoded again.
  * - The records are recompressed if the topic's compression.type differs from the batch's codec, or if the
  *   batch uses a framing that some consumers cannot read.
  *
@@ -30,10 +31,11 @@ struct validation_options {
     /* If this is nonzero, a client's batch is rejected if its records and their recompressed form could need
      * more memory. A batch of one record of the maximum size always fits. */
     size_t memory_bytes_max;
-    bool is_from_client;            /* See struct produce_req. */
-    bool names_records;             /* Asks for `record_errors`. */
-    bool is_copy;                   /* A copy may be sparse, and keeps its log append time. */
-    struct record_visitor *visitor; /* May be NULL. */
+    bool is_from_client;               /* See struct produce_req. */
+    bool names_records;                /* Asks for `record_errors`. */
+    bool is_copy;                      /* A copy may be sparse, and keeps its log append time. */
+    struct record_visitor *visitor;    /* May be NULL. */
+    struct header_check *header_check; /* May be NULL. */
     size_t *held_bytes; /* Unless NULL, receives the size of the decompressed records before their visit. */
 };
 

@@ -1,6 +1,6 @@
 /* Maps Flotilla's error codes to Kafka's. */
-#include "proto/kafka/errors.h"
 #include "proto/error.h"
+#include "proto/kafka/errors.h"
 #include <stddef.h>
 
 /* Each row is X(Flotilla error, Kafka error). */
@@ -74,7 +74,7 @@
     X(UNKNOWN_VHOST, INVALID_REQUEST)                                                                        \
     X(QUEUE_DENIED, INVALID_REQUEST)                                                                         \
     X(EXCHANGE_DENIED, INVALID_REQUEST)                                                                      \
-    X(SUBJECT_DENIED, INVALID_REQUEST)                                                                       \
+    X(SUBJECT_DENIED, TOPIC_AUTHORIZATION_FAILED)                                                            \
     X(UNKNOWN_SCHEMA_SUBJECT, INVALID_REQUEST)                                                               \
     X(UNKNOWN_SCHEMA_VERSION, INVALID_REQUEST)                                                               \
     X(UNKNOWN_SCHEMA, INVALID_REQUEST)                                                                       \

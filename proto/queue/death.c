@@ -78,3 +78,9 @@ bool death_decode(const void *value, size_t size, struct death *death)
     return fields_parse(value, size, parse_field, death) && death->queue[0] != 0 && death->reason != 0 &&
            death->count >= 0;
 }
+
+const struct record_header *death_reported_queue(const struct record *record)
+{
+    return message_header(record, HEADER_DEAD_REPORT) != NULL ? message_header(record, HEADER_DEAD_QUEUE)
+                                                              : NULL;
+}

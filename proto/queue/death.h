@@ -17,9 +17,11 @@
 #define HEADER_DEAD_ERROR      "flotilla-dead-error" /* The consumer's error text, if it gave one. */
 #define HEADER_DEAD_DELIVERIES "flotilla-dead-deliveries"
 /* "COUNT@LOG": the first COUNT entries of the history are deaths since the message was last published or
- * redriven. A publish removes the header too. A producer of a topic can copy it, so it is valid only in the
- * queue log to which the broker moved the letter. */
+ * redriven. It is valid only in the queue log to which the broker moved the letter. */
 #define HEADER_DEAD_CHAIN "flotilla-dead-chain"
+/* Marks a dead letter that a client has composed, such as a pipe. Without it, a client's message loses the
+ * headers of the latest death, so a copy of a dead letter is none. The value is ignored. */
+#define HEADER_DEAD_REPORT "flotilla-dead-report"
 
 enum { DEATHS_MAX = 64 /* Limit on the entries of a history. The oldest are dropped. */ };
 
@@ -47,5 +49,7 @@ struct death {
 void death_encode(const struct death *death, struct bytes *out);
 /* Parses the value of a HEADER_DEATH, which any client can have written. Returns false if it is malformed. */
 bool death_decode(const void *value, size_t size, struct death *death);
+/* Returns the first HEADER_DEAD_QUEUE of a record with HEADER_DEAD_REPORT, or NULL. */
+const struct record_header *death_reported_queue(const struct record *record);
 
 #endif

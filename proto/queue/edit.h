@@ -30,7 +30,7 @@ struct edit_entry {
     char target[QUEUE_NAME_MAX + 1]; /* The queue to which it was redriven. */
 };
 
-/* Parses a header, which any client can have written. Returns false unless it is a valid HEADER_EDIT. */
+/* Parses a header, which an import can have written. Returns false unless it is a valid HEADER_EDIT. */
 bool edit_entry_decode(const struct record_header *header, struct edit_entry *entry);
 /* Returns true if the header holds a value that an edit has replaced. */
 bool edit_is_replaced_value(const struct record_header *header);

@@ -185,6 +185,19 @@ static inline bool read_carried(const struct record_header *last, int64_t *times
     return has_name(last, HEADER_CARRIED) && message_header_number(last, timestamp_ms);
 }
 
+/* A header_filter_fn that moves HEADER_BCC to `bcc`. It also works in place. */
+static size_t take_bcc(void *bcc, const struct record *record, struct record_header *kept)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < record->header_count; i++) {
+        if (has_name(&record->headers[i], HEADER_BCC))
+            *(struct record_header *)bcc = record->headers[i];
+        else
+            kept[count++] = record->headers[i];
+    }
+    return count;
+}
+
 int run_reader_next(struct run_reader *r, struct record *record)
 {
     struct record_fields f;
@@ -198,6 +211,8 @@ int run_reader_next(struct run_reader *r, struct record *record)
     if (record->header_count > 0 &&
         read_carried(&record->headers[record->header_count - 1], &record->timestamp_ms))
         record->header_count--;
+    r->bcc = (struct record_header){0};
+    record->header_count = take_bcc(&r->bcc, record, r->headers);
     return 1;
 }
 
@@ -237,8 +252,15 @@ void run_reader_close(struct run_reader *r)
     *r = (struct run_reader){0};
 }
 
-void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch)
+size_t record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch)
 {
+    struct record_header bcc;
+    struct bytes visible = {0};
+    /* Only the readers of a topic ask for batches, and of their logs only the inbox has the header. */
+    if (run->first_offset >= INBOX_FIRST_OFFSET && records_filter(bytes, size, take_bcc, &bcc, &visible)) {
+        bytes = visible.data;
+        size = visible.size;
+    }
     struct batch_header header = {.size = (uint32_t)(BATCH_HEADER_SIZE + size),
                                   .leader_epoch = -1,
                                   .base_timestamp_ms = run->base_timestamp_ms,
@@ -258,6 +280,8 @@ void record_run_to_batch(const struct record_run *run, const void *bytes, size_t
     header.base_offset = run->first_offset + run->count - 1 - header.last_offset_delta;
     memcpy(batch + BATCH_HEADER_SIZE, bytes, size);
     batch_seal(batch, &header);
+    bytes_close(&visible);
+    return header.size;
     if (run->is_log_append_time)
         batch_set_log_append_time(batch, header.size, run->base_timestamp_ms);
 }

@@ -14,7 +14,7 @@
 #define HEADER_MESSAGE_ID     "message-id"
 #define HEADER_REPLY_TO       "reply-to"
 
-/* Headers with this prefix are reserved. They are written by the broker or instruct it. */
+/* Headers with this prefix are reserved. Each needs a row in proto/reserved_headers.c. */
 #define HEADER_RESERVED_PREFIX "flotilla-"
 #define HEADER_EXCHANGE        "flotilla-exchange"    /* Absent for the default exchange. */
 #define HEADER_ROUTING_KEY     "flotilla-routing-key" /* If absent, the queue's name applies. */
@@ -25,8 +25,7 @@
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
 #define HEADER_DEDUP_ID        "flotilla-dedup-id"    /* See message_dedup_id. */
 #define HEADER_CREATED         "flotilla-created"     /* The sender's time, in ms since the epoch. */
-#define HEADER_USER            "flotilla-user"        /* The publisher's user. See below. */
-/* The broker verifies HEADER_USER for queue publishers only. A producer of a topic can write any header. */
+#define HEADER_USER            "flotilla-user"        /* The publisher's user. */
 
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
@@ -34,6 +33,9 @@
 /* The original timestamp of a message that its queue has appended again. It is the last header. A run reader
  * removes it and restores the timestamp. */
 #define HEADER_CARRIED "flotilla-carried"
+/* The routing keys that consumers must not see, each followed by a zero. They route the dead letter. Only a
+ * queue's own log has the header, because a topic's is served as it is. A run reader removes it. */
+#define HEADER_BCC "flotilla-bcc"
 /* The headers of dead letters are in death.h. */
 
 #define VHOST_DEFAULT "/"
@@ -110,14 +112,17 @@ struct record_run {
 
 /* Returns the run of all records of a batch. */
 struct record_run record_run_of_batch(const struct batch_header *header);
-/* Writes the run as a batch of BATCH_HEADER_SIZE + `size` bytes, without a producer or a leader epoch. The
- * records keep their deltas, so the result resembles the original batch after a compaction. */
-void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch);
+/* Writes the run as a batch of at most BATCH_HEADER_SIZE + `size` bytes, without a producer or a leader
+ * epoch. The records keep their deltas, so the result resembles the original batch after a compaction. They
+ * lose HEADER_BCC. Returns the size. */
+size_t record_run_to_batch(const struct record_run *run, const void *bytes, size_t size,
+                           unsigned char *batch);
 
 /* Iterates over a run. The bytes need not be trusted. Start with a zeroed struct, which can be reused for any
  * number of runs. */
 struct run_reader {
-    struct record_run run; /* All fields are private. */
+    struct record_header bcc; /* The last record's HEADER_BCC, or zeros. */
+    struct record_run run;    /* The remaining fields are private. */
     struct reader at;
     uint32_t index;
     struct record_header *headers;

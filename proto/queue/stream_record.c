@@ -36,7 +36,8 @@ static enum stream_rollup rollup_of(const struct record_header *h)
 
 void stream_record_of(const struct record *record, const char *topic, struct stream_record *out)
 {
-    if (!take_subject(message_header(record, HEADER_ROUTING_KEY), out))
+    out->names_subject = take_subject(message_header(record, HEADER_ROUTING_KEY), out);
+    if (!out->names_subject)
         out->subject_size = (size_t)(stpcpy(out->subject, topic) - out->subject);
     size_t lines = record->key != NULL ? strlen(HEADER_KEY) + record->key_size + LINE_OVERHEAD : 0;
     for (size_t i = 0; i < record->header_count; i++)

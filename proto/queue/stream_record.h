@@ -16,6 +16,7 @@ struct stream_record {
     /* HEADER_ROUTING_KEY if that is a valid subject, and otherwise the topic's name. */
     char subject[SUBJECT_MAX + 1];
     size_t subject_size;
+    bool names_subject;    /* False if it is the topic's name for lack of another. */
     uint32_t content_size; /* Of the subject, the header block and the payload. */
     bool has_headers;
     enum stream_rollup rollup;

@@ -227,7 +227,7 @@ def test_all_interfaces_agree():
         soon(check_nothing_is_known, i)
 
 
-def load_readers():
+def load_clients():
     try:
         for package, module in CLIENTS.items():
             pip(package, module)()
@@ -235,6 +235,10 @@ def load_readers():
         print("skipped:", e)
         sys.exit(77)
     sys.path[:0] = glob.glob(os.path.join(VENV, "lib", "*", "site-packages"))
+
+
+def load_readers():
+    load_clients()
     import readers
     return readers
 

@@ -45,6 +45,11 @@ bool topic_captures(const struct topic_meta *topic)
     return topic != NULL && can_capture(topic) && topic_setting(topic, LABEL_SUBJECTS) != NULL;
 }
 
+bool topic_has_subjects(const struct topic_meta *topic)
+{
+    return topic_captures(topic) || topic_setting(topic, LABEL_REPUBLISH) != NULL;
+}
+
 const char *republish_transform(const char *label)
 {
     size_t size = strlen(REPUBLISH_HEADERS_ONLY);

@@ -30,6 +30,8 @@ bool republish_pattern(const char *label, char pattern[SUBJECT_MAX + 1]);
 
 /* Returns true if the topic, which may be NULL, stores the messages of subjects. */
 bool topic_captures(const struct topic_meta *topic);
+/* Returns true if the topic captures or republishes, so that its routing keys are subjects with rights. */
+bool topic_has_subjects(const struct topic_meta *topic);
 /* Checks that the topic may have these values of LABEL_SUBJECTS and LABEL_REPUBLISH, which may be NULL. No
  * topic may capture a republished message, and advisories must form no cycle of topics that await their
  * queues. Returns 0, ERR_INVALID_CONFIG, or ERR_IN_USE for an overlap with another topic's subjects. `reason`

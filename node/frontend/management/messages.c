@@ -116,6 +116,7 @@ static void send_message(struct api_call *call, const struct amqp_import *import
                                                       .hidden_key_count = import->hidden_key_count,
                                                       .record = import->record,
                                                       .delay_ms = is_delayed ? import->delay_ms : 0,
+                                                      .has_user_property = true,
                                                       .is_mandatory = true});
 }
 

@@ -153,6 +153,7 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
         else if (!message_header_has_name(&h, HEADER_OMITTED)) /* A client's retry repeats what it got. */
             return "the names of properties must not begin with " HEADER_RESERVED_PREFIX;
     }
+    const size_t property_count = im->record.header_count;
     const char *fault = import_keys(im, item);
     if (fault != NULL)
         return fault;
@@ -167,7 +168,8 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
         add_number(im, HEADER_DUE, (uint64_t)m->deliver_at_ms);
     if (m->schema_version.len > 0)
         import_schema(im);
-    return sequencer_add(im->sequencer, &im->record) ? NULL : ""; /* The group has its reason already. */
+    bool is_added = sequencer_add(im->sequencer, &im->record, im->record.header_count - property_count);
+    return is_added ? NULL : ""; /* The group has its reason already. */
 }
 
 static const char *import_batch(struct importer *im, struct reader *payload, struct pulsar_import *import)

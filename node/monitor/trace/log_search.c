@@ -10,6 +10,7 @@
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/trace/log_trace.h"
 #include "node/storage/trace/trace_filter.h"
+#include "proto/queue/message.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -123,8 +124,11 @@ static struct match *match_create(const struct batch_header *batch, const struct
     m->record.key = copy_field(&bytes, r->key, r->key_size);
     m->record.value = copy_field(&bytes, r->value, r->value_size);
     m->record.headers = m->headers;
+    m->record.header_count = 0;
     for (size_t i = 0; i < r->header_count; i++) {
-        struct record_header *h = &m->headers[i];
+        if (message_header_has_name(&r->headers[i], HEADER_BCC))
+            continue;
+        struct record_header *h = &m->headers[m->record.header_count++];
         *h = r->headers[i];
         h->key = copy_field(&bytes, h->key, h->key_size);
         h->value = copy_field(&bytes, h->value, h->value_size);

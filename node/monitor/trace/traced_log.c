@@ -93,7 +93,8 @@ static void describe_content(struct findings *f, const struct record *record, Fl
     }
 }
 
-static void describe_history(struct findings *f, const struct record *record, Flotilla__Trace__Message *m)
+static void describe_history(struct findings *f, const struct batch_header *batch,
+                             const struct record *record, Flotilla__Trace__Message *m)
 {
     for (size_t i = 0; i < record->header_count && m->n_deaths < DEATHS_MAX; i++) {
         const struct record_header *h = &record->headers[i];
@@ -109,9 +110,10 @@ static void describe_history(struct findings *f, const struct record *record, Fl
         to->count = death.count;
         to->time_ms = death.time_ms;
     }
-    /* A redrive removes both headers. A client that publishes a dead letter again removes only the chain. */
+    /* A dead letter that a client publishes again has the headers of a redriven one, but its batch has a
+     * producer. */
     const char *event = TRACE_PUBLISHED;
-    if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_QUEUE) == NULL) {
+    if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_QUEUE) == NULL && batch->producer_id < 0) {
         event = TRACE_REDRIVEN;
     } else if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_CHAIN) != NULL) {
         const struct record_header *error = message_header(record, HEADER_DEAD_ERROR);
@@ -203,6 +205,6 @@ void traced_log_add_record(const struct traced_log *log, const struct batch_head
     m.transaction = findings_text(f, transactions[transaction]);
     describe_content(f, record, &m);
     m.offset += log->first_offset;
-    describe_history(f, record, &m);
+    describe_history(f, batch, record, &m);
     findings_add_message(f, findings_copy(f, &m, sizeof(m)));
 }

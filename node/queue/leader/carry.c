@@ -1,7 +1,7 @@
-#include "node/queue/leader/carry.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/carry.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 #include "proto/marker.h"
@@ -280,7 +280,7 @@ struct opened_copy {
     struct message_facts facts;
 };
 
-static void add_record(struct step *step, const struct record *record)
+static void add_record(struct step *step, const struct record *record, struct record_header bcc)
 {
     char timestamp[24];
     int size = snprintf(timestamp, sizeof(timestamp), "%" PRId64, record->timestamp_ms);
@@ -288,10 +288,12 @@ static void add_record(struct step *step, const struct record *record)
                                  (size_t)size};
     struct bytes headers = {0};
     bytes_append(&headers, record->headers, record->header_count * sizeof(mark));
+    if (bcc.key != NULL)
+        bytes_append(&headers, &bcc, sizeof(bcc));
     bytes_append(&headers, &mark, sizeof(mark));
     batch_builder_add(&step->copies, record->timestamp_ms, record->key, record->key_size, record->value,
                       record->value_size, (const struct record_header *)headers.data,
-                      record->header_count + 1);
+                      headers.size / sizeof(mark));
     bytes_close(&headers);
 }
 
@@ -322,7 +324,7 @@ static void add_copy(struct served_queue *q, struct step *step, const struct cac
     struct opened_copy copy = {q->leader->end + step->copies.count, cached->facts};
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
-    add_record(step, &record);
+    add_record(step, &record, record_cache_bcc(q->leader->records));
     if (open == NULL) {
         step->renumbered = (struct renumbering){record.offset + 1, copy.offset + 1};
         return;

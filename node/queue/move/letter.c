@@ -1,12 +1,13 @@
 #include "node/queue/move/letter.h"
 
 #include "proto/queue/expiry.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADDED_HEADERS_MAX = 10 };
+enum { ADDED_HEADERS_MAX = 11 };
 
 /* ---- envelopes ---- */
 
@@ -235,11 +236,48 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
     add_text(letter, HEADER_DEAD_CHAIN, letter->chain);
 }
 
+/* Returns the number of keys in a HEADER_BCC, and stores them unless `keys` is NULL. */
+static size_t split_bcc(const struct record_header *bcc, const char **keys)
+{
+    size_t count = 0;
+    for (size_t start = 0, at = 0; at < bcc->value_size; at++) {
+        if (bcc->value[at] != 0)
+            continue;
+        if (keys != NULL)
+            keys[count] = (const char *)bcc->value + start;
+        count++;
+        start = at + 1;
+    }
+    return count;
+}
+
+/* It follows the history, which must not show these keys. A dead-letter routing key replaces them. */
+static void add_bcc(struct letter *letter, const struct letter_input *input)
+{
+    if (input->bcc.key == NULL || (letter->exchange != NULL && envelope_routing_key(input->envelope) != NULL))
+        return;
+    letter->routing_key_count += split_bcc(&input->bcc, letter->routing_keys + letter->routing_key_count);
+    if (input->target == LETTER_TO_QUEUE)
+        letter->headers[letter->record.header_count++] = input->bcc;
+}
+
+static void remove_subject(struct letter *letter)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < letter->record.header_count; i++) {
+        const struct reserved_header *row = reserved_header_find(&letter->headers[i]);
+        if (row == NULL || row->setter != SET_BY_SUBJECT)
+            letter->headers[count++] = letter->headers[i];
+    }
+    letter->record.header_count = count;
+}
+
 void letter_compose(struct letter *letter, const struct letter_input *input)
 {
     const struct record *record = input->record;
-    if (letter->capacity < record->header_count + ADDED_HEADERS_MAX) {
-        letter->capacity = record->header_count + ADDED_HEADERS_MAX;
+    size_t capacity = record->header_count + split_bcc(&input->bcc, NULL) + ADDED_HEADERS_MAX;
+    if (letter->capacity < capacity) {
+        letter->capacity = capacity;
         letter->headers = memory_realloc(letter->headers, letter->capacity * sizeof(*letter->headers));
         letter->routing_keys = memory_realloc(letter->routing_keys, letter->capacity * sizeof(char *));
     }
@@ -256,6 +294,9 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
             letter->headers[letter->record.header_count++] = record->headers[i];
     if (input->departure->reason != 0)
         add_dead_letter_headers(letter, input);
+    add_bcc(letter, input);
+    if (input->target == LETTER_TO_GUARDED_SUBJECTS)
+        remove_subject(letter);
 }
 
 void letter_close(struct letter *letter)

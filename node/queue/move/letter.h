@@ -17,13 +17,22 @@ struct slice envelope_of(const struct queue_settings *settings, unsigned char me
 bool envelope_is_valid(const unsigned char *data, size_t size);
 bool envelope_equals(const struct slice *a, const struct slice *b);
 
+enum letter_target {
+    LETTER_TO_QUEUE,
+    LETTER_TO_TOPIC, /* The letter loses HEADER_BCC. */
+    /* It also loses the headers that need a right to subjects, because no session could prove that right. */
+    LETTER_TO_GUARDED_SUBJECTS,
+};
+
 struct letter_input {
     const struct record *record;
     const struct departure *departure;
     const char *queue; /* The name of the queue that the message leaves. */
     const struct slice *envelope;
     uint64_t source_log_id;
-    uint64_t target_log_id; /* 0 while the letter is being routed. */
+    uint64_t target_log_id;   /* 0 while the letter is being routed. */
+    struct record_header bcc; /* The message's HEADER_BCC, or zeros. */
+    enum letter_target target;
 };
 
 /* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */

@@ -1,6 +1,8 @@
 #include "node/queue/move/mover_internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/metadata/topic_subjects.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
@@ -153,6 +155,19 @@ static void on_release_letter(struct env_task *task)
     letter_close(&container_of(task, struct mover, release_letter)->letter);
 }
 
+static enum letter_target target_of(const struct mover *m, uint64_t log_id)
+{
+    const struct metadata *metadata = mover_metadata(m);
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(metadata, log_id, &partition);
+    if (topic == NULL)
+        return (log_id & QUEUE_LOG_TRANSIENT) != 0 ? LETTER_TO_QUEUE : LETTER_TO_TOPIC;
+    if (topic->queue_id != 0)
+        return LETTER_TO_QUEUE;
+    bool has_rules = acl_table_count(metadata_acls(metadata)) > 0;
+    return has_rules && topic_has_subjects(topic) ? LETTER_TO_GUARDED_SUBJECTS : LETTER_TO_TOPIC;
+}
+
 int mover_compose(struct mover *m, struct letter_input input)
 {
     enum { KEPT_HEADERS_MAX = 256 }; /* Each log has a mover, so none may keep a large array. */
@@ -162,18 +177,21 @@ int mover_compose(struct mover *m, struct letter_input input)
     if (status != 0)
         return status;
     cached.run.first_offset = input.departure->offset;
-    struct record record;
+    struct record record, edited;
     struct run_reader reader = {0};
     const struct departure *d = input.departure;
-    if (d->edited_size == 0 || env_sabotaged(m->log->env, SABOTAGE_EDIT_IGNORED) ||
-        !edited_decode(&reader, d->edited, d->edited_size, &record))
-        record_cache_decode(m->records, &cached, &record);
+    record_cache_decode(m->records, &cached, &record);
+    input.bcc = record_cache_bcc(m->records);
+    input.target = target_of(m, input.target_log_id);
+    if (d->edited_size > 0 && !env_sabotaged(m->log->env, SABOTAGE_EDIT_IGNORED) &&
+        edited_decode(&reader, d->edited, d->edited_size, &edited))
+        record = edited;
     record.offset = d->offset;
     input.record = &record;
     input.source_log_id = m->log->id;
     letter_compose(&m->letter, &input);
     run_reader_close(&reader);
-    if (record.header_count > KEPT_HEADERS_MAX)
+    if (m->letter.capacity > KEPT_HEADERS_MAX)
         env_defer(m->log->env, &m->release_letter, on_release_letter);
     return 0;
 }

@@ -454,6 +454,11 @@ int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_r
     return get_slowly(cache, offset, record);
 }
 
+struct record_header record_cache_bcc(const struct record_cache *cache)
+{
+    return cache->reader.bcc;
+}
+
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,
                          struct record *record)
 {

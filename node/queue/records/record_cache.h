@@ -57,5 +57,7 @@ int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_r
  * for this cache. */
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,
                          struct record *record);
+/* Returns the HEADER_BCC that the last record_cache_decode has left out, or zeros. */
+struct record_header record_cache_bcc(const struct record_cache *cache);
 
 #endif

@@ -4,6 +4,7 @@
 #include "node/env/work/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
+#include "node/service/data/admission.h"
 #include "node/service/data/produce.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -24,6 +25,7 @@ static void on_produced(struct produce_req *req, int status)
 {
     struct produce_call *call = container_of(req, struct produce_call, req);
     struct record_check *check = req->check;
+    batch_admission_destroy(req->header_check);
     call->record_errors = req->record_errors;
     call->record_error_count = req->record_error_count;
     const char *violation =
@@ -51,12 +53,14 @@ static int authorize_transaction(const struct produce_call *call)
                      call->transactional_id != NULL ? call->transactional_id : "");
 }
 
-/* Returns NULL if the topic has no contract. */
-static struct record_check *create_check(const struct partition_call *call)
+static void create_checks(struct produce_call *call)
 {
+    const struct partition_call *base = &call->partition;
     const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(call->service->cluster), call->id.topic);
-    return topic_has_contract(&topic->config) ? contract_batch_create(call->session, topic->id) : NULL;
+        metadata_topic_by_id(cluster_metadata(base->service->cluster), base->id.topic);
+    bool has_contract = !call->is_copy && topic_has_contract(&topic->config);
+    call->req.check = has_contract ? contract_batch_create(base->session, topic->id) : NULL;
+    call->req.header_check = batch_admission_create(base->session, topic, call->is_copy);
 }
 
 static void run(struct partition_call *base, struct partition *partition)
@@ -79,7 +83,7 @@ static void run(struct partition_call *base, struct partition *partition)
     call->req.is_from_client = true;
     call->req.owner = turn_owner_of(base->session->user);
     call->req.is_copy = call->is_copy;
-    call->req.check = call->is_copy ? NULL : create_check(base);
+    create_checks(call);
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);
 }
 

@@ -45,7 +45,7 @@ struct produce_call {
 /* Appends the batch, and calls back when it has the durability that `acks` requests. The batch's header may
  * be rewritten in place. If the node has too many bytes in flight, the call waits for up to CAPACITY_WAIT_MS
  * and then fails with ERR_OVERLOADED. An internal topic fails with ERR_INVALID_TOPIC. For other errors, see
- * partition_call.h, schemas/contract.h and partition_produce.
+ * partition_call.h, admission.h, schemas/contract.h and partition_produce.
  *
  * Charges `quota_bytes` to the produce quota. Returns the time in milliseconds for which the frontend must
  * not start another produce call for this connection. */

@@ -1,8 +1,9 @@
 /* The simulated producer application, which sends bursts of random records. */
-#include "tests/sim/clients/producer.h"
 #include "client/core/producer/accumulator.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/pauses.h"
+#include "tests/sim/clients/forgery.h"
+#include "tests/sim/clients/producer.h"
 
 enum { MS = 1000000 };
 
@@ -63,11 +64,14 @@ static bool produce_one(struct sim_producer *p)
     size_t size = history_next_value(p->history, p->number, client_random(p->client, limit), value);
     int64_t now_ms = env_wall_ms(p->client->env);
     uint32_t sequence = history_sent(p->history, p->number, p->options.topic, partition, now_ms);
+    struct record_header forged;
     const struct accumulator_record record = {.topic = topic,
                                               .partition = (int32_t)partition,
                                               .timestamp_ms = now_ms,
                                               .value = value,
                                               .value_size = size,
+                                              .headers = &forged,
+                                              .header_count = forgery_make(sequence, &forged),
                                               .opaque = (void *)(uintptr_t)(sequence + 1)};
     int rv = accumulator_append(p->accumulator, &record);
     if (rv == 0)

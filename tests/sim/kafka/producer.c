@@ -1,10 +1,11 @@
 /* Implements the batching, retries and epoch bumps of a model idempotent Kafka producer. */
-#include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
+#include "tests/sim/clients/forgery.h"
+#include "tests/sim/kafka/producer.h"
 #include <stdlib.h>
 
 enum {
@@ -509,7 +510,9 @@ static void produce_record(struct model_producer *p)
     size_t size = history_next_value(c->options.history, p->number, padding, value);
     int64_t now_ms = env_wall_ms(c->env);
     b->records[b->builder.count] = history_sent(c->options.history, p->number, topic, index, now_ms);
-    batch_builder_add(&b->builder, now_ms, NULL, 0, value, size, NULL, 0);
+    struct record_header forged;
+    size_t header_count = forgery_make(b->records[b->builder.count], &forged);
+    batch_builder_add(&b->builder, now_ms, NULL, 0, value, size, &forged, header_count);
 }
 
 static void on_application_timer(struct env_timer *timer)

@@ -19,7 +19,7 @@
 #include "node/service/queues/publish/publisher.h"
 #include "tests/sim/queues/verifier.h"
 
-enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 5 };
+enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 6 };
 /* A store is the storage of a queue: its id, or this value for a topic. */
 enum { SHARED_STORE = 0 };
 
@@ -43,6 +43,7 @@ struct tracked_message {
     uint64_t repetitions;             /* The source's counter when the message was sent. */
     struct tracked_message *original; /* The first message with the same message-id header. */
     bool has_timed_out; /* The publisher has given up, so the message may be stored after later ones. */
+    bool has_bcc;       /* Every copy in a queue must keep HEADER_BCC. */
     bool has_expected_offset;
     int64_t expected_offset; /* -1 after a conflict. */
     struct bytes tallies;    /* Private. */

@@ -5,6 +5,7 @@
 #include "proto/queue/expiry.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/clients/forgery.h"
 #include "tests/sim/queues/messages.h"
 #include "tests/sim/queues/publishers.h"
 #include "tests/sim/queues/sessions.h"
@@ -42,6 +43,7 @@ struct draft {
     struct record record;
     int64_t delay_ms;
     bool is_mandatory;
+    bool has_bcc; /* It repeats the routing key, so the route stays the same. */
     struct topic_destination topic;
 };
 
@@ -128,6 +130,8 @@ static void compose(struct sim_publisher *p, struct draft *d)
         d->record.key = (unsigned char *)d->key;
         d->record.key_size = (size_t)snprintf(d->key, sizeof(d->key), "key%u", draw(p, KEYS));
     }
+    d->has_bcc = m->has_bcc = p->client == NULL && m->to.exchange != BY_NAME && m->sequence % 2 == 0;
+    d->record.header_count = forgery_make(m->sequence, d->headers);
     add_header(d, HEADER_COLOR, draw(p, COLORS));
     add_header(d, m->to.is_topic && draw(p, 2) == 0 ? HEADER_DEDUP_ID : HEADER_MESSAGE_ID, m->original->id);
     if (m->to.exchange == BY_SELECTOR)
@@ -228,6 +232,8 @@ static void send_locally(struct sim_publisher *p, const struct draft *d)
 {
     publisher_send(p->publisher, &(struct publication){.exchange = d->exchange,
                                                        .routing_key = d->routing_key,
+                                                       .hidden_keys = (const char *[]){d->routing_key},
+                                                       .hidden_key_count = d->has_bcc,
                                                        .record = d->record,
                                                        .delay_ms = d->delay_ms,
                                                        .is_mandatory = d->is_mandatory,

@@ -1,10 +1,11 @@
 /* Replays the committed entries of a queue log. */
-#include "tests/sim/queues/replay.h"
 #include "node/queue/dedup/recent_ids.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/marker.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
+#include "tests/sim/clients/forgery.h"
+#include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -306,10 +307,24 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
 
 /* ---- batches ---- */
 
+static void check_headers(struct log_model *log, const struct record *record, const struct tracked_message *m)
+{
+    const struct record_header *forged = forgery_find(record);
+    bool has_bcc = message_header(record, HEADER_BCC) != NULL;
+    verifier_count(log->verifier, "queue_bcc_keys_stored", has_bcc);
+    if (forged != NULL)
+        VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " has the forged header %.*s", log->name,
+                      record->offset, (int)forged->key_size, forged->key);
+    if (m != NULL && has_bcc != (m->has_bcc && log->is_private))
+        VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " %s BCC keys", log->name, record->offset,
+                      has_bcc ? "must not have" : "has lost its");
+}
+
 static void add_record(struct log_model *log, const struct record *record)
 {
     struct record_model r = {.message = messages_identify(log->verifier, record->value, record->value_size)};
     int64_t color = -1;
+    check_headers(log, record, r.message);
     message_facts_of(record, &r.facts);
     message_header_number(message_header(record, HEADER_COLOR), &color);
     r.color = (int)color;

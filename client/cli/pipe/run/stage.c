@@ -62,6 +62,7 @@ void pipe_stage_dead_letter(struct pipe_stage *s, const struct pipe_message *m, 
         text_header(HEADER_DEAD_QUEUE, from->kind == PIPE_QUEUE ? from->name : p->group),
         text_header(HEADER_DEAD_REASON, death_reason_name(DEATH_REJECTED)),
         text_header(HEADER_DEAD_ERROR, error),
+        text_header(HEADER_DEAD_REPORT, ""),
         text_header(HEADER_ORIGIN, place),
     };
     struct flotilla_header *headers = pipe_allocate(m->header_count + CLI_COUNT(added), sizeof(*headers));

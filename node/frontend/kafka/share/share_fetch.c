@@ -23,8 +23,8 @@ static struct slice encode_batches(const struct share_result *result)
     struct slice batches = {buffer, buffer->data, 0};
     for (size_t i = 0; i < result->run_count; i++) {
         const struct delivered_run *d = &result->runs[i];
-        record_run_to_batch(&d->run, d->bytes.data, d->bytes.size, batches.data + batches.size);
-        batches.size += BATCH_HEADER_SIZE + d->bytes.size;
+        batches.size +=
+            record_run_to_batch(&d->run, d->bytes.data, d->bytes.size, batches.data + batches.size);
     }
     return batches;
 }

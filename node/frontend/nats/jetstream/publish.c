@@ -241,7 +241,8 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
                   .has_expected_subject_end = incoming.last_subject_sequence >= 0,
                   .expected_subject_end = incoming.last_subject_sequence,
                   .expected_last_id = last_id,
-                  .may_be_stale = may_be_stale}};
+                  .may_be_stale = may_be_stale,
+                  .is_captured = true}};
     struct js_publisher *p = publisher_of(client);
     uint64_t sequence = publisher_send(p->publisher, &publication);
     free(last_id);

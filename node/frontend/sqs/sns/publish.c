@@ -198,13 +198,15 @@ static void send_record(struct state *s, struct sqs_entry *entry, struct record 
     add_header(&headers, HEADER_SNS_SEQUENCE, text_of(entry->output, "SequenceNumber"));
     add_header(&headers, HEADER_SNS_PROTOCOL, protocol);
     record.headers = (const struct record_header *)headers.data;
-    record.header_count = headers.size / sizeof record.headers[0];
+    size_t own_count = headers.size / sizeof record.headers[0] - record.header_count;
+    record.header_count += own_count;
     if (body != NULL) {
         record.value = (const unsigned char *)json_string_value(body);
         record.value_size = json_string_length(body);
     }
-    s->sent[publisher_send(s->publisher, &(struct publication){s->base.topic, "", .record = record}) - 1] =
-        entry;
+    const struct publication publication = {s->base.topic, "", .record = record,
+                                            .own_header_count = own_count};
+    s->sent[publisher_send(s->publisher, &publication) - 1] = entry;
     bytes_close(&headers);
 }
 

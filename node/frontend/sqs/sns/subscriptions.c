@@ -241,7 +241,7 @@ static void ask_for_confirmation(struct sqs_call *call, const struct subscriptio
         &(struct publication){
             "", s->queue,
             .record = {.value = body.data, .value_size = body.size, .headers = headers, .header_count = 2},
-            .is_mandatory = true});
+            .own_header_count = 2, .is_mandatory = true});
     bytes_close(&body);
 }
 

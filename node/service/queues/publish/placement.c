@@ -3,13 +3,11 @@
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
+#include "node/service/data/admission.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/queue_access.h"
-#include "proto/queue/binding_filter.h"
-#include "proto/queue/death.h"
 #include "proto/queue/expiry.h"
-#include "proto/queue/import.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -30,21 +28,17 @@ int attempt_reject(struct attempt *a, int status, const char *format, ...)
 
 /* ---- the message ---- */
 
-static void add_header(struct placer *p, const char *name, const char *value)
+static void add_header(struct bytes *headers, const char *name, const char *value)
 {
     struct record_header header = {name, strlen(name), (const unsigned char *)value, strlen(value)};
-    bytes_append(&p->headers, &header, sizeof header);
+    bytes_append(headers, &header, sizeof header);
 }
 
 static bool is_replaced(const struct record_header *h, const struct attempt *a)
 {
     if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
         return !a->is_imported;
-    if (is_named(h, HEADER_SNS_TYPE)) /* A raw subscription would pass the body on as a document of SNS. */
-        return a->publication->exchange[0] != '\0' && a->placer->routing.subscription_count > 0;
-    return is_named(h, HEADER_IMPORT) || is_named(h, HEADER_CARRIED) || is_named(h, HEADER_DEAD_CHAIN) ||
-           is_named(h, HEADER_SNS_PROTOCOL) || is_named(h, HEADER_ORIGIN) ||
-           (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
+    return !admission_stores(h) || (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message
@@ -88,7 +82,7 @@ static void build_record(struct attempt *a)
 {
     struct placer *p = a->placer;
     const struct publication *pub = a->publication;
-    struct record record = pub->record;
+    struct record record = a->placement->admitted;
     if (a->claimed == NULL)
         record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
     const struct record_header *key = record.key == NULL ? message_header(&record, HEADER_KEY) : NULL;
@@ -107,20 +101,33 @@ static void build_record(struct attempt *a)
         convert_time(p, HEADER_EXPIRES, lead_ms, p->expires, sizeof p->expires);
     }
     if (pub->exchange[0] != '\0')
-        add_header(p, HEADER_EXCHANGE, pub->exchange);
+        add_header(&p->headers, HEADER_EXCHANGE, pub->exchange);
     if (!a->is_imported && !routing_key_is_implied(a))
-        add_header(p, HEADER_ROUTING_KEY, pub->routing_key);
+        add_header(&p->headers, HEADER_ROUTING_KEY, pub->routing_key);
     if (pub->delay_ms > 0) {
         int64_t due_ms;
         if (__builtin_add_overflow(record.timestamp_ms, pub->delay_ms, &due_ms))
             due_ms = INT64_MAX;
         snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
-        add_header(p, HEADER_DUE, p->due);
+        add_header(&p->headers, HEADER_DUE, p->due);
     }
     /* A topic's records age like those that producers stamp (partition_age_margin_ms). */
     if (lead_ms > 0 && a->claimed == NULL && pub->topic.name != NULL)
         record.timestamp_ms -= lead_ms;
     set_record(a, record);
+}
+
+static void build_bcc(struct attempt *a)
+{
+    const struct publication *pub = a->publication;
+    struct bytes *keys = &a->placer->bcc;
+    if (pub->hidden_key_count == 0)
+        return;
+    bytes_clear(keys);
+    for (size_t i = 0; i < pub->hidden_key_count; i++)
+        bytes_append(keys, pub->hidden_keys[i], strlen(pub->hidden_keys[i]) + 1);
+    a->placement->bcc = (struct record_header){HEADER_BCC, strlen(HEADER_BCC), keys->data, keys->size};
+    a->placement->size += batch_record_size_bound(0, 0, &a->placement->bcc, 1);
 }
 
 /* ---- routing ---- */
@@ -220,6 +227,7 @@ static int place_in_queues(struct attempt *a)
     if (status != 0)
         return status;
     build_record(a);
+    build_bcc(a);
     bytes_clear(&p->targets);
     a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
     for (size_t i = 0; i < p->routing.count && status == 0; i++)
@@ -317,7 +325,7 @@ static int place_in_topic(struct attempt *a)
 static void build_result(struct attempt *a, const struct result_address *address)
 {
     struct placer *p = a->placer;
-    struct record record = a->publication->record;
+    struct record record = a->placement->admitted;
     bytes_clear(&p->headers);
     result_strip_reply(&record, &p->headers);
     record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
@@ -325,7 +333,7 @@ static void build_result(struct attempt *a, const struct result_address *address
     record.key_size = strlen(a->publication->routing_key);
     int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
-    add_header(p, HEADER_TTL, p->ttl);
+    add_header(&p->headers, HEADER_TTL, p->ttl);
     set_record(a, record);
 }
 
@@ -385,7 +393,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
         .rights = rights,
         .publication = publication,
         .claimed = claimed,
-        .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
+        .input = {.vhost = vhost, .exchange = publication->exchange, .record = &placement->admitted},
         .placement = placement};
     bytes_clear(&p->contracts);
     int status = attempt_check_message(&a);
@@ -417,17 +425,22 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
         *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                         record->header_count);
     }
-    if (target->delay_ms == 0)
+    bool has_bcc = placement->bcc.key != NULL && !target->is_for_all_queues;
+    if (target->delay_ms == 0 && !has_bcc)
         return record;
-    struct record *copy = &p->delayed;
+    struct record *copy = &p->copy;
+    struct bytes *headers = &p->copy_headers;
+    bytes_clear(headers);
+    bytes_append(headers, record->headers, record->header_count * sizeof *record->headers);
+    if (has_bcc)
+        bytes_append(headers, &placement->bcc, sizeof placement->bcc);
+    if (target->delay_ms != 0) {
+        snprintf(p->due, sizeof p->due, "%" PRId64, record->timestamp_ms + target->delay_ms);
+        add_header(headers, HEADER_DUE, p->due);
+    }
     *copy = *record;
-    snprintf(p->due, sizeof p->due, "%" PRId64, copy->timestamp_ms + target->delay_ms);
-    struct record_header due = {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)p->due,
-                                strlen(p->due)};
-    bytes_clear(&p->delayed_headers);
-    bytes_append(&p->delayed_headers, copy->headers, copy->header_count++ * sizeof due);
-    bytes_append(&p->delayed_headers, &due, sizeof due);
-    copy->headers = (const struct record_header *)p->delayed_headers.data;
+    copy->headers = (const struct record_header *)headers->data;
+    copy->header_count = headers->size / sizeof *copy->headers;
     *size = batch_record_size_bound(copy->key_size, copy->value_size, copy->headers, copy->header_count);
     return copy;
 }
@@ -451,7 +464,9 @@ void placer_destroy(struct placer *p)
     routing_close(&p->routing);
     fan_out_destroy(p->fan_out);
     bytes_close(&p->headers);
-    bytes_close(&p->delayed_headers);
+    bytes_close(&p->admitted);
+    bytes_close(&p->bcc);
+    bytes_close(&p->copy_headers);
     bytes_close(&p->keys);
     bytes_close(&p->cc_text);
     bytes_close(&p->targets);

@@ -25,10 +25,12 @@ void write_rights_close(struct write_rights *rights);
 /* The pointers are valid until the placer's next use. The record's key and value point into the publication.
  */
 struct placement {
+    struct record admitted; /* The publication's record, without the headers that its sender may not set. */
     struct record record;
-    size_t size;           /* The record's batch_record_size_bound. */
-    size_t envelope_bytes; /* What the envelopes of SNS add to all copies together. */
-    uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
+    struct record_header bcc; /* The HEADER_BCC that the copies for queues get, or zeros. */
+    size_t size;              /* The record's batch_record_size_bound, with `bcc`. */
+    size_t envelope_bytes;    /* What the envelopes of SNS add to all copies together. */
+    uint64_t routing_cost;    /* As in pace.h. It is set after an error too. */
     bool is_reply, is_fanned_out;
     bool is_mandatory;                   /* The publisher copies it from the publication. */
     const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */

@@ -3,7 +3,9 @@
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
+#include "node/service/data/admission.h"
 #include "node/service/queues/queue_access.h"
+#include "proto/queue/death.h"
 #include "proto/queue/import.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -64,8 +66,7 @@ static int check_import(struct attempt *a)
     if (a->publication->exchange[0] != '\0' || a->publication->topic.name != NULL)
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "a message with the header " HEADER_IMPORT " must be sent to a queue");
-    int status = authorize_again(a->session, cached_decision(a->rights, ACL_CLUSTER, ACL_CLUSTER_NAME),
-                                 ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int status = admission_authorize_import(a->session);
     return status == 0 ? 0
                        : attempt_reject(a, status,
                                         "user '%s' may not import messages, which needs alter on the cluster",
@@ -76,20 +77,48 @@ static int check_import(struct attempt *a)
 
 static int check_header(struct attempt *a, const struct record_header *h)
 {
-    const char *user = a->session->user;
-    /* Without access control there are no users, so a client may call itself by any name. */
-    bool has_users =
-        a->session->is_authenticated || a->session->service->config->security.access_control != ACCESS_OFF;
-    if (has_users && !a->is_imported && a->claimed == NULL && is_named(h, HEADER_USER) &&
-        (h->value == NULL || h->value_size != strlen(user) || memcmp(h->value, user, h->value_size) != 0))
-        return attempt_reject(a, ERR_INVALID_ARGUMENT,
-                              "the message's user id is not the authenticated user '%s'", user);
     bool is_origin = a->is_imported && (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY));
     if ((is_origin || is_named(h, HEADER_CC)) &&
         (h->value == NULL || h->value_size > QUEUE_NAME_MAX || memchr(h->value, 0, h->value_size) != NULL))
         return attempt_reject(a, ERR_INVALID_ARGUMENT, "%s must be text of at most %d bytes",
                               is_origin ? "an exchange name or a routing key" : "a CC routing key",
                               QUEUE_NAME_MAX);
+    return 0;
+}
+
+/* A redrive sends the message to that queue with another user's rights. A topic has no virtual host in which
+ * the name could be checked. */
+static bool may_name_origin(const struct attempt *a)
+{
+    const struct record_header *h = death_reported_queue(&a->publication->record);
+    char name[QUEUE_NAME_MAX + 1] = "";
+    if (h == NULL || a->publication->topic.name != NULL || h->value_size == 0 ||
+        h->value_size > QUEUE_NAME_MAX)
+        return false;
+    memcpy(name, h->value, h->value_size);
+    return authorize_queue(a->session, NULL, ACL_WRITE, a->input.vhost, name) == 0;
+}
+
+static int admit_headers(struct attempt *a)
+{
+    const struct publication *pub = a->publication;
+    struct record *admitted = &a->placement->admitted;
+    *admitted = pub->record;
+    if (a->claimed != NULL || admitted->header_count == 0) /* A claim stores an admitted record. */
+        return 0;
+    struct header_rights rights = header_rights_of(a->session);
+    rights.is_routed = pub->topic.name == NULL;
+    rights.is_import |= a->is_imported;
+    rights.may_name_origin |= may_name_origin(a);
+    rights.own_count = pub->own_header_count;
+    if (pub->has_user_property && !admission_accepts_user(&rights, admitted))
+        return attempt_reject(a, ERR_INVALID_ARGUMENT,
+                              "the message's user id is not the authenticated user '%s'", a->session->user);
+    bytes_clear(&a->placer->admitted);
+    struct record_header *kept =
+        (void *)bytes_extend(&a->placer->admitted, admitted->header_count * sizeof *kept);
+    admitted->header_count = admission_filter(&rights, &pub->record, kept);
+    admitted->headers = kept;
     return 0;
 }
 
@@ -100,7 +129,10 @@ int attempt_check_message(struct attempt *a)
     if (record->value_size > MESSAGE_BODY_MAX)
         return attempt_reject(a, ERR_TOO_LARGE, "message size %zu is larger than the limit of %d bytes",
                               record->value_size, MESSAGE_BODY_MAX);
-    if (batch_record_size_bound(record->key_size, 0, record->headers, record->header_count) >
+    size_t bcc_size = 0;
+    for (size_t i = 0; i < pub->hidden_key_count; i++)
+        bcc_size += strlen(pub->hidden_keys[i]) + 1;
+    if (batch_record_size_bound(record->key_size, bcc_size, record->headers, record->header_count) >
         MESSAGE_HEADER_BYTES_MAX)
         return attempt_reject(a, ERR_TOO_LARGE, "the message's key and headers exceed the limit of %d bytes",
                               MESSAGE_HEADER_BYTES_MAX);
@@ -116,5 +148,5 @@ int attempt_check_message(struct attempt *a)
     int status = a->is_imported ? check_import(a) : 0;
     for (size_t i = 0; i < record->header_count && status == 0; i++)
         status = check_header(a, &record->headers[i]);
-    return status;
+    return status != 0 ? status : admit_headers(a);
 }

@@ -11,13 +11,15 @@ struct placer {
     struct routing routing;
     struct fan_out *fan_out;
     struct bytes headers;   /* An array of struct record_header. */
+    struct bytes admitted;  /* Likewise. */
+    struct bytes bcc;       /* The value of HEADER_BCC. */
     struct bytes keys;      /* An array of pointers to the routing keys. */
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets;   /* An array of struct append_target. */
     struct bytes contracts; /* An array of struct contract_owner. */
     char due[24], expires[24], ttl[24];
-    struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
-    struct bytes delayed_headers;
+    struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
+    struct bytes copy_headers;
     char error[1024];
 
     uint32_t sticky;
@@ -49,7 +51,7 @@ __attribute__((format(printf, 3, 4))) int attempt_reject(struct attempt *a, int 
 
 /* ---- placement_checks.c ---- */
 
-/* Checks the sizes and the headers, and sets `is_imported`. */
+/* Checks the sizes and the headers, and sets `is_imported` and the placement's `admitted`. */
 int attempt_check_message(struct attempt *a);
 /* Requires the right to write to the exchange or, for the default one, to the queues. */
 int attempt_authorize_source(struct attempt *a);

@@ -2,6 +2,7 @@
 #include "node/service/queues/publish/placement_internal.h"
 
 #include "node/env/sabotage.h"
+#include "node/service/data/admission.h"
 #include "proto/partitioner.h"
 #include <inttypes.h>
 
@@ -58,7 +59,8 @@ int attempt_fit_to_topic(struct attempt *a, const struct topic_meta *topic, stru
                               target->max_batch_bytes, topic->name);
     if (topic->config.dedup_window_ms > 0 && message_dedup_id(record) != NULL)
         target->dedup_window_ms = topic->config.dedup_window_ms;
-    return 0;
+    return admission_authorize_subjects(a->session, topic, record, a->publication->topic.is_captured,
+                                        a->placer->error, sizeof a->placer->error);
 }
 
 static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta *q)

@@ -477,7 +477,7 @@ static void claim(struct publisher *p, const struct publication *pub, const stru
 {
     if (is_waiting(p))
         return;
-    struct fifo_message message = {pub->record, placement->recipients};
+    struct fifo_message message = {placement->admitted, placement->recipients};
     message.record.timestamp_ms = placement->record.timestamp_ms;
     p->claim = fifo_claim_start(p->session, p->vhost, pub->exchange, &message, p->options.waits_for_disk,
                                 on_claimed, p);

@@ -29,16 +29,17 @@ struct topic_destination {
     const char *expected_last_id; /* May be NULL. */
     /* If true, the topic was chosen without a routing lease, and must still capture the routing key. */
     bool may_be_stale;
+    bool is_captured; /* The routing key is derived from a subject that the caller has authorized. */
 };
 
 struct publication {
     /* Empty for the default exchange, whose routing key is a queue or a reply address. */
     const char *exchange;
     const char *routing_key;
-    const char *const *hidden_keys; /* Further routing keys that are not stored (BCC). */
+    const char *const *hidden_keys; /* Further routing keys that consumers do not see (BCC). */
     size_t hidden_key_count;
     /* The key, value and headers. The publisher sets HEADER_EXCHANGE and HEADER_ROUTING_KEY, and also routes
-     * by each HEADER_CC. */
+     * by each HEADER_CC. It removes the headers that the client may not set (data/admission.h). */
     struct record record;
     int64_t delay_ms;  /* If positive, the publisher sets HEADER_DUE by the cluster's clock. */
     bool is_mandatory; /* Report ERR_NO_ROUTE instead of success if no queue gets the message. */
@@ -47,6 +48,9 @@ struct publication {
     struct topic_destination topic;
     /* A message without a positive delay_ms or HEADER_DUE gets each queue's `delay`, unless this is set. */
     bool has_delay;
+    size_t own_header_count; /* The node, and not its client, has written this many of the last headers. */
+    /* If true, HEADER_USER is a property of the protocol, so a wrong one fails instead of being removed. */
+    bool has_user_property;
 };
 
 struct publish_result {
@@ -59,7 +63,7 @@ struct publish_result {
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic
      *   ERR_CONFLICT          a condition does not hold; `offset` is the actual end, or `message` the id
      *   ERR_RESERVED_NAME     the exchange is internal
-     *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
+     *   ERR_INVALID_ARGUMENT  see has_user_property; or a queue excludes the message
      *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it
      *   ERR_NOT_ENOUGH_REPLICAS   the same, but this node may lack the newest schemas
      *   ERR_READ_ONLY         a disk is full, and the publisher does not wait

@@ -493,7 +493,7 @@ void sequencer_destroy(struct sequencer *s)
         free_sequencer(s);
 }
 
-bool sequencer_add(struct sequencer *s, const struct record *record)
+bool sequencer_add(struct sequencer *s, const struct record *record, size_t own_header_count)
 {
     struct group *g = open_group(s);
     g->size +=
@@ -507,6 +507,7 @@ bool sequencer_add(struct sequencer *s, const struct record *record)
     if (g->status != 0)
         return false;
     s->publication.record = *record;
+    s->publication.own_header_count = own_header_count;
     g->count++;
     g->last_sequence = publisher_send(s->publisher, &s->publication);
     return true;

@@ -53,8 +53,9 @@ struct sequencer *sequencer_create(const struct session *session, const struct t
 /* Ends the callbacks. The groups that have not been reported may be stored or not. */
 void sequencer_destroy(struct sequencer *s);
 
-/* Copies a message into the next group. Returns false once the group has failed, as by being too large. */
-bool sequencer_add(struct sequencer *s, const struct record *record);
+/* Copies a message into the next group. Returns false once the group has failed, as by being too large.
+ * `own_header_count` is as in struct publication. */
+bool sequencer_add(struct sequencer *s, const struct record *record, size_t own_header_count);
 
 struct group_end {
     uint64_t id; /* The client's number for the last message. */

@@ -289,10 +289,11 @@ static void test_task_with_many_interleaved_origins_completes(void **state)
     declare("b", "replicas=1");
     for (unsigned batch = 0; batch < BATCHES; batch++) {
         for (unsigned i = 0; i < RECORDED_MAX; i++) {
-            struct record_header origin = {(const void *)HEADER_DEAD_QUEUE, strlen(HEADER_DEAD_QUEUE),
-                                           (const void *)(i % 2 ? "a" : "b"), 1};
+            const struct record_header headers[] = {
+                {HEADER_DEAD_QUEUE, strlen(HEADER_DEAD_QUEUE), (const void *)(i % 2 ? "a" : "b"), 1},
+                {HEADER_DEAD_REPORT, strlen(HEADER_DEAD_REPORT), NULL, 0}};
             test_publish_one(p, (struct publication){.routing_key = "q",
-                                                     .record = {.headers = &origin, .header_count = 1}});
+                                                     .record = {.headers = headers, .header_count = 2}});
         }
         test_publisher_confirm(p);
         publisher_destroy(p->publisher);

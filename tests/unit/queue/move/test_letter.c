@@ -42,8 +42,8 @@ static const char *compose(struct composition c)
     unsigned char memory[ENVELOPE_MAX];
     struct slice envelope = envelope_of(&c.settings, memory);
     struct letter letter = {0};
-    letter_compose(&letter,
-                   &(struct letter_input){&record, &departure, "q", &envelope, SOURCE_LOG, TARGET_LOG});
+    letter_compose(&letter, &(struct letter_input){&record, &departure, "q", &envelope, SOURCE_LOG,
+                                                   TARGET_LOG, .target = LETTER_TO_QUEUE});
     assert_ptr_equal(letter.record.key, record.key);
     assert_int_equal(letter.record.timestamp_ms, 50);
 

@@ -213,7 +213,10 @@ static void test_publisher_that_stops_at_error_discards_later_messages(void **st
     session_set_user(&f.at[f.follower].session, "alice");
     reopen_publisher((struct publisher_options){.stops_at_error = true});
     test_publish(p, "q", 1);
-    publish_with_header(HEADER_USER, "mallory");
+    const struct record_header user = header(HEADER_USER, "mallory");
+    test_publish_one(p, (struct publication){.routing_key = "q",
+                                             .record = {.headers = &user, .header_count = 1},
+                                             .has_user_property = true});
     test_publish(p, "q", 1);
     test_publisher_await(p);
     const int expected[] = {0, ERR_INVALID_ARGUMENT, ERR_CANCELED};

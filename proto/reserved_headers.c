@@ -1,0 +1,84 @@
+/* Tests read the rows from this file, and docs/reference/messages.md explains each header. */
+#include "proto/reserved_headers.h"
+
+#define STORED(name, setter)   name, sizeof(name) - 1, setter, true
+#define UNSTORED(name, setter) name, sizeof(name) - 1, setter, false
+
+const struct reserved_header reserved_headers[] = {
+    /* The route. A publisher's destination replaces the first two. */
+    {STORED("flotilla-routing-key", SET_BY_SUBJECT)},
+    {STORED("flotilla-exchange", SET_BY_IMPORT)},
+    {STORED("flotilla-cc", SET_FOR_ROUTING)},
+    {STORED("flotilla-bcc", SET_BY_BROKER)},
+    {UNSTORED("flotilla-origin", SET_FOR_ROUTING)},
+
+    /* Instructions. */
+    {STORED("flotilla-key", SET_BY_ANYONE)},
+    {STORED("flotilla-due", SET_BY_ANYONE)},
+    {STORED("flotilla-ttl", SET_BY_ANYONE)},
+    {STORED("flotilla-expires", SET_BY_ANYONE)},
+    {STORED("flotilla-priority", SET_BY_ANYONE)},
+    {STORED("flotilla-dedup-id", SET_BY_ANYONE)},
+    {STORED("message-id", SET_BY_ANYONE)},
+    {STORED("reply-to", SET_BY_ANYONE)}, /* The reply needs the responder's own right. */
+    {STORED("Nats-Rollup", SET_BY_SUBJECT)},
+    {UNSTORED("flotilla-import", SET_FOR_ROUTING)}, /* See admission_authorize_import. */
+    {UNSTORED("flotilla-dead-report", SET_BY_ANYONE)},
+
+    /* What the sender's protocol needs to restore its message. */
+    {STORED("flotilla-types", SET_BY_ANYONE)},
+    {STORED("flotilla-created", SET_BY_ANYONE)},
+    {STORED("flotilla-amqp1", SET_BY_ANYONE)},
+    {STORED("flotilla-stomp-body", SET_BY_ANYONE)},
+    {STORED("flotilla-nats-headers", SET_BY_ANYONE)},
+    {STORED("flotilla-sqs-type", SET_BY_ANYONE)},
+    {STORED("flotilla-sqs-trace", SET_BY_ANYONE)},
+    {STORED("flotilla-sns-subject", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-producer", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-sequence", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-event-time", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-schema", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-key", SET_BY_ANYONE)},
+    {STORED("flotilla-pulsar-binary-key", SET_BY_ANYONE)},
+
+    /* What the broker vouches for. */
+    {STORED("flotilla-user", SET_BY_USER)},
+    {STORED("flotilla-pulsar-batch", SET_BY_IMPORT)},
+    {STORED("flotilla-sns-type", SET_BY_IMPORT)},
+    {STORED("flotilla-sns-sequence", SET_BY_IMPORT)},
+    {UNSTORED("flotilla-sns-protocol", SET_BY_BROKER)},
+    {STORED("flotilla-edit", SET_BY_IMPORT)},
+    {STORED("flotilla-was-", SET_BY_IMPORT)},
+    {STORED("flotilla-carried", SET_BY_BROKER)},
+
+    /* Dead letters. Retry libraries publish the history again to continue its counts, so the broker trusts
+     * only the entries that the chain covers. */
+    {STORED("flotilla-death", SET_BY_ANYONE)},
+    {STORED("flotilla-first-death", SET_BY_ANYONE)},
+    {STORED("flotilla-dead-chain", SET_BY_BROKER)},
+    {STORED("flotilla-dead-queue", SET_BY_WRITER)},
+    {STORED("flotilla-dead-reason", SET_BY_REPORTER)},
+    {STORED("flotilla-dead-error", SET_BY_REPORTER)},
+    {STORED("flotilla-dead-deliveries", SET_BY_REPORTER)},
+
+    /* These describe one delivery. */
+    {UNSTORED("flotilla-omitted-headers", SET_BY_BROKER)},
+    {UNSTORED("flotilla-more-headers", SET_BY_BROKER)},
+    {UNSTORED("flotilla-encoding", SET_BY_BROKER)},
+
+    /* No log has any other name, so a later version can trust the ones that it introduces. */
+    {UNSTORED("flotilla-", SET_BY_BROKER)},
+};
+const size_t reserved_header_count = sizeof reserved_headers / sizeof reserved_headers[0];
+
+const struct reserved_header *reserved_header_find(const struct record_header *h)
+{
+    for (size_t i = 0; i < reserved_header_count; i++) {
+        const struct reserved_header *row = &reserved_headers[i];
+        bool is_prefix = row->name[row->name_size - 1] == '-';
+        if ((is_prefix ? h->key_size >= row->name_size : h->key_size == row->name_size) &&
+            memcmp(h->key, row->name, row->name_size) == 0)
+            return row;
+    }
+    return NULL;
+}

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""test_forgery.py BUILD_DIR [FRONTEND...]: tries every row of proto/reserved_headers.c through every way of writers.py,
+or through those of some frontends. It also tests the rights to subjects, reported dead letters and BCC keys."""
+import itertools
+import os
+import ssl
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "style"))
+from test_http_api import Client, cluster, eventually
+from test_one_answer import load_clients
+from test_reserved_headers import ROWS, TREE
+
+load_clients()
+import pika
+from writers import PASSWORD, USER, WAYS, amqp_connection
+
+FORGED = "forged"
+names = (f"target{i}" for i in itertools.count())
+
+
+def create(c, kind, settings=()):
+    """Returns the name of a new target. Of a stream's subjects, the user may write only to NAME.own."""
+    name, settings = next(names), dict(settings)
+    if kind == "queue":
+        c.admin("PUT", f"/queues/{name}", {"settings": settings})
+        return name
+    c.admin("POST", "/topics", {"name": name, "partitions": 1, "settings": settings})
+    if kind == "stream":
+        c.admin("PATCH", f"/topics/{name}", {"settings": {"label.nats.subjects": name + ".*"}})
+        c.tool("acl", "grant", USER, "--operation", "write", "--subject", name + ".own")
+    return name
+
+
+def stored(c, kind, name):
+    """Returns the headers of each body, as pairs."""
+    path, member = ("queues", "messages") if kind == "queue" else ("topics", "records")
+    return {m["value"]: [(h["name"], h.get("value")) for h in m["headers"]]
+            for m in c.admin("GET", f"/{path}/{name}/{member}?limit=500")[member]}
+
+
+def is_accepted(send, *arguments):
+    try:
+        send(*arguments)
+        return True
+    except Exception:  # Each client has its own exceptions. The callers also send a message that must succeed.
+        return False
+
+
+def check_table(c, way, send):
+    target = create(c, way.kind)
+    rows = {row.name + "x" * row.name.endswith("-"): row for row in ROWS}
+    accepted = {name for name in rows if is_accepted(send, target, name, {"first": "1", name: FORGED, "last": "2"})}
+    send(target, "plain", {"plain": FORGED})
+    eventually(lambda: "plain" in stored(c, way.kind, target))
+    messages = stored(c, way.kind, target)
+    assert ("plain", FORGED) in messages["plain"] and accepted == set(rows) & set(messages), (accepted, list(messages))
+    for name, row in rows.items():
+        may_stay = row.is_stored and (row.setter in ("ANYONE", "SUBJECT") or (row.setter, way.kind) == ("ROUTING", "queue"))
+        headers = messages.get(name, [])
+        assert may_stay or (name, FORGED) not in headers, f"{name} is forged"
+        if way.is_verbatim and row.is_stored:
+            assert {("first", "1"), ("last", "2")} <= set(headers), f"a copy with {name} fails"
+            is_consumed = way.kind == "queue" and name in ("flotilla-key", "flotilla-routing-key")
+            assert not may_stay or is_consumed or (name, FORGED) in headers, f"{name} is lost"
+
+
+def check_claims(c, way, send):
+    """A redrive would send a dead letter to its origin with the operator's rights."""
+    target = create(c, way.kind)
+    for origin in "allowed", "payments":
+        send(target, origin, {"flotilla-user": USER, "flotilla-dead-report": "", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"})
+        named = [("flotilla-dead-queue", origin)] if (origin, way.kind) == ("allowed", "queue") else []
+        assert stored(c, way.kind, target)[origin] == [("flotilla-user", USER), *named, ("flotilla-dead-error", "e")]
+
+
+def check_subjects(c, send):
+    stream = create(c, "stream")
+    send(stream, "own", {"flotilla-routing-key": stream + ".own"})
+    send(stream, "none", {})
+    assert not is_accepted(send, stream, "other", {"flotilla-routing-key": stream + ".other"})
+    assert {"own", "none", "other"} & set(stored(c, "stream", stream)) == {"own", "none"}
+
+
+def check_rollups(c, send):
+    stream = create(c, "stream", {"retention.rollup": "true"})
+    own = {"flotilla-routing-key": stream + ".own"}
+    send(stream, "sub", {**own, "Nats-Rollup": "sub"})
+    assert not is_accepted(send, stream, "all", {**own, "Nats-Rollup": "all"})
+    c.tool("acl", "grant", USER, "--operation", "write", "--subject", stream + ".", "--prefix")
+    send(stream, "all", {**own, "Nats-Rollup": "all"})
+
+
+def declare_stream_queue(channel, topic):
+    channel.queue_declare(topic, durable=True, arguments={"x-queue-type": "stream"})
+
+
+def reject_next(channel, queue):
+    """Returns the headers that the consumer has seen."""
+    method, properties, _ = next(channel.consume(queue, inactivity_timeout=30))
+    channel.cancel()
+    channel.basic_reject(method.delivery_tag, requeue=False)
+    return properties.headers
+
+
+def check_bcc(c, channel):
+    """The hidden key routes each death of a message, also after an edit, and no reader sees it."""
+    first, second = create(c, "queue", {"dead-letter-exchange": "amq.topic"}), create(c, "queue")
+    declare_stream_queue(channel, topic := create(c, "topic"))
+    for queue, exchange in (first, "amq.direct"), (topic, "amq.direct"), (second, "amq.topic"), (topic, "amq.topic"):
+        channel.queue_bind(queue, exchange, "secret")
+    channel.basic_publish("amq.direct", "public", "old", pika.BasicProperties(correlation_id="id", headers={"BCC": ["other", "secret"]}))
+    seen = [stored(c, "queue", first), stored(c, "topic", topic), reject_next(channel, first)]
+    eventually(lambda: "old" in stored(c, "queue", second))
+    c.user("POST", f"/queues/{second}/edit", {"partition": 0, "offset": 0, "value": "new"})
+    seen.append(reject_next(channel, first))
+    eventually(lambda: "new" in stored(c, "queue", second) and "new" in stored(c, "topic", topic))
+    seen += [stored(c, "topic", topic), c.admin("GET", "/traces/id")["messages"], c.admin("POST", f"/queues/{second}/receive", {})]
+    assert seen[-2] and "secret" not in str(seen), seen
+
+
+def check_subjects_through_exchange(c, channel):
+    declare_stream_queue(channel, stream := create(c, "stream"))
+    channel.queue_bind(stream, "amq.fanout")
+    queue = create(c, "queue", {"dead-letter-exchange": "amq.fanout", "dead-letter-routing-key": stream + ".other"})
+    channel.basic_publish("amq.fanout", stream + ".own", "own")
+    channel.basic_publish("", queue, "dead", pika.BasicProperties(headers={"Nats-Rollup": "all"}))
+    reject_next(channel, queue)
+    eventually(lambda: "dead" in stored(c, "stream", stream))
+    assert not {"flotilla-routing-key", "Nats-Rollup"} & set(dict(stored(c, "stream", stream)["dead"]))
+    assert not is_accepted(channel.basic_publish, "amq.fanout", stream + ".other", "other")
+
+
+def log_in(c):
+    c.ca_file = c.environment["FLOTILLA_CA_FILE"]
+    c.tls = ssl.create_default_context(cafile=c.ca_file)
+    with open(c.environment["FLOTILLA_PASSWORD_FILE"]) as file:
+        c.admin = Client(c.addresses[0], c.tls, "admin:" + file.read().strip())
+    c.admin("POST", "/users", {"name": USER, "password": PASSWORD})
+    for resource in "--topic", "--queue", "--exchange", "--transactional-id":
+        c.tool("acl", "grant", USER, "--operation", "all", resource, "*")
+    c.tool("acl", "deny", USER, "--operation", "write", "--queue", "payments")
+    c.user = Client(c.addresses[0], c.tls, f"{USER}:{PASSWORD}")
+
+
+def main():
+    frontends = {path.name for path in (TREE / "node/frontend").iterdir() if path.is_dir()} - {"common"}
+    assert frontends == {way.frontend for way in WAYS}, "each frontend needs a way in writers.py"
+    with cluster("--nodes", "1", "--secure") as c:
+        log_in(c)
+        for way in (way for way in WAYS if way.frontend in (sys.argv[2:] or frontends)):
+            print(way.name, flush=True)
+            with way.open(c) as send:
+                check_table(c, way, send)
+                if way.is_verbatim:
+                    check_claims(c, way, send)
+                if way.kind == "stream" or (way.frontend, way.kind) == ("http", "topic"):
+                    check_rollups(c, send)
+                if way.is_verbatim and way.kind == "topic":
+                    check_subjects(c, send)
+        with amqp_connection(c) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            check_bcc(c, channel)
+            check_subjects_through_exchange(c, channel)
+
+
+if __name__ == "__main__":
+    main()
