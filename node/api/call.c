@@ -27,6 +27,8 @@ struct part {
     struct list node;       /* Link in api_call.parts, until the part ends or is canceled. */
     struct api_call *local; /* NULL if another node executes the part. */
     struct relay_ticket remote;
+    struct env_task rejection; /* Reports `error` if the part could not be sent. */
+    int error;
     api_done_cb done;
     void *data;
 };
@@ -34,6 +36,9 @@ struct part {
 struct timed_call {
     struct api_call call; /* It comes first, so freeing it frees the whole. */
     uint64_t started_ns;
+    struct env_task start;
+    unsigned status; /* This field and the next are the arguments of `done`. */
+    json_t *body;
 };
 
 static enum name_need need_of(const struct api_operation *operation)
@@ -66,29 +71,41 @@ static void run_after_wait(struct name_wait *wait, int status)
 {
     struct timed_call *t = container_of(wait, struct timed_call, call.names);
     uint64_t waited_ms = (env_clock_ns(t->call.service->env) - t->started_ns) / NS_PER_MS;
-    t->call.timeout_ms -= (uint32_t)min_u64(waited_ms, t->call.timeout_ms / 2);
+    t->call.timeout_ms -= min_u64(waited_ms, t->call.timeout_ms / 2);
     run(wait, status);
 }
 
-/* Returns NULL if the call has ended already. */
-static struct api_call *start(const struct api_call *prototype)
+static void pass_gate(struct env_task *task)
 {
-    struct timed_call *timed = memory_alloc(sizeof(*timed));
-    *timed = (struct timed_call){*prototype, env_clock_ns(prototype->session->service->env)};
-    struct api_call *call = &timed->call;
-    call->service = call->session->service;
-    if (call->timeout_ms == 0 || call->timeout_ms > API_TIMEOUT_MAX_MS)
-        call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
-    list_init(&call->parts);
-    call->handle = &call;
-    call->names.timeout_ms = call->timeout_ms;
+    struct api_call *call = &container_of(task, struct timed_call, start)->call;
+    if (call->service->is_stopped) {
+        api_fail(call, ERR_SHUTTING_DOWN, NULL);
+        return;
+    }
+    call->names.timeout_ms = (uint32_t)call->timeout_ms;
     int status = call->operation->gate == API_GATE_NONE
                      ? 0
                      : names_await(call->service, &call->names, need_of(call->operation), run_after_wait);
     if (status != NAMES_PENDING)
         run(&call->names, status);
-    if (call != NULL)
-        call->handle = NULL;
+}
+
+static void deliver(struct async *a);
+static void cancel_call(struct async *a);
+static const struct async_type call_type = {.deliver = deliver, .cancel = cancel_call, .has_timeout = true};
+
+static struct api_call *start(const struct api_call *prototype)
+{
+    struct timed_call *timed = memory_alloc(sizeof(*timed));
+    *timed = (struct timed_call){*prototype, .started_ns = env_clock_ns(prototype->session->service->env)};
+    struct api_call *call = &timed->call;
+    call->service = call->session->service;
+    if (call->timeout_ms == 0 || call->timeout_ms > API_TIMEOUT_MAX_MS)
+        call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
+    list_init(&call->parts);
+    async_begin(&call->async, &call_type, call->service->env, NULL);
+    env_defer(call->service->env, &timed->start, pass_gate); /* An operation may end its call immediately. */
+    async_submitted(&call->async);
     return call;
 }
 
@@ -96,8 +113,13 @@ struct api_call *api_call_start(const struct monitoring *monitoring, const struc
                                 const struct session *session, json_t *arguments, uint32_t timeout_ms,
                                 api_done_cb done, void *data)
 {
-    return start(&(struct api_call){operation, session, .monitoring = monitoring, .arguments = arguments,
-                                    .timeout_ms = timeout_ms, .done = done, .data = data});
+    return start(&(struct api_call){.operation = operation,
+                                    .session = session,
+                                    .monitoring = monitoring,
+                                    .arguments = arguments,
+                                    .timeout_ms = timeout_ms,
+                                    .done = done,
+                                    .data = data});
 }
 
 void *api_allocate(struct api_call *call, size_t size)
@@ -137,13 +159,12 @@ bool api_boolean(const struct api_call *call, const char *name)
 
 /* ---- ending a call ---- */
 
-static void complete(void *data, unsigned status, json_t *body)
+static void deliver(struct async *header)
 {
-    struct api_call *call = data;
-    call->done(call->data, status, body);
+    struct api_call *call = container_of(header, struct api_call, async);
+    const struct timed_call *t = container_of(call, struct timed_call, call);
+    call->done(call->data, t->status, t->body);
     env_task_stop(call->service->env, &call->cancel_task);
-    if (call->handle != NULL)
-        *call->handle = NULL;
     for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {
         next = a->next;
         free(a);
@@ -151,6 +172,14 @@ static void complete(void *data, unsigned status, json_t *body)
     json_decref(call->arguments);
     json_decref(call->kept);
     free(call);
+}
+
+static void complete(void *data, unsigned status, json_t *body)
+{
+    struct timed_call *t = data;
+    t->status = status;
+    t->body = body;
+    async_complete(&t->call.async, status >= 400 ? problem_error(body) : 0);
 }
 
 static void report_error(api_done_cb done, void *data, int error, const char *detail)
@@ -243,18 +272,29 @@ static void run_cancel(struct env_task *task)
 void api_on_cancel(struct api_call *call, void (*cancel)(struct api_call *call))
 {
     call->cancel = cancel;
-    if (call->is_canceled)
+    if (call->async.is_canceled)
         env_defer(call->service->env, &call->cancel_task, run_cancel);
+}
+
+static void cancel_awaited(struct api_call *call)
+{
+    async_cancel(call->awaited);
+}
+
+void api_cancel_with(struct api_call *call, struct async *request)
+{
+    call->awaited = request;
+    api_on_cancel(call, cancel_awaited);
 }
 
 bool api_is_canceled(const struct api_call *call)
 {
-    return call->is_canceled;
+    return call->async.is_canceled;
 }
 
-void api_cancel(struct api_call *call)
+static void cancel_call(struct async *a)
 {
-    call->is_canceled = true;
+    struct api_call *call = container_of(a, struct api_call, async);
     env_defer(call->service->env, &call->cancel_task, run_cancel);
     api_cancel_parts(call);
 }
@@ -265,7 +305,7 @@ void api_cancel_parts(struct api_call *call)
         struct part *part = LIST_ITEM(list_first(&call->parts), struct part, node);
         list_remove(&part->node);
         if (part->local != NULL)
-            api_cancel(part->local);
+            async_cancel(&part->local->async);
         else
             relay_cancel(call->service, part->remote);
     }
@@ -347,6 +387,12 @@ static void on_relay_response(void *data, int error, struct slice encoded)
     }
 }
 
+static void on_rejected(struct env_task *task)
+{
+    struct part *part = container_of(task, struct part, rejection);
+    report_error(end_part, part, part->error, "the node that must execute the request is not available");
+}
+
 static void run_on(struct api_call *call, enum relay_channel channel, uint32_t node_id, bool is_relayed,
                    const struct api_operation *operation, json_t *arguments, api_done_cb done, void *data)
 {
@@ -355,27 +401,29 @@ static void run_on(struct api_call *call, enum relay_channel channel, uint32_t n
         .env = call->service->env, .owner = turn_owner_of(call->session->user), .done = done, .data = data};
     list_init(&part->node);
     if (node_id == call->service->config->node_id) {
-        struct api_call *local = start(&(struct api_call){
-            operation, call->session, .monitoring = call->monitoring, .arguments = arguments,
-            .timeout_ms = call->timeout_ms, .is_relayed = is_relayed, .done = end_part, .data = part});
-        if (local == NULL)
-            return;
-        part->local = local;
+        part->local = start(&(struct api_call){.operation = operation,
+                                               .session = call->session,
+                                               .monitoring = call->monitoring,
+                                               .arguments = arguments,
+                                               .timeout_ms = call->timeout_ms,
+                                               .is_relayed = is_relayed,
+                                               .done = end_part,
+                                               .data = part});
     } else {
         unsigned timeout_ms = operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms
-                                                               : call->timeout_ms + RELAY_MARGIN_MS;
+                                                               : (unsigned)call->timeout_ms + RELAY_MARGIN_MS;
         int rv = relay_send(call->session, channel, node_id,
                             encode(json_pack("[soi]", operation->id, arguments, (int)call->timeout_ms)),
                             timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
             /* ERR_UNREACHABLE would tell the client that it has reached no node at all. */
-            report_error(end_part, part, rv == ERR_UNREACHABLE ? ERR_LEADER_NOT_AVAILABLE : rv,
-                         "the node that must execute the request is not available");
+            part->error = rv == ERR_UNREACHABLE ? ERR_LEADER_NOT_AVAILABLE : rv;
+            env_defer(part->env, &part->rejection, on_rejected);
             return;
         }
     }
     list_push(&call->parts, &part->node);
-    if (call->is_canceled)
+    if (call->async.is_canceled)
         api_cancel_parts(call);
 }
 
@@ -434,7 +482,8 @@ static void respond_to_node(void *data, unsigned status, json_t *body)
 
 static void cancel_relayed(void *data)
 {
-    api_cancel(data);
+    struct api_call *call = data;
+    async_cancel(&call->async);
 }
 
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
@@ -449,10 +498,15 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
     if (operation == NULL || !operation_accepts(operation, arguments, reason))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
-        call = start(
-            &(struct api_call){operation, session, .monitoring = data, .arguments = json_incref(arguments),
-                               .timeout_ms = (uint32_t)json_integer_value(json_array_get(message, 2)),
-                               .is_relayed = true, .done = respond_to_node, .data = r});
+        call =
+            start(&(struct api_call){.operation = operation,
+                                     .session = session,
+                                     .monitoring = data,
+                                     .arguments = json_incref(arguments),
+                                     .timeout_ms = (uint32_t)json_integer_value(json_array_get(message, 2)),
+                                     .is_relayed = true,
+                                     .done = respond_to_node,
+                                     .data = r});
     if (call != NULL)
         relay_on_cancel(r, cancel_relayed, call);
     json_decref(message);

@@ -5,6 +5,7 @@
 #define API_CALL_H
 
 #include "node/api/schema.h"
+#include "node/env/async.h"
 #include "node/monitor/monitoring.h"
 #include "node/service/name_gate.h"
 #include "node/service/relay.h"
@@ -66,34 +67,33 @@ struct api_operation {
 typedef void (*api_done_cb)(void *data, unsigned status, json_t *body);
 
 struct api_call {
+    /* `timeout_ms` limits each wait for a leader or for the controller. */
+    ASYNC_HEADER;
+
     /* Read-only. */
     const struct api_operation *operation;
     const struct session *session;
     struct service *service;
     const struct monitoring *monitoring;
-    json_t *arguments;   /* The parameters and the members of the body. */
-    uint32_t timeout_ms; /* Limit on each wait for a leader or for the controller. */
-    bool is_relayed;     /* True if another node has passed the call on. */
+    json_t *arguments; /* The parameters and the members of the body. */
+    bool is_relayed;   /* True if another node has passed the call on. */
 
     void *state; /* For the operation. */
 
     /* Private. */
     api_done_cb done;
-    void *data;
     struct allocation *allocations;
     json_t *kept;
-    struct api_call **handle; /* Cleared if the call ends while it starts. */
-    struct list parts;        /* The pending calls of api_run_on. */
+    struct list parts; /* The pending calls of api_run_on. */
     struct name_wait names;
     int names_status;
-    bool is_canceled;
     void (*cancel)(struct api_call *call);
     struct env_task cancel_task;
+    struct async *awaited; /* See api_cancel_with. */
 };
 
-/* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
- * which may run before this function returns. A `timeout_ms` of 0 selects the default. Returns the call, or
- * NULL if it has ended already. */
+/* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`.
+ * A `timeout_ms` of 0 selects the default. Returns the call, which is freed after `done`. */
 struct api_call *api_call_start(const struct monitoring *monitoring, const struct api_operation *operation,
                                 const struct session *session, json_t *arguments, uint32_t timeout_ms,
                                 api_done_cb done, void *data);
@@ -137,15 +137,15 @@ void api_forward_to_leader(struct api_call *call, uint32_t node_id);
  * It runs at most once, never from inside a function of this header, and never after the call has ended. */
 void api_on_cancel(struct api_call *call, void (*cancel)(struct api_call *call));
 bool api_is_canceled(const struct api_call *call);
-/* Cancels a call, and all that it runs through api_run_on or api_forward, now or later. */
-void api_cancel(struct api_call *call);
-/* Cancels only the pending calls of api_run_on. */
+/* Works like api_on_cancel with a function that cancels `request`, whose callback still runs. */
+void api_cancel_with(struct api_call *call, struct async *request);
+/* Cancels the pending calls of api_run_on, as canceling the call does. Each callback still runs. */
 void api_cancel_parts(struct api_call *call);
 
 /* ---- other nodes ---- */
 
 /* Runs an operation on a node, which may be this one, for the same client. Takes over `arguments`. `done`
- * runs exactly once, possibly before this function returns, and the call must not end before that. */
+ * runs exactly once, never from inside this function, and the call must not end before that. */
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data);
 /* Works like api_run_on for this node, as if the client had called the operation, which may be relayed. */

@@ -203,11 +203,8 @@ static void on_caught_up(struct admin_req *req, int status)
         monitor_set_definitions_failure(f->monitoring->monitor, NULL);
         end_attempt(f, NULL);
     } else {
-        struct api_call *call =
-            api_call_start(f->monitoring, operation_by_id("applyDefinitions"), &f->session,
-                           json_incref(f->arguments), TIMEOUT_MS, on_applied, f);
-        if (call != NULL)
-            f->call = call;
+        f->call = api_call_start(f->monitoring, operation_by_id("applyDefinitions"), &f->session,
+                                 json_incref(f->arguments), TIMEOUT_MS, on_applied, f);
     }
 }
 
@@ -246,7 +243,7 @@ void definitions_file_stop(struct definitions_file *f)
     f->is_stopped = true;
     env_timer_stop(f->service->env, &f->timer);
     if (f->call != NULL)
-        api_cancel(f->call);
+        async_cancel(&f->call->async);
 }
 
 void definitions_file_await(struct definitions_file *f, void (*done)(void *data), void *data)

@@ -18,7 +18,7 @@ static const uint64_t retry_pause_ns = 1000 * NS_PER_MS;
 static void on_seeded(struct cluster_op *op)
 {
     struct cluster *c = container_of(op, struct cluster, access.seeding);
-    char reason[sizeof op->message + 2];
+    char reason[sizeof op->text + 2];
     c->access.is_seeding = false;
     c->access.has_seeded = op->status == 0;
     cluster_wake(c);

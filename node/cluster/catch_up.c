@@ -64,12 +64,11 @@ static void complete(struct waiter *w, int status)
     free(w);
     if (op == NULL)
         return;
-    op->status = status;
-    snprintf(op->message, sizeof op->message, "%s",
+    snprintf(op->text, sizeof op->text, "%s",
              status == 0
                  ? ""
                  : controller_failure_text(status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status));
-    op->cb(op);
+    async_complete(&op->async, status);
 }
 
 /* Completes the waiters that are in the list now. A callback may add others. */
@@ -83,8 +82,9 @@ static void complete_all(struct list *list, int status)
 
 void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     add_waiter(c, &c->catch_up.unsent, CATCH_UP_TIMEOUT_MS)->op = op;
+    async_submitted(&op->async);
 }
 
 void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_received *request)
@@ -140,9 +140,10 @@ bool cluster_definitions_are_complete(const struct cluster *c)
 void cluster_complete_definitions(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
     struct waiter *w = add_waiter(c, &c->catch_up.completing, CATCH_UP_TIMEOUT_MS);
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     w->op = op;
     w->version = metadata_version(c->metadata_log.metadata);
+    async_submitted(&op->async);
 }
 
 static void check_completing(struct cluster *c)

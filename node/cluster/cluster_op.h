@@ -4,6 +4,7 @@
 #define CLUSTER_CLUSTER_OP_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "node/env/async.h"
 
 /* Node ids as a client sent them, with the preferred leader first. The controller validates them. */
 struct replica_list {
@@ -12,7 +13,9 @@ struct replica_list {
 };
 
 struct cluster_op {
-    void *data;
+    /* Each function takes the timeout as an argument. A canceled operation runs to its end. */
+    ASYNC_HEADER;
+
     /* For create, alter, upgrade and access changes: validate the request and fill in the results, but change
      * nothing. */
     bool only_check;
@@ -26,8 +29,8 @@ struct cluster_op {
     /* The user who asks, if shares apply to it (docs/reference/shares.md), or NULL. It is copied too. */
     const char *requester;
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
-    int status;        /* This and the following result fields are set before `cb` is called. */
-    char message[256];
+
+    /* Results. */
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint32_t partitions;
     uint32_t replicas;
@@ -38,10 +41,17 @@ struct cluster_op {
     uint32_t still_leads;
     uint32_t previous_feature_level;
     uint32_t feature_level;
-    void (*cb)(struct cluster_op *op);
 
-    /* The remaining field is private. */
+    /* Private. */
+    void (*cb)(struct cluster_op *op);
     void *private_;
+    char text[256]; /* The storage of `message`. */
 };
+
+/* Works like async_begin, for the functions that submit an operation. */
+void cluster_op_begin(struct cluster_op *op, struct env *env, void (*cb)(struct cluster_op *op));
+/* Submits an operation whose outcome is known without the controller. Copies `message`. */
+void cluster_op_resolve(struct cluster_op *op, struct env *env, int status, const char *message,
+                        void (*cb)(struct cluster_op *op));
 
 #endif

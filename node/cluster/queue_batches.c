@@ -61,16 +61,16 @@ static void explain(const struct cluster *c, struct cluster_op *op, const struct
     if (op->status == ERR_NOT_PRIMARY)
         text = cluster_error_text(c, op->status);
     if (b != NULL && b->is_too_large)
-        snprintf(op->message, sizeof op->message, METADATA_FULL_TEXT);
+        snprintf(op->text, sizeof op->text, METADATA_FULL_TEXT);
     else if (op->status == ERR_TOO_LARGE)
         snprintf(
-            op->message, sizeof op->message,
+            op->text, sizeof op->text,
             "a limit is reached: %zu of %d queues (%d per topic), %zu of %d exchanges, %zu of %d bindings, "
             "%zu of %d virtual hosts, %zu of %d MiB of definitions; delete unused ones",
             n.queues, QUEUES_MAX, TOPIC_QUEUES_MAX, n.exchanges, EXCHANGES_MAX, n.bindings, BINDINGS_MAX,
             n.vhosts, VHOSTS_MAX, n.bytes >> 20, DEFINITIONS_BYTES_MAX >> 20);
     else
-        snprintf(op->message, sizeof op->message, "%s", text);
+        snprintf(op->text, sizeof op->text, "%s", text);
 }
 
 static void complete(struct cluster *c, struct change *change, const struct queue_batch *b)
@@ -81,7 +81,7 @@ static void complete(struct cluster *c, struct change *change, const struct queu
     list_remove(&change->node);
     flotilla__metadata_command__free_unpacked(change->record, NULL);
     free(change);
-    op->cb(op);
+    async_complete(&op->async, op->status);
 }
 
 static struct change *take_waiting(struct cluster *c)
@@ -247,7 +247,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     struct change *change = memory_zalloc(sizeof *change);
     size_t size = definition_size(&record->base);
     change->op = op;
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     op->queue_id = 0;
     change->bytes = size + CHANGE_OVERHEAD_BYTES;
     op->status = size > QUEUE_CHANGE_BYTES_MAX ? ERR_TOO_LARGE : 0;
@@ -256,10 +256,10 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
                         false, change->bytes, &change->hold))
         op->status = ERR_OVERLOADED;
     if (op->status == ERR_TOO_LARGE)
-        snprintf(op->message, sizeof op->message, "the definition has %zu bytes, allowed: at most %d", size,
+        snprintf(op->text, sizeof op->text, "the definition has %zu bytes, allowed: at most %d", size,
                  QUEUE_CHANGE_BYTES_MAX);
     else if (op->status != 0)
-        snprintf(op->message, sizeof op->message, "%s", controller_failure_text(op->status));
+        snprintf(op->text, sizeof op->text, "%s", controller_failure_text(op->status));
 
     if (op->status != 0) {
         list_push(&c->queues.rejected, &change->node);
@@ -269,6 +269,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
         list_push(&c->queues.waiting, &change->node);
     }
     cluster_wake(c);
+    async_submitted(&op->async);
 }
 
 void queue_batches_init(struct cluster *c)

@@ -1,8 +1,7 @@
 /* The part that all service calls to a single partition have in common: the address of the partition, the
  * route that was found, and cancellation.
  *
- * A call is embedded in a request struct that the caller owns and keeps in place until the callback. The
- * callback fires exactly once, never from inside the submitting function. The session must remain valid until
+ * A call is a step of the request (env/async.h) that embeds it. The session must remain valid until
  * the callback fires or the call is canceled.
  *
  * If the partition is between leaders and this node has a replica, the call waits for up to LEADER_WAIT_MS,
@@ -84,10 +83,8 @@ struct partition_call {
 };
 
 void partition_call_init(struct partition_call *call, struct partition_id id);
-/* Cancels a submitted call: it is detached from its session and no longer waits. The callback still fires.
- * Returns true if the call was waiting; it then fails in this loop iteration without any effect, and reports
- * the error that made it wait. Returns false if the call has already reached the partition; it then runs to
- * completion. */
-bool partition_call_cancel(struct partition_call *call);
+/* Returns true if the call waits for a leader or for capacity. If its request is canceled now, it has no
+ * effect, and fails with the error that made it wait. Otherwise it runs to completion. */
+bool partition_call_is_waiting(const struct partition_call *call);
 
 #endif

@@ -227,7 +227,12 @@ void router_start(struct partition_call *call, const struct session *session,
     attempt(call);
 }
 
-bool partition_call_cancel(struct partition_call *call)
+bool partition_call_is_waiting(const struct partition_call *call)
+{
+    return waiter_is_queued(&call->waiter);
+}
+
+bool router_cancel(struct partition_call *call)
 {
     call->session = NULL;
     if (!waiter_is_queued(&call->waiter))

@@ -49,6 +49,9 @@ struct route router_route(const struct service *s, uint64_t raft_group_id);
 
 void router_start(struct partition_call *call, const struct session *session,
                   const struct partition_call_ops *ops);
+/* Detaches the call from its session and ends its wait. The callback still runs. Returns true if the call was
+ * waiting. */
+bool router_cancel(struct partition_call *call);
 /* Returns the local replica on which the call ran, or NULL if the replica has stopped or the call was
  * canceled. */
 struct partition *router_replica(const struct partition_call *call);

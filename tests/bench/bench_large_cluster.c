@@ -87,7 +87,7 @@ static void await_op(struct large_cluster *c)
 {
     await(c, is_op_done, "an operation has completed");
     c->is_op_done = false;
-    expect(c->op.status == 0, "an operation failed", c->op.message);
+    expect(c->op.status == 0, "an operation failed", c->op.text);
 }
 
 /* ---- building the cluster ---- */
@@ -119,7 +119,7 @@ static void on_joined(void *data, int status, const char *message)
 {
     struct large_cluster *c = data;
     c->op.status = status;
-    snprintf(c->op.message, sizeof c->op.message, "%s", message);
+    snprintf(c->op.text, sizeof c->op.text, "%s", message);
     c->is_op_done = true;
 }
 
@@ -163,7 +163,7 @@ static void start_host(struct large_cluster *c, uint32_t id)
     struct env *env = sim_host_env(m->host);
     if (id > FOUNDERS)
         join(c, env, &config);
-    expect(c->op.status == 0, "join", c->op.message);
+    expect(c->op.status == 0, "join", c->op.text);
     expect(host_start(env, &config, &callbacks, m, &host, message, sizeof message) == 0, "start", message);
 }
 
@@ -187,9 +187,9 @@ static void check_host_limit(struct large_cluster *c)
     config.peer_port = 2 * PEER_PORT;
     snprintf(config.data_dir, sizeof config.data_dir, "/further");
     join(c, sim_host_env(c->machines[0].host), &config);
-    expect(c->op.status == ERR_TOO_LARGE && strstr(c->op.message, "has 128 nodes") != NULL,
-           "a node beyond the limit got the wrong result", c->op.message);
-    printf("a further node: %s\n", c->op.message);
+    expect(c->op.status == ERR_TOO_LARGE && strstr(c->op.text, "has 128 nodes") != NULL,
+           "a node beyond the limit got the wrong result", c->op.text);
+    printf("a further node: %s\n", c->op.text);
 }
 
 static void create_topics(struct large_cluster *c, unsigned partitions)

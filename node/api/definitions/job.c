@@ -108,11 +108,8 @@ static void attempt(struct apply_task *task)
         fail_call(task, ERR_CANCELED, NULL);
         return;
     }
-    struct api_call *call =
-        api_call_start(task->job->call->monitoring, task->operation, task->job->session,
-                       json_incref(task->arguments), task->job->timeout_ms, on_response, task);
-    if (call != NULL) /* Otherwise the task may be gone. */
-        task->call = call;
+    task->call = api_call_start(task->job->call->monitoring, task->operation, task->job->session,
+                                json_incref(task->arguments), task->job->timeout_ms, on_response, task);
 }
 
 void apply_task_call(struct apply_task *task, const char *operation, json_t *arguments, apply_task_cb cb)
@@ -249,12 +246,12 @@ static void cancel(struct api_call *call)
         next = node->next;
         struct apply_task *task = LIST_ITEM(node, struct apply_task, node);
         if (task->call != NULL) {
-            api_cancel(task->call);
+            async_cancel(&task->call->async);
         } else if (env_timer_running(&task->timer)) {
             env_timer_stop(job->env, &task->timer);
             attempt(task);
         } else {
-            inspect_req_cancel(&task->inspect);
+            async_cancel(&task->inspect.async);
         }
     }
     job->is_advancing = false;
@@ -276,7 +273,7 @@ struct apply_job *apply_job_create(struct api_call *call)
     *job = (struct apply_job){call,
                               call->session,
                               env,
-                              MAX(call->timeout_ms / 3, MIN(call->timeout_ms, API_TIMEOUT_MS)),
+                              (uint32_t)MAX(call->timeout_ms / 3, MIN(call->timeout_ms, API_TIMEOUT_MS)),
                               env_now_ms(env),
                               .mistakes = {add_mistake, job},
                               .mistake_list = json_array(),

@@ -35,7 +35,8 @@ struct inspect_req *api_inspect_req(struct api_call *call)
 
 static void cancel_inspect_req(struct api_call *call)
 {
-    inspect_req_cancel(call->state);
+    struct inspect_req *req = call->state;
+    async_cancel(&req->async);
 }
 
 struct inspect_req *api_cancelable_inspect_req(struct api_call *call)

@@ -64,8 +64,8 @@ json_t *redrive_describe(const Flotilla__MoveTaskRecord *task, const struct queu
 static struct move_task_req *create_request(struct api_call *call, uint64_t timeout_ms)
 {
     struct move_task_req *req = api_allocate(call, sizeof(*req));
-    *req = (struct move_task_req){call, api_vhost(call), api_string(call, "queue", NULL),
-                                  .timeout_ms = timeout_ms};
+    *req = (struct move_task_req){
+        .data = call, .vhost = api_vhost(call), api_string(call, "queue", NULL), .timeout_ms = timeout_ms};
     return req;
 }
 
@@ -201,8 +201,8 @@ static void edit(struct api_call *call)
 {
     struct edit_req *req = api_allocate(call, sizeof(*req));
     *req =
-        (struct edit_req){call,
-                          api_vhost(call),
+        (struct edit_req){.data = call,
+                          .vhost = api_vhost(call),
                           api_string(call, "queue", NULL),
                           {row_partition(call->arguments), .offset = row_integer(call->arguments, "offset")},
                           api_string(call, "to", NULL),

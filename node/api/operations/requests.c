@@ -1,7 +1,7 @@
 /* The operations that accept a request now and return the worker's reply later. */
-#include "node/service/requests/requests.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
+#include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 
 #define RESULT_PATH "/v1/requests/"
@@ -65,7 +65,7 @@ static void on_fetched(struct result_req *req, int status)
 
 static void on_canceled(struct api_call *call)
 {
-    result_req_cancel(&((struct fetching *)call->state)->req);
+    async_cancel(&((struct fetching *)call->state)->req.async);
 }
 
 static void fetch(struct api_call *call)

@@ -4,12 +4,6 @@
 #include "node/service/data/partition_query.h"
 #include "proto/subject.h"
 
-static void on_canceled(struct api_call *call)
-{
-    partition_query_cancel(call->state);
-    api_fail(call, ERR_CANCELED, NULL);
-}
-
 /* Completes the request with the argument "subject", and starts it. */
 static void query_stream(struct api_call *call, enum acl_operation right, struct stream_request request,
                          partition_query_cb cb)
@@ -24,10 +18,10 @@ static void query_stream(struct api_call *call, enum acl_operation right, struct
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "subject must be a subject or a pattern, such as orders.eu or orders.>");
     } else {
-        struct partition_query *query = call->state = api_allocate(call, sizeof *query);
+        struct partition_query *query = api_allocate(call, sizeof *query);
         *query = (struct partition_query){.data = call, .topic_id = topic->id};
         partition_query_stream(call->session, query, &request, cb);
-        api_on_cancel(call, on_canceled);
+        api_cancel_with(call, &query->async);
     }
 }
 

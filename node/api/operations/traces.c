@@ -158,7 +158,7 @@ static void get_trace(struct api_call *call)
     const char *id = api_string(call, "id", "");
     struct trace *trace;
     request.id = (ProtobufCBinaryData){strlen(id), (uint8_t *)(uintptr_t)id};
-    request.timeout_ms = (uint32_t)api_integer(call, "timeout_ms", call->timeout_ms);
+    request.timeout_ms = (uint32_t)api_integer(call, "timeout_ms", (int64_t)call->timeout_ms);
     if (api_boolean(call, "hex")) {
         request.id.data = api_allocate(call, TRACE_ID_MAX);
         if (sodium_hex2bin(request.id.data, TRACE_ID_MAX, id, strlen(id), NULL, &request.id.len, NULL) != 0) {

@@ -1,9 +1,9 @@
 /* The operations on transactions. They run on the coordinator of an id, or on the leader of a partition. */
-#include "node/service/transactions/transactions.h"
 #include "node/api/gather.h"
 #include "node/api/operations/topics.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
+#include "node/service/transactions/transactions.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,7 +121,7 @@ static struct transaction_req *create_request(struct api_call *call)
 
 static void finish_or_forward(struct transaction_req *req, int status)
 {
-    const char *reason = req->message != NULL && req->message[0] != '\0' ? req->message : error_text(status);
+    const char *reason = req->message[0] != '\0' ? req->message : error_text(status);
     char detail[1024];
     if (req->transactional_id != NULL)
         snprintf(detail, sizeof(detail), "transaction %s: %s", req->transactional_id, reason);

@@ -26,9 +26,8 @@ enum {
 
 struct restore_change {
     struct list node;
-    struct restore *restore; /* NULL after changes_close. */
-    struct restore_req *req; /* NULL for a change of the controller's own, or an abandoned one. */
-    restore_cb cb;
+    struct restore *restore;  /* NULL after changes_close. */
+    struct restore_req *req;  /* NULL for a change of the controller's own. */
     struct restore_req asked; /* A copy, whose URL is `url`. */
     char url[RESTORE_URL_SIZE];
     unsigned attempts;
@@ -90,11 +89,10 @@ __attribute__((format(printf, 3, 4))) static void finish(struct restore_change *
                                                          const char *format, ...)
 {
     struct restore_req *req = c->req;
-    restore_cb cb = c->cb;
     va_list arguments;
     if (req != NULL) {
         va_start(arguments, format);
-        vsnprintf(req->message, sizeof req->message, format, arguments);
+        vsnprintf(req->text, sizeof req->text, format, arguments);
         va_end(arguments);
         req->change = NULL;
     } else if (status != 0) {
@@ -102,7 +100,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct restore_change *
     }
     destroy(c);
     if (req != NULL)
-        cb(req, status);
+        async_complete_soon(&req->async, status);
 }
 
 static void succeed(struct restore_change *c)
@@ -499,6 +497,16 @@ static void reject_url(struct env_timer *timer)
     finish(container_of(timer, struct restore_change, timer), ERR_INVALID_ARGUMENT, "the URL is too long");
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct restore_req)
+
+static void cancel(struct async *a)
+{
+    struct restore_req *req = container_of(a, struct restore_req, async);
+    finish(req->change, ERR_CANCELED, "%s", "");
+}
+
+static const struct async_type restore_type = {.deliver = deliver, .cancel = cancel};
+
 void restore_submit(struct restore *r, struct restore_req *req, restore_cb cb)
 {
     struct restore_change *c = req->change = create(r);
@@ -506,17 +514,12 @@ void restore_submit(struct restore *r, struct restore_req *req, restore_cb cb)
     bool fits =
         (size_t)snprintf(c->url, sizeof c->url, "%s%s", url[0] == '/' ? "file://" : "", url) < sizeof c->url;
     c->req = req;
-    c->cb = cb;
+    req->cb = cb;
     c->asked = *req;
     c->asked.url = c->url;
+    async_begin(&req->async, &restore_type, r->options.env, req->text);
     env_timer_start(r->options.env, &c->timer, 0, fits ? plan : reject_url);
-}
-
-void restore_abandon(struct restore_req *req)
-{
-    if (req->change != NULL)
-        destroy(req->change);
-    req->change = NULL;
+    async_submitted(&req->async);
 }
 
 /* ---- the controller's changes ---- */

@@ -48,11 +48,9 @@ struct restore *restore_create(const struct restore_options *options);
  * cluster closes. */
 void restore_close(struct restore *r, void (*closed)(void *data), void *data);
 
-/* Calls `cb` exactly once unless the request is abandoned, and never from inside this call. After a success,
+/* Submits a change. After a success,
  * restore_status on this node shows the change. The job continues in the background. */
 void restore_submit(struct restore *r, struct restore_req *req, restore_cb cb);
-/* Prevents the callback of a pending request, which may still take effect. */
-void restore_abandon(struct restore_req *req);
 
 /* Describes the job as this node knows it. A node has no `struct restore` while it restarts for the switch.
  */

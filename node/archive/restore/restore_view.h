@@ -4,6 +4,7 @@
 #define ARCHIVE_RESTORE_RESTORE_VIEW_H
 
 #include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/env/async.h"
 
 enum { RESTORE_MESSAGE_SIZE = 800, RESTORE_URL_SIZE = 1024 };
 
@@ -18,16 +19,17 @@ enum restore_action {
     STANDBY_RESUME,  /* Cancels STANDBY_DEMOTE. */
 };
 
-/* The caller owns the request, which starts out zeroed, and keeps it in place until the callback. */
 struct restore_req {
-    void *data;
+    ASYNC_HEADER;
+
     enum restore_action action;
-    const char *url;   /* For both starts; copied. NULL or "" selects the setting `archive`. */
-    int64_t at_ms;     /* For RESTORE_START. INT64_MAX selects the newest moment. */
-    bool allows_stale; /* Likewise. */
-    bool is_planned;   /* For STANDBY_PROMOTE: do it only from a final moment. */
-    char message[RESTORE_MESSAGE_SIZE]; /* Result: why the request has failed. */
-    struct restore_change *change;      /* private */
+    const char *url;               /* For both starts; copied. NULL or "" selects the setting `archive`. */
+    int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest moment. */
+    bool allows_stale;             /* Likewise. */
+    bool is_planned;               /* For STANDBY_PROMOTE: do it only from a final moment. */
+    struct restore_change *change; /* private from here */
+    void (*cb)(struct restore_req *req, int status);
+    char text[RESTORE_MESSAGE_SIZE]; /* The storage of `message`. */
 };
 typedef void (*restore_cb)(struct restore_req *req, int status);
 

@@ -393,11 +393,11 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     struct cluster_op *op = data;
     (void)uncertain;
     op->status = status != 0 ? controller_failure(status) : response->error;
-    (void)snprintf(op->message, sizeof op->message, "%s",
+    (void)snprintf(op->text, sizeof op->text, "%s",
                    status != 0 ? controller_failure_text(op->status) : response->message);
     if (op->status == 0 && response->balance_report.len > 0)
         bytes_append(op->private_, response->balance_report.data, response->balance_report.len);
-    op->cb(op);
+    async_complete(&op->async, op->status);
 }
 
 void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t view, struct bytes *report,
@@ -406,7 +406,8 @@ void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DESCRIBE_BALANCE;
     request.describe_balance = view;
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     op->private_ = report;
     request_send(c, &request, timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS, on_response, op);
+    async_submitted(&op->async);
 }

@@ -62,7 +62,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     struct cluster_op *op = o->op;
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(op->message, sizeof op->message, format, arguments);
+    (void)vsnprintf(op->text, sizeof op->text, format, arguments);
     va_end(arguments);
     op->status = status;
     if (status != 0 && o->kind == OPERATION_RAISE_LEVEL) {
@@ -73,7 +73,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     peer_wait_release(o->peers);
     free(o->read_data);
     free(o);
-    op->cb(op);
+    async_complete(&op->async, op->status);
 }
 
 /* ---- waiting for the change to take effect ---- */
@@ -202,8 +202,8 @@ static void finish_access_change(struct operation *o)
 /* Finishes with the status and the message that the cluster_op has already. */
 static void finish_rejected(struct operation *o)
 {
-    char reason[sizeof o->op->message];
-    memcpy(reason, o->op->message, sizeof reason);
+    char reason[sizeof o->op->text];
+    memcpy(reason, o->op->text, sizeof reason);
     finish(o, o->op->status, "%s", reason);
 }
 
@@ -308,7 +308,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     o->has_conflict = is_conflict(o, response->error);
     if (o->has_conflict) {
         o->op->status = response->error;
-        (void)snprintf(o->op->message, sizeof o->op->message, "%s", response->message);
+        (void)snprintf(o->op->text, sizeof o->op->text, "%s", response->message);
     } else if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {
         finish(o, response->error, "%s", response->message);
         return;
@@ -363,19 +363,20 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
                   void (*cb)(struct cluster_op *op), struct operation *o)
 {
     timeout_ms = timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS;
-    op->cb = cb;
+    if (cb != NULL) /* Otherwise this is a later phase of a pending operation. */
+        cluster_op_begin(op, c->env, cb);
     op->private_ = o;
-    op->message[0] = '\0';
     o->cluster = c;
     o->op = op;
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
-    op->status = request_check_size(request, op->message, sizeof op->message);
+    op->status = request_check_size(request, op->text, sizeof op->text);
     if (op->status != 0) {
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);
+        async_submitted(&op->async);
         return;
     }
     Flotilla__ControllerRequest sent = *request;
@@ -383,6 +384,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
         sent.requester = (char *)op->requester;
     }
     request_send(c, &sent, timeout_ms, on_response, o);
+    async_submitted(&op->async);
 }
 
 static struct operation *submit_as(struct cluster *c, struct cluster_op *op, enum operation_kind kind,
@@ -641,7 +643,7 @@ void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uin
     body.level = op->feature_level;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL;
     request.raise_feature_level = &body;
-    begin(c, op, OPERATION_RAISE_LEVEL, "", &request, timeout_ms, op->cb,
+    begin(c, op, OPERATION_RAISE_LEVEL, "", &request, timeout_ms, NULL,
           memory_zalloc(sizeof(struct operation)));
 }
 

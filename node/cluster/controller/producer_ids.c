@@ -22,10 +22,9 @@ static void finish(struct id_waiter *w, int status, const char *message, int64_t
     struct cluster_op *op = w->op;
     list_remove(&w->node);
     free(w);
-    op->status = status;
     op->producer_id = id;
-    (void)snprintf(op->message, sizeof op->message, "%s", message);
-    op->cb(op);
+    (void)snprintf(op->text, sizeof op->text, "%s", message);
+    async_complete(&op->async, status);
 }
 
 static void fail_all(struct cluster *c, int status, const char *message)
@@ -82,11 +81,12 @@ void ids_step(struct cluster *c)
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
     struct id_waiter *w = memory_zalloc(sizeof *w);
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     op->private_ = NULL;
     w->op = op;
     list_push(&c->ids.waiters, &w->node);
     cluster_wake(c);
+    async_submitted(&op->async);
 }
 
 void ids_close(struct cluster *c)

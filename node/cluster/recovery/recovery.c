@@ -15,7 +15,7 @@ int recovery_explain(struct recovery *r, int result, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(r->op->message, sizeof r->op->message, format, arguments);
+    (void)vsnprintf(r->op->text, sizeof r->op->text, format, arguments);
     va_end(arguments);
     return result;
 }
@@ -41,22 +41,21 @@ static bool free_if_ended(struct recovery *r)
 static void finish(struct recovery *r, int status)
 {
     struct cluster_op *op = r->op;
-    op->status = status;
     if (status == 0)
-        op->message[0] = '\0';
+        op->text[0] = '\0';
     if (status == 0 && !op->only_check && r->report->count > 0)
         r->cluster->recoveries_total++;
     list_remove(&r->node);
     env_timer_stop(r->cluster->env, &r->timer);
     r->op = NULL;
     (void)free_if_ended(r);
-    op->cb(op);
+    async_complete(&op->async, status);
 }
 
 static void time_out(struct recovery *r)
 {
-    char cause[sizeof r->op->message];
-    memcpy(cause, r->op->message, sizeof cause);
+    char cause[sizeof r->op->text];
+    memcpy(cause, r->op->text, sizeof cause);
     finish(r, recovery_explain(r, ERR_TIMED_OUT, "the %s is incomplete, and can be repeated: %.200s",
                                r->op->only_check ? "check" : "recovery", cause));
 }
@@ -207,7 +206,7 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
                      struct recovery_report *report, uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
     struct recovery *r = memory_zalloc(sizeof *r);
-    op->cb = cb;
+    cluster_op_begin(op, c->env, cb);
     r->cluster = r->poll.cluster = c;
     r->poll.done = on_polled;
     r->op = op;
@@ -219,4 +218,5 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
     r->deadline_ns = r->responded_ns + (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
     list_push(&c->recoveries, &r->node);
     env_timer_start(c->env, &r->timer, 0, begin);
+    async_submitted(&op->async);
 }

@@ -76,10 +76,10 @@ static struct cluster_op *detach(struct upgrade *u)
 
 static void prepend_rollback_warning(struct cluster_op *op)
 {
-    char cause[sizeof op->message];
-    memcpy(cause, op->message, sizeof cause);
+    char cause[sizeof op->text];
+    memcpy(cause, op->text, sizeof cause);
     (void)snprintf(
-        op->message, sizeof op->message,
+        op->text, sizeof op->text,
         "the upgrade is incomplete and rollback is no longer possible; run the upgrade again (%.168s)",
         cause);
 }
@@ -98,7 +98,7 @@ static void finish(struct upgrade *u, int status)
     if (is_preparing) {
         upgrade_report_incomplete(op);
     }
-    op->cb(op);
+    async_complete(&op->async, op->status);
 }
 
 /* Appends to the operation's message. */
@@ -107,7 +107,7 @@ __attribute__((format(printf, 2, 3))) static void explain(struct upgrade *u, con
     size_t used = strlen(u->op->message);
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(u->op->message + used, sizeof u->op->message - used, format, arguments);
+    (void)vsnprintf(u->op->text + used, sizeof u->op->text - used, format, arguments);
     va_end(arguments);
 }
 
@@ -289,8 +289,7 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     for (unsigned i = 0; i < c->peer_count; i++) {
         u->participants[i] = (struct participant){.upgrade = u, .node_id = c->peers[i].id};
     }
-    op->cb = cb;
-    op->message[0] = '\0';
+    cluster_op_begin(op, c->env, cb);
     u->cluster = c;
     u->op = op;
     uint64_t timeout_ns = (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
@@ -301,6 +300,7 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     begin_round(u, FEATURE_LEVEL_MIN);
     list_push(&c->upgrades, &u->node);
     env_timer_start(c->env, &u->timer, 0, check_nodes);
+    async_submitted(&op->async);
 }
 
 void upgrades_close(struct cluster *c)

@@ -44,9 +44,9 @@ void amqp_call_detach(struct amqp_call *call)
     call->channel = NULL;
     request_detach(call->request);
     if (call->service_call == AMQP_CALL_DEFINES)
-        definition_req_cancel(&call->definition);
+        async_cancel(&call->definition.async);
     else if (call->service_call == AMQP_CALL_INSPECTS)
-        inspect_req_cancel(&call->inspection);
+        async_cancel(&call->inspection.async);
     else
         destroy(call);
 }

@@ -159,7 +159,7 @@ static void on_vhost_found(struct definition_req *req, int status)
 static void cancel_open(struct request *r)
 {
     struct opening *opening = r->state;
-    definition_req_cancel(&opening->req);
+    async_cancel(&opening->req.async);
     request_detach(r);
 }
 

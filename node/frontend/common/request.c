@@ -1,6 +1,6 @@
 /* The pool, life cycle and memory accounting of client requests. */
-#include "node/frontend/common/request.h"
 #include "node/base/assert.h"
+#include "node/frontend/common/request.h"
 #include "node/service/data/fetch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -203,7 +203,8 @@ static void release_memory(void *data)
 
 static void cancel_fetch(struct request *r)
 {
-    service_fetch_cancel(r->state);
+    struct fetch_call *req = r->state;
+    async_cancel(&req->async);
 }
 
 static void expire_fetch(struct request *r)

@@ -335,7 +335,7 @@ void management_fail_difference(struct definition_req *req, const char *kind, st
         amqp_declarations_differ(management_declaration(received), management_declaration(current), &d)) {
         struct amqp_text none = amqp_text_of("none"), given = d.received.data != NULL ? d.received : none,
                          stored = d.current.data != NULL ? d.current : none;
-        snprintf(req->message, sizeof(req->message),
+        snprintf(req->text, sizeof(req->text),
                  "inequivalent arg '%.*s' for %s '%s' in vhost '%s': received '%.*s' but current is '%.*s'",
                  (int)d.name.size, d.name.data, kind, api_string(call, kind, ""), api_vhost(call),
                  (int)given.size, given.data, (int)stored.size, stored.data);

@@ -105,7 +105,7 @@ static void on_done(void *data, unsigned status, json_t *body)
 
 static void cancel(struct request *r)
 {
-    api_cancel(((struct native_call *)r->state)->call);
+    async_cancel(&((struct native_call *)r->state)->call->async);
 }
 
 /* Returns valid arguments, or NULL and a reason. The reason never quotes the input, which may have a
@@ -147,10 +147,7 @@ void native_call(struct request *r, const ProtobufCMessage *message)
     c->operation = operation;
     request_reserve_records(
         r, operation_is_read(operation) || operation->messages != NULL ? SIZE_MAX : CHANGE_RESULT_BYTES);
-    struct api_call *call = api_call_start(r->connection->server->monitoring, operation, &c->session,
-                                           arguments, m->timeout_ms, on_done, r);
-    if (call != NULL) {
-        c->call = call;
-        r->cancel = r->end_wait = cancel;
-    }
+    c->call = api_call_start(r->connection->server->monitoring, operation, &c->session, arguments,
+                             m->timeout_ms, on_done, r);
+    r->cancel = r->end_wait = cancel;
 }

@@ -1,6 +1,6 @@
 /* Handles FETCH and LIST_OFFSET. */
-#include "node/service/data/fetch.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "proto/error.h"
 
@@ -96,7 +96,7 @@ static void on_listed(struct list_offset_call *call, int status)
 static void cancel_list(struct request *r)
 {
     struct list_offset_call *call = r->state;
-    partition_call_cancel(&call->partition);
+    async_cancel(&call->async);
 }
 
 void native_list_offset(struct request *r, const ProtobufCMessage *message)

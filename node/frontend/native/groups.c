@@ -3,7 +3,8 @@
 
 static void cancel_call(struct request *r)
 {
-    group_req_cancel(r->state);
+    struct group_req *req = r->state;
+    async_cancel(&req->async);
 }
 
 void *native_group_call(struct request *r, size_t size, const char *group)

@@ -1,6 +1,6 @@
 /* Handles PRODUCE and INIT_PRODUCER. */
-#include "node/service/data/produce.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/service/data/produce.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -65,7 +65,9 @@ static void on_produced(struct produce_call *call, int status)
 static void on_timeout(struct env_timer *timer)
 {
     struct native_produce *produce = container_of(timer, struct native_produce, timeout);
-    if (!partition_call_cancel(&produce->call.partition))
+    bool was_waiting = partition_call_is_waiting(&produce->call.partition);
+    async_cancel(&produce->call.async);
+    if (!was_waiting)
         request_fail_early(produce->call.data, ERR_TIMED_OUT,
                            "no quorum stored the batch in time; it may still be committed");
 }
@@ -73,7 +75,7 @@ static void on_timeout(struct env_timer *timer)
 static void cancel(struct request *r)
 {
     struct native_produce *produce = r->state;
-    partition_call_cancel(&produce->call.partition);
+    async_cancel(&produce->call.async);
 }
 
 static void start(struct request *r)

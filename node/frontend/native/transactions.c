@@ -1,6 +1,6 @@
 /* Handles TRANSACTION_INIT and TRANSACTION_END. */
-#include "node/service/transactions/transactions.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/service/transactions/transactions.h"
 #include "proto/error.h"
 #include "proto/schema/client_transactions.pb-c.h"
 
@@ -10,7 +10,8 @@ typedef Flotilla__Transactions__Producer Producer;
 
 static void cancel_call(struct request *r)
 {
-    transaction_req_cancel(r->state);
+    struct transaction_req *req = r->state;
+    async_cancel(&req->async);
 }
 
 /* Creates the service request in the request's state. `producer` may be NULL. Returns NULL if the request has

@@ -153,14 +153,14 @@ static void on_vhost_found(struct definition_req *req, int status)
     if (status == ERR_UNKNOWN_VHOST && names_server(c, host))
         status = 0;
     else if (status == ERR_UNKNOWN_VHOST)
-        snprintf(req->message, sizeof req->message,
+        snprintf(req->text, sizeof req->text,
                  "no virtual host '%s'; create it, or set the header host to / for the default one", host);
     stomp_resume(c, status, req->message);
 }
 
 static void cancel_lookup(struct request *r)
 {
-    definition_req_cancel(&((struct lookup *)r->state)->req);
+    async_cancel(&((struct lookup *)r->state)->req.async);
     request_detach(r);
 }
 

@@ -98,24 +98,18 @@ static void on_done(struct cluster_op *op)
         acl_table_each(c->rules, NULL, report_deleted, c);
     acl_table_destroy(c->rules);
     free(c);
-    req->cb(req, op->status);
-}
-
-static void on_rejected(struct env_task *task)
-{
-    on_done(&container_of(task, struct admin_req, task)->op);
+    async_complete(&req->async, op->status);
 }
 
 __attribute__((format(printf, 3, 4))) static void reject(struct change *c, int status, const char *format,
                                                          ...)
 {
-    struct cluster_op *op = &c->req->op;
+    char message[sizeof c->req->op.text];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->message, sizeof(op->message), format, arguments);
+    vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
-    op->status = status;
-    env_defer(c->session.service->env, &c->req->task, on_rejected);
+    cluster_op_resolve(&c->req->op, c->session.service->env, status, message, on_done);
 }
 
 /* Starts a change that needs `right` on the cluster. Returns NULL if the call has been rejected. */
@@ -125,7 +119,7 @@ static struct change *begin(const struct session *session, struct admin_req *req
     struct change *c = memory_zalloc(sizeof(*c));
     c->req = req;
     c->session = *session;
-    admin_req_reset(req, cb);
+    admin_req_begin(session, req, cb);
     req->op.data = c;
     int status = check_call(session, right);
     if (status == ERR_CLUSTER_DENIED)

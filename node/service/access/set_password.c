@@ -31,11 +31,17 @@ static void salt_password(struct env_work *work)
     }
 }
 
+static void fail_at_stop(const struct session *session, struct admin_req *req, admin_cb cb)
+{
+    admin_req_begin(session, req, cb);
+    async_complete(&req->async, ERR_SHUTTING_DOWN);
+}
+
 static void on_password_salted(struct env_work *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
     if (job->session->service->is_stopped)
-        job->cb(job->req, ERR_SHUTTING_DOWN);
+        fail_at_stop(job->session, job->req, job->cb);
     else
         admin_alter_user(job->session, job->req, job->request.user, job->request.condition, job->changes,
                          SCRAM_MECHANISMS, job->cb);
@@ -144,7 +150,7 @@ static void on_hash_salted(struct env_work *work)
 {
     struct import_job *job = container_of(work, struct import_job, work);
     if (job->session->service->is_stopped)
-        job->cb(job->req, ERR_SHUTTING_DOWN);
+        fail_at_stop(job->session, job->req, job->cb);
     else
         admin_store_imported(job->session, job->req, job->user, job->condition, &job->imported, job->cb);
     free(job);

@@ -40,15 +40,19 @@ uint64_t admin_timeout_ms(uint64_t requested_ms)
     return requested_ms < TIMEOUT_MAX_MS ? requested_ms : TIMEOUT_MAX_MS;
 }
 
-void admin_req_reset(struct admin_req *req, admin_cb cb)
+ASYNC_DEFINE_DELIVER(deliver, struct admin_req)
+
+static const struct async_type admin_type = {.deliver = deliver, .has_timeout = true};
+
+void admin_req_begin(const struct session *session, struct admin_req *req, admin_cb cb)
 {
-    *req = (struct admin_req){.data = req->data,
-                              .timeout_ms = req->timeout_ms,
+    *req = (struct admin_req){.async = req->async,
                               .validate_only = req->validate_only,
                               .conditions = req->conditions,
-                              .message = req->op.message,
                               .cb = cb,
                               .op = {.data = req, .only_check = req->validate_only}};
+    async_begin(&req->async, &admin_type, session->service->env, req->op.text);
+    async_submitted(&req->async); /* `op` asserts that it does not complete within the call. */
 }
 
 static void on_done(struct cluster_op *op)
@@ -59,27 +63,20 @@ static void on_done(struct cluster_op *op)
     req->feature_level = op->feature_level;
     free(req->scratch);
     access_change_end(req->change, op->status);
-    req->cb(req, op->status);
-}
-
-static void on_done_locally(struct env_task *task)
-{
-    on_done(&container_of(task, struct admin_req, task)->op);
+    async_complete(&req->async, op->status);
 }
 
 /* Completes a call that does not involve the controller. */
 static void finish_locally(struct service *s, struct admin_req *req, int status, const char *message)
 {
-    req->op.status = status;
-    snprintf(req->op.message, sizeof(req->op.message), "%s", message);
-    env_defer(s->env, &req->task, on_done_locally);
+    cluster_op_resolve(&req->op, s->env, status, message, on_done);
 }
 
 /* Returns true if the session has the right. Otherwise completes the call with the denial. */
 static bool require(const struct session *session, struct admin_req *req, enum acl_operation operation,
                     enum acl_resource resource, const char *name)
 {
-    char message[sizeof(req->op.message)];
+    char message[sizeof(req->op.text)];
     int denial = authorize(session, operation, resource, name);
     if (denial == 0)
         return true;
@@ -93,7 +90,7 @@ static bool require(const struct session *session, struct admin_req *req, enum a
 static bool begin(const struct session *session, struct admin_req *req, enum acl_operation operation,
                   enum acl_resource resource, const char *name, admin_cb cb)
 {
-    admin_req_reset(req, cb);
+    admin_req_begin(session, req, cb);
     return require(session, req, operation, resource, name);
 }
 
@@ -107,7 +104,7 @@ static void audit_change(const struct session *session, struct admin_req *req, c
 
 void admin_catch_up(const struct session *session, struct admin_req *req, admin_cb cb)
 {
-    admin_req_reset(req, cb);
+    admin_req_begin(session, req, cb);
     cluster_catch_up(session->service->cluster, &req->op, on_done);
 }
 
@@ -119,7 +116,7 @@ void admin_catch_up(const struct session *session, struct admin_req *req, admin_
 static bool require_subjects(const struct session *session, struct admin_req *req,
                              const struct topic_spec *spec)
 {
-    char message[sizeof(req->op.message)];
+    char message[sizeof(req->op.text)];
     int status = 0;
     for (size_t i = 0; i < spec->config_count && status == 0; i++)
         if (strcmp(spec->config[i].name, LABEL_SUBJECTS) == 0 && spec->config[i].value != NULL)
@@ -479,7 +476,7 @@ static void on_removal_done(struct cluster_op *op)
     if (op->status == 0 &&
         cluster_describe_departure(removal->service->cluster, removal->node_id, &removal->departure) != 0) {
         op->status = ERR_NOT_FOUND;
-        snprintf(op->message, sizeof(op->message), "there is no node %" PRIu32, removal->node_id);
+        snprintf(op->text, sizeof(op->text), "there is no node %" PRIu32, removal->node_id);
     }
     on_done(op);
 }

@@ -15,6 +15,7 @@
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
 #include "node/cluster/recovery/report.h"
+#include "node/env/async.h"
 #include "node/service/removal/conditions.h"
 #include "node/service/service.h"
 #include "proto/security/acl.h"
@@ -24,16 +25,16 @@ struct audited_change;
 typedef void (*admin_cb)(struct admin_req *req, int status);
 
 struct admin_req {
+    /* For `timeout_ms`, see admin_timeout_ms. `message` may be a remark on a success, and lives as long as
+     * the request. A canceled request runs to its end. */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
-    uint64_t timeout_ms; /* See admin_timeout_ms. */
     /* If true, create, alter and upgrade calls report their outcome but change nothing. */
     bool validate_only;
     unsigned conditions; /* For admin_delete_topic: bits of enum deletion_condition. */
 
     /* Results. */
-    /* Reason for a failure, or a remark on success. May be empty. Points into `op`. */
-    const char *message;
     /* True if admin_create_topic created the topic, even if waiting for its leaders timed out. */
     bool created;
     uint8_t topic_id[TOPIC_ID_SIZE]; /* Id of the created or deleted topic. */
@@ -46,13 +47,12 @@ struct admin_req {
     /* Private. */
     admin_cb cb;
     struct cluster_op op;
-    struct env_task task;
     struct audited_change *change;
     void *scratch; /* Heap memory that is freed on completion. */
 };
 
-/* Clears the results and private fields at the start of a call. Internal to the service layer. */
-void admin_req_reset(struct admin_req *req, admin_cb cb);
+/* Submits a request, which then completes after its `op`. Internal to the service layer. */
+void admin_req_begin(const struct session *session, struct admin_req *req, admin_cb cb);
 /* Returns the timeout that applies when a client asks for `requested_ms`: 30 s for 0, and at most 10 min. */
 uint64_t admin_timeout_ms(uint64_t requested_ms);
 

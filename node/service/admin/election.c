@@ -50,8 +50,23 @@ static void on_poll(struct env_timer *timer)
     if (any_pending && env_now_ns(env) < req->deadline_ns)
         env_timer_start(env, timer, POLL_INTERVAL_MS * NS_PER_MS, on_poll);
     else
-        req->cb(req);
+        async_complete(&req->async, 0);
 }
+
+static void deliver(struct async *a)
+{
+    struct election_req *req = container_of(a, struct election_req, async);
+    req->cb(req);
+}
+
+static void cancel(struct async *a)
+{
+    struct election_req *req = container_of(a, struct election_req, async);
+    env_timer_stop(req->service->env, &req->timer);
+    async_complete_later(a, 0);
+}
+
+static const struct async_type election_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
 
 int admin_elect_leaders(const struct session *session, struct election_req *req,
                         void (*cb)(struct election_req *req))
@@ -62,21 +77,11 @@ int admin_elect_leaders(const struct session *session, struct election_req *req,
         return denial;
     req->service = s;
     req->cb = cb;
+    async_begin(&req->async, &election_type, s->env, NULL);
     req->deadline_ns = env_now_ns(s->env) + admin_timeout_ms(req->timeout_ms) * NS_PER_MS;
     for (size_t i = 0; i < req->count; i++)
         req->partitions[i].outcome = first_outcome(req, &req->partitions[i]);
     env_timer_start(s->env, &req->timer, 0, on_poll);
+    async_submitted(&req->async);
     return 0;
-}
-
-static void on_expired(struct env_task *task)
-{
-    struct election_req *req = container_of(task, struct election_req, task);
-    req->cb(req);
-}
-
-void admin_elect_leaders_expire(struct election_req *req)
-{
-    env_timer_stop(req->service->env, &req->timer);
-    env_defer(req->service->env, &req->task, on_expired);
 }

@@ -6,6 +6,7 @@
 #ifndef SERVICE_ADMIN_ELECTION_H
 #define SERVICE_ADMIN_ELECTION_H
 
+#include "node/env/async.h"
 #include "node/env/env.h"
 #include "node/service/service.h"
 
@@ -25,27 +26,24 @@ struct partition_election {
 };
 
 struct election_req {
+    /* For `timeout_ms`, see admin_timeout_ms. Canceling acts like the timeout. The status is always 0. */
+    ASYNC_HEADER;
+
     /* Set by the caller; the rest must be zero. */
-    void *data;
     struct partition_election *partitions; /* Must stay valid until the callback. */
     size_t count;
     bool unclean;
-    uint64_t timeout_ms; /* See admin_timeout_ms. */
 
     /* Private. */
     struct service *service;
     struct env_timer timer;
-    struct env_task task;
     uint64_t deadline_ns;
     void (*cb)(struct election_req *req);
 };
 
-/* Returns ERR_CLUSTER_DENIED or 0. After 0, calls `cb` exactly once, never from inside this call, when every
+/* Returns ERR_CLUSTER_DENIED or 0. The request completes when every
  * outcome is final or the timeout has expired. */
 int admin_elect_leaders(const struct session *session, struct election_req *req,
                         void (*cb)(struct election_req *req));
-/* Ends the wait as if the timeout had expired. May be called only before the callback, which still runs
- * later. */
-void admin_elect_leaders_expire(struct election_req *req);
 
 #endif

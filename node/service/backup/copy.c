@@ -13,7 +13,8 @@
 static void finish(struct copy_req *req, int status, const char *message)
 {
     access_change_end(req->change, status);
-    req->cb(req, status, message);
+    snprintf(req->text, sizeof req->text, "%s", message != NULL ? message : "");
+    async_complete_soon(&req->async, status);
 }
 
 static void on_changed(struct cluster_op *op)
@@ -21,19 +22,33 @@ static void on_changed(struct cluster_op *op)
     finish(container_of(op, struct copy_req, op), op->status, op->message);
 }
 
-/* Returns false if it has completed the request. */
-static bool begin(const struct session *session, struct copy_req *req, copy_cb cb)
+ASYNC_DEFINE_DELIVER(deliver, struct copy_req)
+
+static void cancel(struct async *a)
+{
+    struct copy_req *req = container_of(a, struct copy_req, async);
+    if (req->is_planning)
+        copy_plan_abort(req->service->copy_runner, ERR_CANCELED);
+}
+
+static const struct async_type copy_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
+
+static void submit(const struct session *session, struct copy_req *req,
+                   void (*run)(const struct session *session, struct copy_req *req), copy_cb cb)
 {
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     req->service = session->service;
     req->cb = cb;
+    async_begin(&req->async, &copy_type, session->service->env, req->text);
     if (status == 0 && req->service->is_stopped)
         status = ERR_SHUTTING_DOWN;
     if (status == 0 && !view_is_loaded(req->service))
         status = ERR_LEADER_NOT_AVAILABLE;
     if (status != 0)
         finish(req, status, NULL);
-    return status == 0;
+    else
+        run(session, req);
+    async_submitted(&req->async);
 }
 
 /* The copy has the owner of the original. */
@@ -73,11 +88,9 @@ static void on_planned(void *data, int status, const Flotilla__CopyJob *job, con
     cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_changed);
 }
 
-void admin_start_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+static void start_job(const struct session *session, struct copy_req *req)
 {
     char message[COPY_MESSAGE_SIZE];
-    if (!begin(session, req, cb))
-        return;
     snprintf(message, sizeof message, "source=%s", req->source);
     req->change =
         access_change_begin(session, "restore", req->vhost != NULL ? "queue" : "topic", req->name, message);
@@ -88,22 +101,19 @@ void admin_start_copy(const struct session *session, struct copy_req *req, copy_
         finish(req, status, message);
 }
 
-void admin_abandon_copy(struct copy_req *req)
+void admin_start_copy(const struct session *session, struct copy_req *req, copy_cb cb)
 {
-    if (req->is_planning)
-        copy_plan_abort(req->service->copy_runner, ERR_CANCELED);
+    submit(session, req, start_job, cb);
 }
 
-static void on_canceled(struct cluster_op *op)
+static void on_aborted(struct cluster_op *op)
 {
     finish(container_of(op, struct copy_req, op), op->status,
            op->status == ERR_CONFLICT ? "the copy is complete; delete it like any other" : op->message);
 }
 
-void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+static void abort_job(const struct session *session, struct copy_req *req)
 {
-    if (!begin(session, req, cb))
-        return;
     const Flotilla__CopyJob *job = metadata_copy_job(cluster_metadata(req->service->cluster));
     if (job == NULL) {
         finish(req, view_missing_error(req->service, ERR_NOT_FOUND), "no topic or queue is being restored");
@@ -115,7 +125,12 @@ void admin_abort_copy(const struct session *session, struct copy_req *req, copy_
     change.cancel = true;
     req->change = access_change_begin(session, "cancel-restore", job->queue != NULL ? "queue" : "topic",
                                       copy_job_name(job), "");
-    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_canceled);
+    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_aborted);
+}
+
+void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+{
+    submit(session, req, abort_job, cb);
 }
 
 int admin_describe_copy(const struct session *session, const Flotilla__CopyJob **job)

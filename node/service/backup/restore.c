@@ -44,12 +44,6 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
     return 0;
 }
 
-void admin_restore_abandon(struct admin_restore_req *req)
-{
-    restore_abandon(&req->req);
-    access_change_end(req->change, ERR_CANCELED);
-}
-
 int admin_restore_status(const struct session *session, struct restore_status *status)
 {
     int rv = admit(session, ACL_DESCRIBE);

@@ -15,10 +15,8 @@ struct admin_restore_req {
     restore_cb cb;
 };
 
-/* Returns an error, or 0 and calls `cb` once unless the request is abandoned, never from inside this call. */
+/* Submits `req->req` and returns 0, or returns an error. */
 int admin_restore(const struct session *session, struct admin_restore_req *req, restore_cb cb);
-/* Prevents the callback of a pending request, which may still take effect. */
-void admin_restore_abandon(struct admin_restore_req *req);
 
 /* Needs the right to describe the cluster. Returns 0 or an error. */
 int admin_restore_status(const struct session *session, struct restore_status *status);

@@ -133,7 +133,7 @@ void cursor_close(struct cursor *c)
     c->closed = true;
     stop_watching(c);
     if (c->opening)
-        partition_call_cancel(&c->call);
+        router_cancel(&c->call);
     else if (c->reading)
         partition_fetch_cancel(&c->fetch);
     else

@@ -58,7 +58,7 @@ static void complete(struct fetch_op *f)
     unsigned count = call->partition_count; /* The callback may free the call. */
     for (unsigned i = 0; i < count; i++)
         report_aborted(&f->items[i]);
-    f->cb(call, canceled ? ERR_CANCELED : 0);
+    async_complete(&call->async, canceled ? ERR_CANCELED : 0);
     for (unsigned i = 0; i < count; i++)
         free(f->items[i].aborted.items);
     free(chunks);
@@ -244,13 +244,14 @@ void service_fetch_resume(struct fetch_call *call, bool has_memory)
     schedule_pass(f);
 }
 
-void service_fetch_cancel(struct fetch_call *call)
+static void cancel(struct async *a)
 {
+    struct fetch_call *call = container_of(a, struct fetch_call, async);
     struct fetch_op *f = call->op;
     f->session = NULL;
     if (f->awaiting_leader)
-        partition_call_cancel(&f->leader_wait);
-    fetch_pass_cancel(f);
+        router_cancel(&f->leader_wait);
+    fetch_pass_abort(f);
     service_fetch_expire(call);
 }
 
@@ -290,13 +291,18 @@ size_t service_fetch_state_bytes(unsigned partition_count)
     return sizeof(struct fetch_op) + partition_count * sizeof(struct fetch_item);
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct fetch_call)
+
+static const struct async_type fetch_type = {.deliver = deliver, .cancel = cancel};
+
 void service_fetch(const struct session *session, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status))
 {
     struct fetch_op *f = memory_zalloc(service_fetch_state_bytes(call->partition_count));
     call->op = f;
     f->call = call;
-    f->cb = cb;
+    call->cb = cb;
+    async_begin(&call->async, &fetch_type, session->service->env, NULL);
     f->service = session->service;
     f->session = session;
     f->max_bytes = min_size(min_size(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(session));
@@ -318,6 +324,7 @@ void service_fetch(const struct session *session, struct fetch_call *call,
         wait_for_leader(f);
     else
         schedule_pass(f);
+    async_submitted(&call->async);
 }
 
 /* ---- fetches without memory limits ---- */

@@ -15,6 +15,7 @@
 #define SERVICE_DATA_FETCH_H
 
 #include "node/base/buf.h"
+#include "node/env/async.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/service/data/read_replica.h"
 #include "node/service/partition_call.h"
@@ -73,8 +74,10 @@ struct fetch_op;
 
 /* The caller owns this, and keeps it and `partitions` valid until the callback. */
 struct fetch_call {
+    /* `data` is also passed to the callbacks in `limits`. A canceled fetch fails without records. */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data; /* Also passed to the callbacks in `limits`. */
     const struct fetch_limits *limits;
     struct fetch_partition *partitions;
     unsigned partition_count;
@@ -92,20 +95,20 @@ struct fetch_call {
     unsigned chunk_count;
     uint32_t throttle_ms; /* Time for which the fetch quota forbids another fetch on this connection. */
 
-    struct fetch_op *op; /* Private. */
+    /* Private. */
+    struct fetch_op *op;
+    void (*cb)(struct fetch_call *call, int status);
 };
 
-/* Starts a fetch. `cb` runs exactly once, never from inside a function of this header. Its status is 0, with
+/* Starts a fetch. Its status is 0, with
  * errors reported per partition, or ERR_CANCELED. The session must remain valid until the callback or
- * service_fetch_cancel. */
+ * async_cancel. */
 void service_fetch(const struct session *session, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status));
 /* Ends the wait for records as if `max_wait_ms` had passed. May be called only before the callback. */
 void service_fetch_expire(struct fetch_call *call);
 /* Ends the wait that acquire_memory began. Without memory, the fetch completes with no records. */
 void service_fetch_resume(struct fetch_call *call, bool has_memory);
-/* Makes the fetch fail with ERR_CANCELED and no records. May be called only before the callback. */
-void service_fetch_cancel(struct fetch_call *call);
 /* Returns the memory that a fetch allocates, apart from records. */
 size_t service_fetch_state_bytes(unsigned partition_count);
 

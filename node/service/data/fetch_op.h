@@ -26,7 +26,6 @@ enum fetch_memory { FETCH_MEMORY_NONE, FETCH_MEMORY_AWAITED, FETCH_MEMORY_HELD, 
 
 struct fetch_op {
     struct fetch_call *call;
-    void (*cb)(struct fetch_call *call, int status);
     struct service *service;
     const struct session *session; /* NULL once the fetch is canceled. */
     size_t max_bytes;              /* The lowest of three limits: the caller's, the node's and the quota's. */
@@ -71,7 +70,7 @@ struct fetch_op {
 /* Reads the available records of all partitions, within the limits. Calls fetch_pass_done at the end,
  * possibly before it returns. The fetch must not hold any chunks. */
 void fetch_pass_start(struct fetch_op *f);
-void fetch_pass_cancel(struct fetch_op *f);
+void fetch_pass_abort(struct fetch_op *f);
 void fetch_drop_chunks(struct fetch_op *f);
 /* Moves the chunks of all partitions into one array, which the caller frees. */
 struct slice *fetch_take_chunks(struct fetch_op *f);

@@ -410,7 +410,7 @@ void fetch_pass_start(struct fetch_op *f)
     continue_pass(f);
 }
 
-void fetch_pass_cancel(struct fetch_op *f)
+void fetch_pass_abort(struct fetch_op *f)
 {
     LIST_FOR_EACH (node, &f->reads)
         partition_fetch_cancel(&LIST_ITEM(node, struct fetch_read, node)->req);

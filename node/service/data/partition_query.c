@@ -33,7 +33,6 @@ struct partition_queries {
 struct pending_query {
     struct list node;
     struct partition_query *query; /* NULL once the query has ended. The relay's callback then frees this. */
-    partition_query_cb cb;
     const struct session *session;
     char *topic;
     enum acl_operation operation;
@@ -108,7 +107,6 @@ static void store_removed(const struct pending_query *p, int status)
 static void finish(struct pending_query *p, int status)
 {
     struct partition_query *query = p->query;
-    partition_query_cb cb = p->cb;
     void (*removed)(void *data, int status) = p->removed;
     void *data = p->removed_data;
     store_removed(p, status);
@@ -116,16 +114,18 @@ static void finish(struct pending_query *p, int status)
     if (removed != NULL)
         removed(data, status);
     else
-        cb(query, status);
+        async_complete_soon(&query->async, status);
 }
 
-void partition_query_cancel(struct partition_query *query)
+ASYNC_DEFINE_DELIVER(deliver, struct partition_query)
+
+static void cancel(struct async *a)
 {
-    if (query->pending != NULL && query->pending->removal != NULL)
-        finish(query->pending, ERR_CANCELED);
-    else if (query->pending != NULL)
-        release(query->pending);
+    struct partition_query *query = container_of(a, struct partition_query, async);
+    finish(query->pending, ERR_CANCELED);
 }
+
+static const struct async_type query_type = {.deliver = deliver, .cancel = cancel};
 
 static void finish_read(struct pending_query *p, ProtobufCBinaryData batch, int64_t offset)
 {
@@ -309,9 +309,10 @@ static void start(const struct session *session, struct partition_query *query,
     struct service *s = session->service;
     struct fair_hold slot = {0};
     bool is_admitted = session_take(session, POOL_PARTITION_QUERIES, 1, &slot);
+    async_begin(&query->async, &query_type, s->env, NULL);
+    query->cb = cb;
     struct pending_query *p = query->pending = memory_alloc(sizeof *p);
     *p = (struct pending_query){.query = query,
-                                .cb = cb,
                                 .slot = slot,
                                 .session = session,
                                 .topic = memory_strdup(query->topic_id == NULL ? query->topic : ""),
@@ -331,6 +332,7 @@ static void start(const struct session *session, struct partition_query *query,
                     on_deadline);
     if (is_admitted)
         env_timer_start(s->env, &p->retry, 0, on_retry);
+    async_submitted(&query->async);
 }
 
 void partition_query_describe(const struct session *session, struct partition_query *query,
@@ -389,7 +391,7 @@ static void start_stream(const struct session *session, struct partition_query *
 
 void stream_removal_send(struct stream_removal *removal, void (*done)(void *data, int status), void *data)
 {
-    start_stream(removal->session, removal->query, &removal->request, NULL);
+    start_stream(removal->session, removal->query, &removal->request, removal->query->cb);
     struct pending_query *p = removal->query->pending;
     p->removal = removal;
     p->removed = done;
@@ -398,15 +400,13 @@ void stream_removal_send(struct stream_removal *removal, void (*done)(void *data
 
 struct change_call {
     struct stream_removal removal;
-    partition_query_cb cb;
     struct cluster_op op;
 };
 
 static void on_removed(struct cluster_op *op)
 {
     struct change_call *call = container_of(op, struct change_call, op);
-    if (op->status != ERR_CANCELED) /* An attempt that fails with this error is repeated. */
-        call->cb(call->removal.query, op->status);
+    async_complete_soon(&call->removal.query->async, op->status);
     free(call);
 }
 
@@ -418,7 +418,8 @@ void partition_query_stream(const struct session *session, struct partition_quer
         return;
     }
     struct change_call *call = memory_alloc(sizeof *call);
-    *call = (struct change_call){.removal = {session, query, .request = *request}, .cb = cb};
+    *call = (struct change_call){.removal = {session, query, .request = *request}};
+    query->cb = cb;
     const struct removal_spec spec = {REMOVE_INDEXED, .session = session, .stream = &call->removal};
     removal_start(session->service, &call->op, &spec, on_removed);
 }

@@ -2,7 +2,6 @@
  * whose clients do not follow leaders. A query runs on the partition's leader (relay.h), and is repeated
  * after an election. Its result includes every write that was confirmed before the call.
  *
- * The callback runs exactly once unless the query is canceled, and never from inside a call to this module.
  * Any query can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_SHUTTING_DOWN,
  * ERR_OVERLOADED above the user's share of the pending ones, and ERR_TIMED_OUT after
  * PARTITION_QUERY_TIMEOUT_MS, or a minute if its work grows with the topic. */
@@ -10,6 +9,7 @@
 #define SERVICE_DATA_PARTITION_QUERY_H
 
 #include "node/base/buf.h"
+#include "node/env/async.h"
 #include "node/queue/stream/stream_call.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -24,10 +24,11 @@ struct partition_summary {
     int64_t first_timestamp_ms, last_timestamp_ms;
 };
 
-/* The caller owns the query, and keeps it and the session valid until the callback or the cancellation. */
 struct partition_query {
+    /* A canceled query no longer uses its session, and fails with ERR_CANCELED in the same loop iteration. */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     const char *topic;       /* Needed only during the submitting call. */
     const uint8_t *topic_id; /* If not NULL, it replaces `topic`. Likewise. */
     uint32_t partition;
@@ -42,7 +43,9 @@ struct partition_query {
     uint64_t count;
     struct slice items; /* Valid during the callback. It has no owner. */
 
-    struct pending_query *pending; /* Private. */
+    /* Private. */
+    struct pending_query *pending;
+    void (*cb)(struct partition_query *query, int status);
 };
 typedef void (*partition_query_cb)(struct partition_query *query, int status);
 
@@ -83,8 +86,6 @@ void partition_query_locate(const struct session *session, struct partition_quer
  * ERR_OFFSET_OUT_OF_RANGE beyond the partition's end. Needs the right to read the topic. */
 void partition_query_fetch(const struct session *session, struct partition_query *query, int64_t offset,
                            bool waits, partition_query_cb cb);
-/* Prevents the callback. A deletion may still happen. Has no effect on a zeroed or completed query. */
-void partition_query_cancel(struct partition_query *query);
 
 /* ---- for the node ---- */
 

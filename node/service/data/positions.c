@@ -1,8 +1,9 @@
 /* Looks up offsets by timestamp and by leader epoch. */
-#include "node/service/data/positions.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/remote_call.h"
+#include "node/service/data/positions.h"
 #include "node/service/router.h"
+#include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
@@ -42,16 +43,27 @@ static void run_list(struct partition_call *base, struct partition *partition)
 static void list_done(struct partition_call *base, int status)
 {
     struct list_offset_call *call = container_of(base, struct list_offset_call, partition);
-    call->cb(call, status);
+    async_complete(&call->async, status);
 }
+
+ASYNC_DEFINE_DELIVER(deliver_list, struct list_offset_call)
+
+static void cancel_list(struct async *a)
+{
+    router_cancel(&container_of(a, struct list_offset_call, async)->partition);
+}
+
+static const struct async_type list_type = {.deliver = deliver_list, .cancel = cancel_list};
 
 void service_list_offset(const struct session *session, struct list_offset_call *call,
                          void (*cb)(struct list_offset_call *call, int status))
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_DESCRIBE, .run = run_list, .done = list_done};
+    async_begin(&call->async, &list_type, session->service->env, NULL);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
+    async_submitted(&call->async);
 }
 
 /* ---- by leader epoch ---- */
@@ -219,14 +231,25 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
 static void epoch_done(struct partition_call *base, int status)
 {
     struct epoch_end_call *call = container_of(base, struct epoch_end_call, partition);
-    call->cb(call, status);
+    async_complete(&call->async, status);
 }
+
+ASYNC_DEFINE_DELIVER(deliver_epoch, struct epoch_end_call)
+
+static void cancel_epoch(struct async *a)
+{
+    router_cancel(&container_of(a, struct epoch_end_call, async)->partition);
+}
+
+static const struct async_type epoch_type = {.deliver = deliver_epoch, .cancel = cancel_epoch};
 
 void service_find_epoch_end(const struct session *session, struct epoch_end_call *call,
                             void (*cb)(struct epoch_end_call *call, int status))
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_DESCRIBE, .run = run_epoch, .done = epoch_done};
+    async_begin(&call->async, &epoch_type, session->service->env, NULL);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
+    async_submitted(&call->async);
 }

@@ -3,6 +3,7 @@
 #ifndef SERVICE_DATA_POSITIONS_H
 #define SERVICE_DATA_POSITIONS_H
 
+#include "node/env/async.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 
@@ -20,8 +21,9 @@ enum {
 enum { POSITION_SHORT_WAIT_MS = 10 };
 
 struct list_offset_call {
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     struct partition_call partition;
     int64_t target_ms;
     struct isolation isolation;
@@ -42,8 +44,9 @@ void service_list_offset(const struct session *session, struct list_offset_call 
                          void (*cb)(struct list_offset_call *call, int status));
 
 struct epoch_end_call {
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     struct partition_call partition;
     int32_t wanted_epoch;
     uint32_t bucket_wait_ms; /* Limits each read from the bucket. 0 selects the default. */

@@ -105,20 +105,30 @@ static void done(struct partition_call *base, int status)
     if (status != call->rejection)
         call->record_error_count = 0;
     free(call->own_id);
-    call->cb(call, status);
+    async_complete(&call->async, status);
 }
+
+ASYNC_DEFINE_DELIVER(deliver_produce, struct produce_call)
+
+static void cancel_produce(struct async *a)
+{
+    router_cancel(&container_of(a, struct produce_call, async)->partition);
+}
+
+static const struct async_type produce_type = {.deliver = deliver_produce, .cancel = cancel_produce};
 
 uint32_t service_produce(const struct session *session, struct produce_call *call,
                          void (*cb)(struct produce_call *call, int status))
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_WRITE, .ordered = true, .run = run, .done = done};
+    async_begin(&call->async, &produce_type, session->service->env, NULL);
     call->cb = cb;
-    call->message = "";
     call->rejection = 0;
     call->record_error_count = 0;
     call->own_id = call->transactional_id != NULL ? memory_strdup(call->transactional_id) : NULL;
     router_start(&call->partition, session, &ops);
+    async_submitted(&call->async);
     return session_charge(session, QUOTA_PRODUCE, call->quota_bytes);
 }
 
@@ -135,19 +145,15 @@ int64_t service_producer_id_of_key(const struct session *session, const char *ke
     return PRODUCER_ID_FIRST_KEY + (int64_t)(load_be64(digest) >> 2);
 }
 
-struct allocation {
-    struct cluster_op op;
-    struct producer_id_call *call;
-    void (*cb)(struct producer_id_call *call, int status);
-};
+ASYNC_DEFINE_DELIVER(deliver_id, struct producer_id_call)
+
+static const struct async_type id_type = {.deliver = deliver_id};
 
 static void on_allocated(struct cluster_op *op)
 {
-    struct allocation *a = container_of(op, struct allocation, op);
-    a->call->producer_id = op->producer_id;
-    a->call->message = op->message;
-    a->cb(a->call, op->status);
-    free(a);
+    struct producer_id_call *call = container_of(op, struct producer_id_call, op);
+    call->producer_id = op->producer_id;
+    async_complete(&call->async, op->status);
 }
 
 int service_new_producer_id(const struct session *session, struct producer_id_call *call,
@@ -156,9 +162,9 @@ int service_new_producer_id(const struct session *session, struct producer_id_ca
     int denial = authorize(session, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         return denial;
-    struct allocation *a = memory_zalloc(sizeof(*a));
-    a->call = call;
-    a->cb = cb;
-    cluster_new_producer_id(session->service->cluster, &a->op, on_allocated);
+    call->cb = cb;
+    async_begin(&call->async, &id_type, session->service->env, call->op.text);
+    cluster_new_producer_id(session->service->cluster, &call->op, on_allocated);
+    async_submitted(&call->async);
     return 0;
 }

@@ -5,13 +5,16 @@
 #ifndef SERVICE_DATA_PRODUCE_H
 #define SERVICE_DATA_PRODUCE_H
 
+#include "node/cluster/cluster_op.h"
+#include "node/env/async.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/record_check.h"
 #include "node/service/partition_call.h"
 
 struct produce_call {
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     struct partition_call partition;
     struct slice batch; /* One complete v2 batch. The caller keeps it valid until the callback. */
     int acks;           /* ACKS_ALL, ACKS_LEADER or ACKS_NONE. */
@@ -28,7 +31,6 @@ struct produce_call {
     int64_t log_start_offset;   /* -1 if it is unknown. */
     int durability;             /* The acks level that the write has reached. */
     bool is_duplicate;          /* True if the partition had the batch already. */
-    const char *message;        /* Details of an error, or "". Valid as long as this struct. */
     /* If single records have caused the error, the first of them in ascending order. They and `message` are
      * then valid only during the callback. */
     const struct record_error *record_errors;
@@ -57,13 +59,16 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
 int64_t service_producer_id_of_key(const struct session *session, const char *key);
 
 struct producer_id_call {
-    void *data;
+    ASYNC_HEADER;
+
     int64_t producer_id; /* The allocated id, whose epoch is 0. */
-    const char *message; /* Details of an error, or "". Valid only during the callback. */
+
+    /* Private. */
+    void (*cb)(struct producer_id_call *call, int status);
+    struct cluster_op op;
 };
 
-/* Allocates an id that no other producer of the cluster has. Returns ERR_CLUSTER_DENIED, or 0, after which
- * `cb` runs exactly once, never from inside this call. */
+/* Allocates an id that no other producer of the cluster has. Returns ERR_CLUSTER_DENIED or 0. */
 int service_new_producer_id(const struct session *session, struct producer_id_call *call,
                             void (*cb)(struct producer_id_call *call, int status));
 

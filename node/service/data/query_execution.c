@@ -279,11 +279,11 @@ void query_execution_stop(struct query_execution *e)
 {
     e->cb = NULL;
     if (e->stage == LOOKING_UP)
-        partition_call_cancel(&e->lookup.partition);
+        async_cancel(&e->lookup.async);
     else if (e->stage == SEARCHING)
-        service_search_cancel(&e->search);
+        async_cancel(&e->search.async);
     else if (e->stage == FETCHING)
-        service_fetch_cancel(&e->fetch);
+        async_cancel(&e->fetch.async);
     else if (stream_execution_try_stop(e->stream))
         finish(e, ERR_CANCELED);
 }

@@ -39,12 +39,10 @@ struct match {
 struct search_op {
     const struct session *session;
     struct search_step *step;
-    void (*cb)(struct search_step *step, int status);
     struct list_offset_call lookup;
     struct fetch_partition partition;
     struct fetch_call fetch;
     int64_t start_offset, end_offset; /* The partition's range. */
-    enum { LOOKING_UP, FETCHING, EXAMINING, CANCELED } stage;
 
     /* While the job runs, it owns the remaining fields and the step. */
     struct decode_job job;
@@ -77,13 +75,12 @@ static void free_matches(struct search_op *op)
 static void finish(struct search_op *op, int status)
 {
     struct search_step *step = op->step;
-    void (*cb)(struct search_step *, int) = op->cb;
     free_matches(op);
     text_search_destroy(op->text);
-    if (op->stage == CANCELED)
+    if (op->step->async.is_canceled)
         status = ERR_CANCELED;
     free(op);
-    cb(step, status);
+    async_complete(&step->async, status);
 }
 
 /* ---- on the worker ---- */
@@ -246,14 +243,14 @@ static void advance(const struct search_op *op, struct search_step *step)
 static void on_examined(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
-    if (op->stage != CANCELED && op->status == 0 && text_search_look_up(op->text, op->session)) {
+    if (!op->step->async.is_canceled && op->status == 0 && text_search_look_up(op->text, op->session)) {
         decode_job_continue(job, examine, on_examined);
         return;
     }
     for (unsigned i = 0; i < op->fetch.chunk_count; i++)
         slice_unref(&op->chunks[i]);
     free(op->chunks);
-    if (op->stage == CANCELED)
+    if (op->step->async.is_canceled)
         op->status = ERR_CANCELED;
     if (op->status == 0 && op->step->is_backward && op->reached < op->to)
         op->step->window = MIN(op->to - op->reached, (op->reached - op->from) / 2 + 1);
@@ -276,7 +273,6 @@ static void on_fetched(struct fetch_call *fetch, int status)
     op->chunks = memory_alloc((fetch->chunk_count + 1) * sizeof(*op->chunks));
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
-    op->stage = EXAMINING;
     op->text = text_search_create(op->step->text);
     decode_job_start_for(op->session->service->env, &op->job, turn_owner_of(op->session->user), examine,
                          on_examined);
@@ -302,7 +298,6 @@ static void read_from(struct search_op *op, int64_t position)
                                     .partition_count = 1,
                                     .max_bytes = max_bytes,
                                     .isolation = committed_records};
-    op->stage = FETCHING;
     service_fetch(op->session, &op->fetch, on_fetched);
 }
 
@@ -318,7 +313,7 @@ static void look_up(struct search_op *op, int64_t target_ms, void (*cb)(struct l
 static void on_time_found(struct list_offset_call *lookup, int status)
 {
     struct search_op *op = lookup->data;
-    if (status != 0 || op->stage == CANCELED)
+    if (status != 0 || op->step->async.is_canceled)
         finish(op, status);
     else
         read_from(op, lookup->offset >= 0 ? lookup->offset : lookup->end_offset);
@@ -330,7 +325,7 @@ static void on_range_found(struct list_offset_call *lookup, int status)
     const struct search_step *step = op->step;
     op->start_offset = lookup->offset;
     op->end_offset = lookup->end_offset;
-    if (status != 0 || op->stage == CANCELED)
+    if (status != 0 || op->step->async.is_canceled)
         finish(op, status);
     else if (step->position != SEARCH_UNSTARTED)
         read_from(op, step->position);
@@ -340,11 +335,24 @@ static void on_range_found(struct list_offset_call *lookup, int status)
         read_from(op, step->is_backward ? op->end_offset : op->start_offset);
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct search_step)
+
+static void cancel(struct async *a)
+{
+    struct search_step *step = container_of(a, struct search_step, async);
+    async_cancel(&step->op->lookup.async);
+    async_cancel(&step->op->fetch.async);
+}
+
+static const struct async_type search_type = {.deliver = deliver, .cancel = cancel};
+
 void service_search(const struct session *session, struct search_step *step,
                     void (*cb)(struct search_step *step, int status))
 {
     struct search_op *op = memory_alloc(sizeof(*op));
-    *op = (struct search_op){.session = session, .step = step, .cb = cb};
+    *op = (struct search_op){.session = session, .step = step};
+    step->cb = cb;
+    async_begin(&step->async, &search_type, session->service->env, NULL);
     list_init(&op->matches);
     step->is_complete = step->has_timestamp = false;
     step->scanned = 0;
@@ -352,16 +360,7 @@ void service_search(const struct session *session, struct search_step *step,
     step->op = op;
     /* Unlike POSITION_END, this lookup returns both ends without waking an idle partition. */
     look_up(op, POSITION_START, on_range_found);
-}
-
-void service_search_cancel(struct search_step *step)
-{
-    struct search_op *op = step->op;
-    if (op->stage == LOOKING_UP)
-        partition_call_cancel(&op->lookup.partition);
-    else if (op->stage == FETCHING)
-        service_fetch_cancel(&op->fetch);
-    op->stage = CANCELED;
+    async_submitted(&step->async);
 }
 
 int search_check_filter(const char *filter, char *message, size_t message_size)

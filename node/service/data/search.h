@@ -5,12 +5,12 @@
  * a backward step reads a *window* of offsets that ends at the position, and keeps the last matches. If the
  * window does not fit into the fetch, the step only makes it smaller.
  *
- * The caller owns the step, and keeps it and the session valid until the callback, which runs exactly once
- * and never from inside service_search. The errors are those of fetch.h, ERR_INVALID_SELECTOR, and
+ * The errors are those of fetch.h, ERR_INVALID_SELECTOR, and
  * ERR_TOO_LARGE for a batch above SEARCH_BATCH_BYTES_MAX. */
 #ifndef SERVICE_DATA_SEARCH_H
 #define SERVICE_DATA_SEARCH_H
 
+#include "node/env/async.h"
 #include "node/service/partition_call.h"
 #include "proto/batch.h"
 
@@ -20,6 +20,9 @@ enum {
 };
 
 struct search_step {
+    /* A canceled request no longer uses its session. */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
     struct partition_id id;
     bool is_backward;
@@ -44,7 +47,9 @@ struct search_step {
     bool has_timestamp;
     int64_t timestamp_ms;
 
-    struct search_op *op; /* Private. */
+    /* Private. */
+    struct search_op *op;
+    void (*cb)(struct search_step *step, int status);
 };
 
 /* Returns 0, or ERR_INVALID_SELECTOR and a message that also explains how to search for text. */
@@ -52,7 +57,5 @@ int search_check_filter(const char *filter, char *message, size_t message_size);
 /* Performs one step on the local leader. Needs the right to read the topic, and charges the fetch quota. */
 void service_search(const struct session *session, struct search_step *step,
                     void (*cb)(struct search_step *step, int status));
-/* Detaches a pending step from its session. The callback still runs, with ERR_CANCELED. */
-void service_search_cancel(struct search_step *step);
 
 #endif

@@ -16,7 +16,7 @@ struct stream_removal {
     enum count_precision precision;
 };
 
-/* `done` runs exactly once: later, or from inside partition_query_cancel with ERR_CANCELED. */
+/* `done` runs exactly once: later, or from inside async_cancel with ERR_CANCELED. */
 void stream_removal_send(struct stream_removal *removal, void (*done)(void *data, int status), void *data);
 
 #endif

@@ -84,7 +84,7 @@ static void on_topic_done(struct admin_req *admin, int status)
     struct auto_create_req *req = admin->data;
     container_of(admin, struct missing_topic, admin)->status = status;
     if (--req->pending == 0)
-        req->cb(req);
+        async_complete(&req->async, 0);
 }
 
 static void start_topic(struct auto_create_req *req, struct missing_topic *topic)
@@ -109,13 +109,24 @@ static void start_topic(struct auto_create_req *req, struct missing_topic *topic
     admin_probe_topic(req->session, &topic->admin, topic->name, on_topic_done);
 }
 
+static void deliver(struct async *a)
+{
+    struct auto_create_req *req = container_of(a, struct auto_create_req, async);
+    req->cb(req);
+}
+
 bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_create_req *req))
 {
+    static const struct async_type type = {.deliver = deliver};
+    if (req->count == 0)
+        return false;
+    async_begin(&req->async, &type, req->service->env, NULL);
     req->cb = cb;
     req->pending = req->count;
     LIST_FOR_EACH (node, &req->topics)
         start_topic(req, LIST_ITEM(node, struct missing_topic, node));
-    return req->count > 0;
+    async_submitted(&req->async);
+    return true;
 }
 
 int auto_create_error(const struct auto_create_req *req, const char *name, size_t size)

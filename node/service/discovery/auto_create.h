@@ -12,6 +12,7 @@
 #ifndef SERVICE_DISCOVERY_AUTO_CREATE_H
 #define SERVICE_DISCOVERY_AUTO_CREATE_H
 
+#include "node/env/async.h"
 #include "node/service/admin/admin.h"
 #include "proto/arena.h"
 
@@ -19,7 +20,9 @@
 enum { AUTO_CREATE_TOPICS_MAX = 100 };
 
 struct auto_create_req {
-    void *data;
+    /* The status is always 0; see auto_create_error. A canceled request runs to its end. */
+    ASYNC_HEADER;
+
     uint32_t partitions; /* May be set after auto_create_init. 0 selects the default. */
 
     /* Private. */
@@ -40,8 +43,8 @@ void auto_create_init(struct auto_create_req *req, const struct session *session
 /* Adds the topic, unless it exists, the session may not describe it, its name is invalid or a limit is
  * reached. Copies the `size` bytes. */
 void auto_create_add(struct auto_create_req *req, const char *name, size_t size);
-/* Starts creating or checking the added topics. Returns false if there are none. Otherwise `cb` runs exactly
- * once, within 5 s and never from inside this call. */
+/* Starts creating or checking the added topics. Returns false if there are none. Otherwise `cb` runs within 5
+ * s. */
 bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_create_req *req));
 
 /* Returns the error for a topic that is still missing from the view: ERR_LEADER_NOT_AVAILABLE if it is about

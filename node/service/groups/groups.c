@@ -44,9 +44,11 @@ int group_find_coordinator(const struct session *session, const char *group, uin
 
 /* ---- completion ---- */
 
-static void run_callback(struct group_req *req, int status)
+static void deliver(struct async *a)
 {
-    req->state = GROUP_REQ_IDLE;
+    struct group_req *req = container_of(a, struct group_req, async);
+    int status = a->status;
+    req->is_routed = false;
     env_task_stop(req->service->env, &req->task);
     if (req->waits_at_coordinator)
         access_remove_observer(&req->observer);
@@ -57,27 +59,11 @@ static void run_callback(struct group_req *req, int status)
     req->cb(req, status);
 }
 
-static void on_finish_task(struct env_task *task)
-{
-    struct group_req *req = container_of(task, struct group_req, task);
-    run_callback(req, req->status);
-}
-
-static void finish_later(struct group_req *req, int status)
-{
-    req->state = GROUP_REQ_FINISHING;
-    req->status = status;
-    env_task_stop(req->service->env, &req->task);
-    env_defer(req->service->env, &req->task, on_finish_task);
-}
-
 static void on_routed_call_done(struct partition_call *call, int status)
 {
     struct group_req *req = container_of(call, struct group_req, call);
-    if (req->is_submitting)
-        finish_later(req, status);
-    else
-        run_callback(req, status);
+    if (!async_is_completing(&req->async)) /* Otherwise stop_wait has come first. */
+        async_complete_soon(&req->async, status);
 }
 
 void group_req_finish(struct group_req *req, int status)
@@ -101,7 +87,7 @@ bool group_req_found_loading_coordinator(const struct group_req *req)
 static void stop_wait(struct group_req *req, int status)
 {
     struct partition *partition = group_req_partition(req);
-    finish_later(req, status);
+    async_complete_later(&req->async, status);
     if (partition != NULL)
         req->op->stop_wait(req, coordinator_of(partition));
 }
@@ -128,7 +114,7 @@ static int authorize_routed_call(struct partition_call *call)
 static void on_access_changed(struct access_observer *observer)
 {
     struct group_req *req = container_of(observer, struct group_req, observer);
-    int denial = req->state == GROUP_REQ_ROUTED ? group_req_authorize(req) : 0;
+    int denial = async_is_completing(&req->async) ? 0 : group_req_authorize(req);
     if (denial != 0)
         stop_wait(req, denial);
 }
@@ -137,7 +123,9 @@ static void on_access_changed(struct access_observer *observer)
 
 static void on_cancel_task(struct env_task *task)
 {
-    group_req_cancel(container_of(task, struct group_req, task));
+    struct group_req *req = container_of(task, struct group_req, task);
+    if (!async_is_completing(&req->async))
+        async_cancel(&req->async);
 }
 
 struct group_limit {
@@ -216,10 +204,10 @@ static void route(struct group_req *req)
     const struct topic_meta *topic = offsets_topic(req->service);
     if (topic == NULL) {
         req->message = "the cluster has not created " OFFSETS_TOPIC " yet";
-        finish_later(req, ERR_LEADER_NOT_AVAILABLE);
+        async_complete_later(&req->async, ERR_LEADER_NOT_AVAILABLE);
         return;
     }
-    req->state = GROUP_REQ_ROUTED;
+    req->is_routed = true;
     partition_call_init(
         &req->call, partition_id_of(topic->id, offsets_partition_for(req->group, topic->partition_count)));
     router_start(&req->call, req->session, &routed_ops);
@@ -237,13 +225,33 @@ static bool name_is_valid(const char *name, enum group_name_rule rule)
     return strlen(name) <= GROUP_NAME_MAX && (name[0] != '\0' || rule == GROUP_NAME_MAY_BE_EMPTY);
 }
 
+static void cancel(struct async *a)
+{
+    struct group_req *req = container_of(a, struct group_req, async);
+    req->session = NULL;
+    if (async_is_completing(a))
+        return;
+    if (!req->is_routed) {
+        env_task_stop(req->service->env, &req->task);
+        async_complete_later(a, ERR_CANCELED);
+        return;
+    }
+    (void)router_cancel(&req->call);
+    if (req->waits_at_coordinator)
+        stop_wait(req, ERR_CANCELED);
+}
+
+static const struct async_type group_type = {.deliver = deliver, .cancel = cancel};
+
 void group_req_reject(const struct session *session, struct group_req *req, int status, const char *message,
                       group_cb cb)
 {
     req->service = session->service;
     req->cb = cb;
+    async_begin(&req->async, &group_type, session->service->env, NULL);
     req->message = message;
-    finish_later(req, status);
+    async_complete_later(&req->async, status);
+    async_submitted(&req->async);
 }
 
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
@@ -254,21 +262,17 @@ void group_req_start(const struct session *session, struct group_req *req, const
     req->session = session;
     req->service = session->service;
     req->cb = cb;
+    async_begin(&req->async, &group_type, session->service->env, NULL);
     int status = req->group != NULL ? group_req_authorize(req) : ERR_INVALID_GROUP;
     if (status == 0 && !name_is_valid(req->group, op->name_rule))
         status = ERR_INVALID_GROUP;
-    if (status != 0) {
-        finish_later(req, status);
-        return;
-    }
-    if (op->defers_start) {
-        req->state = GROUP_REQ_DEFERRED;
+    if (status != 0)
+        async_complete_later(&req->async, status);
+    else if (op->defers_start)
         env_defer(req->service->env, &req->task, on_start_task);
-        return;
-    }
-    req->is_submitting = true;
-    route(req);
-    req->is_submitting = false;
+    else
+        route(req);
+    async_submitted(&req->async);
 }
 
 struct partition *group_req_partition(const struct group_req *req)
@@ -279,23 +283,9 @@ struct partition *group_req_partition(const struct group_req *req)
 
 /* ---- cancellation ---- */
 
-void group_req_cancel(struct group_req *req)
-{
-    req->session = NULL;
-    if (req->state == GROUP_REQ_DEFERRED) {
-        finish_later(req, ERR_CANCELED);
-        return;
-    }
-    if (req->state != GROUP_REQ_ROUTED)
-        return;
-    (void)partition_call_cancel(&req->call);
-    if (req->waits_at_coordinator)
-        stop_wait(req, ERR_CANCELED);
-}
-
 void group_req_end_wait(struct group_req *req)
 {
     req->must_not_wait = true;
     if (req->waits_at_coordinator)
-        group_req_cancel(req);
+        async_cancel(&req->async);
 }

@@ -11,16 +11,13 @@
  *   polling_members.h  the same in Kafka's ConsumerGroupHeartbeat protocol
  *   classic_members.h  membership in Kafka's JoinGroup and SyncGroup protocol
  *
- * The caller owns the request, which starts out zeroed. The request and everything that it points to stay in
- * place until the callback, which runs exactly once and never from inside the submitting call. The session
- * stays valid until the callback or group_req_cancel.
- *
  * Any call can fail with ERR_GROUP_DENIED (also if the right is revoked while it waits), ERR_INVALID_GROUP,
  * ERR_NOT_LEADER (another node coordinates) or ERR_LEADER_NOT_AVAILABLE (no coordinator is ready). */
 #ifndef SERVICE_GROUPS_GROUPS_H
 #define SERVICE_GROUPS_GROUPS_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "node/env/async.h"
 #include "node/service/partition_call.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
@@ -31,14 +28,14 @@ typedef void (*group_cb)(struct group_req *req, int status);
 
 /* Embedded as `base` in the request of each call. */
 struct group_req {
+    /* A canceled request no longer uses its session. A write that has reached the coordinator is not undone.
+     */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     const char *group; /* NULL if the client sent an invalid name. */
 
     /* Results. */
-    /* Reason for a failure. NULL or empty if there are no details beyond the status. Valid only during the
-     * callback. */
-    const char *message;
     struct partition_call call; /* `call.route` identifies the coordinator. The rest is private. */
 
     /* Private. */
@@ -50,17 +47,12 @@ struct group_req {
     struct access_decision decision;
     struct access_observer observer; /* Added while `waits_at_coordinator` is true. */
     struct audited_change *change;
-    int status;
-    enum { GROUP_REQ_IDLE, GROUP_REQ_DEFERRED, GROUP_REQ_ROUTED, GROUP_REQ_FINISHING } state;
-    bool is_submitting;
+    bool is_routed;   /* `call` has been started. */
     uint64_t creator; /* For a group that the request creates: a user_tag, or 0. */
     bool waits_at_coordinator;
     bool must_not_wait;
 };
 
-/* Detaches the call from its session and ends its waits. The callback still runs, later. A write that has
- * reached the coordinator is not undone. Has no effect before the submission or after the callback. */
-void group_req_cancel(struct group_req *req);
 /* Keeps a call from waiting for other members. Unlike a canceled call, it still reaches the coordinator. If
  * the coordinator has no immediate result, the call fails with ERR_CANCELED. */
 void group_req_end_wait(struct group_req *req);

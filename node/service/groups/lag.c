@@ -1,8 +1,8 @@
 /* Measures the lag in one partition; see lag.h. */
-#include "node/service/groups/lag.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/tiering/known_times.h"
+#include "node/service/groups/lag.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -91,13 +91,24 @@ static void run(struct partition_call *base, struct partition *partition)
 static void done(struct partition_call *base, int status)
 {
     struct lag_call *call = container_of(base, struct lag_call, partition);
-    call->cb(call, status);
+    async_complete(&call->async, status);
 }
+
+ASYNC_DEFINE_DELIVER(deliver_lag, struct lag_call)
+
+static void cancel_lag(struct async *a)
+{
+    router_cancel(&container_of(a, struct lag_call, async)->partition);
+}
+
+static const struct async_type lag_type = {.deliver = deliver_lag, .cancel = cancel_lag};
 
 void service_measure_lag(const struct session *session, struct lag_call *call,
                          void (*cb)(struct lag_call *call, int status))
 {
     static const struct partition_call_ops ops = {.operation = ACL_DESCRIBE, .run = run, .done = done};
+    async_begin(&call->async, &lag_type, session->service->env, NULL);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
+    async_submitted(&call->async);
 }

@@ -5,6 +5,7 @@
 #ifndef SERVICE_GROUPS_LAG_H
 #define SERVICE_GROUPS_LAG_H
 
+#include "node/env/async.h"
 #include "node/service/partition_call.h"
 
 /* Defines the lag for the operations, the metrics, the alerts and the history. A group has a lag in each
@@ -15,6 +16,8 @@
 int64_t lag_offsets(int64_t committed, int64_t start, int64_t end);
 
 struct lag_call {
+    ASYNC_HEADER;
+
     /* Set by the caller. */
     struct partition_call partition;
     int64_t committed_offset; /* As for lag_offsets. */

@@ -53,7 +53,7 @@ struct member_req {
 };
 
 /* Joins a group, and completes once the membership is committed. Assignments follow through `channel`, which
- * must stay open until the callback or group_req_cancel. They contain only topics that the session may
+ * must stay open until the callback or async_cancel. They contain only topics that the session may
  * describe. Fails with ERR_TOPIC_DENIED if `spec.topics` names any other. */
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb);

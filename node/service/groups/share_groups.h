@@ -29,7 +29,7 @@ struct share_heartbeat_req {
     const struct partition_set *assigned; /* NULL if it is unchanged. Valid during the callback. */
 
     /* Private. */
-    struct session creator; /* A copy, because a creation continues after group_req_cancel. */
+    struct session creator; /* A copy, because a creation continues after async_cancel. */
     struct definition_req creation;
     unsigned creations;
 };

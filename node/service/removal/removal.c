@@ -155,7 +155,7 @@ static void on_complete(struct env_task *task)
     free(r->vhost);
     free(r->subscriber);
     free(r);
-    op->cb(op);
+    async_complete(&op->async, op->status);
 }
 
 static void stop_round(struct removal *r)
@@ -183,7 +183,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct removal *r, int 
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(r->op->message, sizeof r->op->message, format, arguments);
+    vsnprintf(r->op->text, sizeof r->op->text, format, arguments);
     va_end(arguments);
     r->op->status = status;
     stop_round(r);
@@ -340,7 +340,7 @@ static void on_changed(struct cluster_op *change)
             log_sns_removal(r, is_done ? "" : " outcome=unknown");
     }
     r->op->status = change->status;
-    memcpy(r->op->message, change->message, sizeof change->message);
+    memcpy(r->op->text, change->text, sizeof change->text);
     on_complete(&r->complete);
 }
 
@@ -541,7 +541,7 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     r->survey.done = on_surveyed;
     r->survey.selection = spec->selection;
     r->op = op;
-    op->cb = cb;
+    cluster_op_begin(op, s->env, cb);
     op->queue_id = 0;
     r->spec = *spec;
     if (spec->session != NULL) {
@@ -566,6 +566,7 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     } else {
         begin(r);
     }
+    async_submitted(&op->async);
     return r;
 }
 

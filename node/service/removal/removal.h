@@ -17,7 +17,7 @@ enum removal_kind {
     REMOVE_UNHELD,         /* Also purges those with a detached lease. */
     REMOVE_SELECTED,       /* Discards the messages that a scan of one log selects. */
     REMOVE_SKIPPED,        /* Seeks in one log. */
-    REMOVE_INDEXED,        /* STREAM_PURGE or STREAM_DELETE. Only partition_query_cancel cancels it. */
+    REMOVE_INDEXED,        /* STREAM_PURGE or STREAM_DELETE. Only async_cancel cancels it. */
     /* These three ask no leader, and are submitted within the call. */
     REMOVE_RECORDS,  /* Advances the log start offsets of a topic, which must exist. */
     REMOVE_EXCHANGE, /* It must exist. An SNS topic is an exchange, */

@@ -16,7 +16,7 @@ static void scan_next(struct result_req *req);
 static void finish(struct result_req *req, int status, const char *message)
 {
     req->message = message;
-    req->cb(req, status);
+    async_complete(&req->async, status);
 }
 
 static void on_reply(struct inspect_req *scan, const struct scanned_message *message)
@@ -42,7 +42,7 @@ static void on_scanned(struct inspect_req *scan, int status)
     uint64_t waited_ms = env_now_ms(env) - req->started_ms;
     if (status != 0 || scan->count > 0 || (scan->is_complete && waited_ms >= req->wait_ms)) {
         finish(req, status, scan->message);
-    } else if (!scan->is_complete || req->is_canceled) {
+    } else if (!scan->is_complete || req->async.is_canceled) {
         req->cursor = scan->cursor;
         scan_next(req);
     } else {
@@ -63,7 +63,7 @@ static bool has_expired(const struct result_req *req)
 static void scan_next(struct result_req *req)
 {
     const struct scan scan = {SCAN_LIST, req->cursor, req->selector, .max_messages = 1, .each = on_reply};
-    if (req->is_canceled)
+    if (req->async.is_canceled)
         finish(req, ERR_CANCELED, error_text(ERR_CANCELED));
     else if (has_expired(req))
         finish(req, ERR_NOT_FOUND, "the result has expired");
@@ -89,21 +89,27 @@ static void on_queue_found(struct definition_req *definition, int status)
     }
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct result_req)
+
+static void cancel(struct async *a)
+{
+    struct result_req *req = container_of(a, struct result_req, async);
+    async_cancel(&req->scan.async);
+    if (env_timer_running(&req->timer))
+        env_timer_start(req->session->service->env, &req->timer, 0, on_pause_ended);
+}
+
+static const struct async_type result_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
+
 void result_fetch(const struct session *session, struct result_req *req,
                   void (*cb)(struct result_req *req, int status))
 {
     req->session = session;
     req->cb = cb;
+    async_begin(&req->async, &result_type, session->service->env, NULL);
     req->started_ms = env_now_ms(session->service->env);
     req->scan.timeout_ms = req->timeout_ms;
     session_init_internal(&req->internal, session->sessions);
     queue_find(&req->internal, &req->definition, VHOST_DEFAULT, RESULTS_QUEUE, ACL_READ, on_queue_found);
-}
-
-void result_req_cancel(struct result_req *req)
-{
-    req->is_canceled = true;
-    inspect_req_cancel(&req->scan);
-    if (env_timer_running(&req->timer))
-        env_timer_start(req->session->service->env, &req->timer, 0, on_pause_ended);
+    async_submitted(&req->async);
 }

@@ -4,12 +4,12 @@
  *      request_submit --> queue --> worker --> result address --> RESULTS_QUEUE   <-- result_fetch
  *                                                             --> callback queue  --> webhooks.h
  *
- * The caller zeroes a call's struct, sets the arguments, and keeps it, all that it points to, and the session
- * in place until the callback. The callback runs exactly once, never from inside a function of this header.
+ * The session must stay valid until the callback, also after a cancellation.
  */
 #ifndef SERVICE_REQUESTS_REQUESTS_H
 #define SERVICE_REQUESTS_REQUESTS_H
 
+#include "node/env/async.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/requests/ticket.h"
@@ -17,7 +17,9 @@
 enum { RESULT_TTL_DEFAULT_MS = 3600 * 1000 };
 
 struct submit_req {
-    void *data;
+    /* `timeout_ms` limits each wait for a leader. A canceled request runs to its end. */
+    ASYNC_HEADER;
+
     const char *vhost, *queue;
     struct record record;     /* The call adds HEADER_REPLY_TO and, if it is absent, HEADER_CORRELATION_ID. */
     const char *callback_url; /* May be NULL. */
@@ -25,13 +27,11 @@ struct submit_req {
      * ticket for the result of the original. */
     const char *idempotency_key;
     int64_t result_ttl_ms; /* From now on; at most RESULT_TTL_MAX_MS. */
-    uint64_t timeout_ms;   /* Limit on each wait for a leader. */
 
     /* Results. */
     char ticket[TICKET_LENGTH + 1];
     struct result_address address;
     bool is_duplicate;
-    char message[512]; /* Explains an error. */
 
     /* Private. */
     void (*cb)(struct submit_req *req, int status);
@@ -43,6 +43,7 @@ struct submit_req {
     struct ticket contents; /* Of `ticket`. */
     char callback_queue[QUEUE_NAME_MAX + 1];
     uint64_t callback_queue_id;
+    char text[512]; /* The storage of `message`. */
 };
 /* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and
  * ERR_OUTCOME_UNKNOWN it may have been stored. Other errors: those of queue_find and of a publisher,
@@ -52,16 +53,16 @@ void request_submit(const struct session *session, struct submit_req *req,
                     void (*cb)(struct submit_req *req, int status));
 
 struct result_req {
-    void *data;
+    /* `timeout_ms` limits each wait for a leader. */
+    ASYNC_HEADER;
+
     const char *ticket;
-    uint64_t wait_ms;    /* Limit on the wait for the reply. */
-    uint64_t timeout_ms; /* Limit on each wait for a leader. */
+    uint64_t wait_ms; /* Limit on the wait for the reply. */
     /* Receives the first reply, if there is one, before the callback. The record is valid during the call. */
     void (*found)(struct result_req *req, const struct record *reply);
 
     /* Results. */
     struct result_address address;
-    const char *message; /* Explains an error. */
 
     /* Private. */
     void (*cb)(struct result_req *req, int status);
@@ -72,14 +73,11 @@ struct result_req {
     struct env_timer timer;
     struct scan_cursor cursor;
     uint64_t started_ms;
-    bool is_canceled;
     char selector[QUEUE_NAME_MAX + sizeof("key LIKE '%'")];
 };
 /* Reads a result without removing it. Succeeds also if there is no reply yet. Fails with ERR_NOT_FOUND if the
  * ticket is invalid, expired or another user's, and with the errors of queue_scan. */
 void result_fetch(const struct session *session, struct result_req *req,
                   void (*cb)(struct result_req *req, int status));
-/* Makes a pending fetch complete soon, possibly with ERR_CANCELED. */
-void result_req_cancel(struct result_req *req);
 
 #endif

@@ -14,10 +14,10 @@
 
 static void finish(struct submit_req *req, int status, const char *message)
 {
-    snprintf(req->message, sizeof(req->message), "%s", message);
+    snprintf(req->text, sizeof(req->text), "%s", message);
     if (req->publisher != NULL)
         publisher_destroy(req->publisher);
-    req->cb(req, status);
+    async_complete(&req->async, status);
 }
 
 /* Ends the call and returns true if a step before the publication has failed, or the node is stopping. */
@@ -176,14 +176,20 @@ static void on_queue_found(struct definition_req *definition, int status)
         declare_results(req);
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct submit_req)
+
+static const struct async_type submit_type = {.deliver = deliver, .has_timeout = true};
+
 void request_submit(const struct session *session, struct submit_req *req,
                     void (*cb)(struct submit_req *req, int status))
 {
     req->session = session;
     req->cb = cb;
+    async_begin(&req->async, &submit_type, session->service->env, req->text);
     session_init_internal(&req->internal, session->sessions);
     if (req->idempotency_key != NULL)
         queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);
     else
         queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
+    async_submitted(&req->async);
 }

@@ -1,7 +1,7 @@
 /* Implements reencoding.h. */
-#include "node/service/schemas/reencoding.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
+#include "node/service/schemas/reencoding.h"
 #include "proto/contract.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -39,7 +39,7 @@ static void encode(struct decode_job *job)
     int status = schema != NULL ? convert(r, schema, &work) : ERR_INVALID_ARGUMENT;
     r->status = status == 0 || status == ERR_TOO_LARGE ? status : ERR_INVALID_ARGUMENT;
     if (status != 0)
-        snprintf(r->message, sizeof(r->message), "%s%s%s", work.problem.path,
+        snprintf(r->text, sizeof(r->text), "%s%s%s", work.problem.path,
                  work.problem.path[0] != '\0' ? ": " : "", work.problem.message);
 }
 
@@ -47,17 +47,16 @@ static void on_encoded(struct decode_job *job)
 {
     struct reencoding *r = container_of(job, struct reencoding, job);
     schema_unit_unref(r->unit);
-    r->cb(r, r->status);
+    async_complete(&r->async, r->status);
 }
 
 static int reject(struct reencoding *r, int status, const char *reason)
 {
-    snprintf(r->message, sizeof(r->message), "%s", reason);
+    snprintf(r->text, sizeof(r->text), "%s", reason);
     return status;
 }
 
-int reencoding_start(const struct session *session, struct reencoding *r,
-                     void (*cb)(struct reencoding *r, int status))
+static int start_job(const struct session *session, struct reencoding *r)
 {
     const struct service *s = session->service;
     int32_t id = schema_prefix_id(r->original, r->original_size);
@@ -75,7 +74,20 @@ int reencoding_start(const struct session *session, struct reencoding *r,
     if (r->unit == NULL)
         return reject(r, ERR_TOO_LARGE, "the schema and its references are too large");
     r->format = schema_format_of(schema->type);
-    r->cb = cb;
     decode_job_start_for(s->env, &r->job, turn_owner_of(session->user), encode, on_encoded);
     return 0;
+}
+
+ASYNC_DEFINE_DELIVER(deliver, struct reencoding)
+
+void reencoding_start(const struct session *session, struct reencoding *r,
+                      void (*cb)(struct reencoding *r, int status))
+{
+    static const struct async_type type = {.deliver = deliver};
+    r->cb = cb;
+    async_begin(&r->async, &type, session->service->env, r->text);
+    int status = start_job(session, r);
+    if (status != 0)
+        async_complete_later(&r->async, status);
+    async_submitted(&r->async);
 }

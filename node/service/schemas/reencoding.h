@@ -3,11 +3,14 @@
 #ifndef SERVICE_SCHEMAS_REENCODING_H
 #define SERVICE_SCHEMAS_REENCODING_H
 
+#include "node/env/async.h"
 #include "node/env/work/decode_pool.h"
 #include "node/service/service.h"
 #include "proto/bytes.h"
 
 struct reencoding {
+    ASYNC_HEADER;
+
     /* Set by the caller, who zeroes the rest, and keeps these bytes in place until the callback. */
     const unsigned char *original; /* Includes the prefix. May be NULL. */
     size_t original_size;
@@ -15,18 +18,17 @@ struct reencoding {
 
     /* Results. */
     struct bytes encoded; /* Includes the prefix. The caller closes it. */
-    char message[520];
 
     struct decode_job job; /* The remaining fields are private. */
     struct schema_unit *unit;
     const struct schema_format *format;
-    int status;
     void (*cb)(struct reencoding *r, int status);
+    char text[520]; /* The storage of `message`. */
 };
 
-/* Returns 0, after which the callback runs once, never from inside this call. Either can report
+/* Fails with
  * ERR_INVALID_ARGUMENT, ERR_UNKNOWN_SCHEMA, ERR_SCHEMA_DENIED or ERR_TOO_LARGE, with a `message`. */
-int reencoding_start(const struct session *session, struct reencoding *r,
-                     void (*cb)(struct reencoding *r, int status));
+void reencoding_start(const struct session *session, struct reencoding *r,
+                      void (*cb)(struct reencoding *r, int status));
 
 #endif

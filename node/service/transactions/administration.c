@@ -263,4 +263,5 @@ void transaction_force_abort(const struct session *session, struct transaction_r
     partition_call_init(&op->call, *partition);
     op->is_routed = true;
     router_start(&op->call, session, &ops);
+    async_submitted(&req->async);
 }

@@ -13,6 +13,47 @@
  * that transaction's partitions. */
 enum { ENDING_WAIT_MS = 5000 };
 
+/* ---- completion ---- */
+
+static void deliver(struct async *a)
+{
+    struct transaction_op *op = container_of(a, struct transaction_req, async)->op;
+    int status = a->status;
+    access_change_end(op->change, status);
+    op->req->op = NULL;
+    op->cb(op->req, status);
+    free(op->partitions);
+    free(op);
+}
+
+void transaction_op_fail(struct transaction_op *op, int status, const char *message)
+{
+    op->req->message = message;
+    async_complete_later(&op->req->async, status);
+    async_submitted(&op->req->async);
+}
+
+void transaction_op_done(struct partition_call *call, int status)
+{
+    struct transaction_op *op = container_of(call, struct transaction_op, call);
+    op->req->route = call->route;
+    async_complete(&op->req->async, status);
+}
+
+static void cancel(struct async *a)
+{
+    struct transaction_op *op = container_of(a, struct transaction_req, async)->op;
+    op->session = NULL;
+    if (env_timer_running(&op->topic_poll)) {
+        env_timer_stop(op->service->env, &op->topic_poll);
+        transaction_op_fail(op, ERR_CANCELED, NULL);
+    } else if (op->is_routed && !router_cancel(&op->call) && coordinator_req_try_stop(&op->request)) {
+        router_finish_later(&op->call, ERR_CANCELED);
+    }
+}
+
+static const struct async_type transaction_type = {.deliver = deliver, .cancel = cancel};
+
 struct transaction_op *transaction_op_create(const struct session *session, struct transaction_req *req,
                                              transaction_cb cb)
 {
@@ -21,55 +62,10 @@ struct transaction_op *transaction_op_create(const struct session *session, stru
     op->cb = cb;
     op->session = session;
     op->service = session->service;
-    req->message = NULL;
+    async_begin(&req->async, &transaction_type, session->service->env, NULL);
     req->view = NULL;
     req->route = (struct route){.kind = ROUTE_UNKNOWN};
     return op;
-}
-
-/* ---- completion ---- */
-
-static void complete(struct transaction_op *op, int status)
-{
-    access_change_end(op->change, status);
-    op->req->op = NULL;
-    op->cb(op->req, status);
-    free(op->partitions);
-    free(op);
-}
-
-static void on_finish(struct env_task *task)
-{
-    struct transaction_op *op = container_of(task, struct transaction_op, finish);
-    complete(op, op->status);
-}
-
-void transaction_op_fail(struct transaction_op *op, int status, const char *message)
-{
-    op->status = status;
-    op->req->message = message;
-    env_defer(op->service->env, &op->finish, on_finish);
-}
-
-void transaction_op_done(struct partition_call *call, int status)
-{
-    struct transaction_op *op = container_of(call, struct transaction_op, call);
-    op->req->route = call->route;
-    complete(op, status);
-}
-
-void transaction_req_cancel(struct transaction_req *req)
-{
-    struct transaction_op *op = req->op;
-    if (op == NULL || op->session == NULL)
-        return;
-    op->session = NULL;
-    if (env_timer_running(&op->topic_poll)) {
-        env_timer_stop(op->service->env, &op->topic_poll);
-        transaction_op_fail(op, ERR_CANCELED, NULL);
-    } else if (op->is_routed && !partition_call_cancel(&op->call) && coordinator_req_try_stop(&op->request)) {
-        router_finish_later(&op->call, ERR_CANCELED);
-    }
 }
 
 /* ---- rights ---- */
@@ -149,6 +145,7 @@ void transaction_op_route(struct transaction_op *op,
     op->run = run;
     op->topic_deadline_ns = env_now_ns(op->service->env) + TRANSACTIONS_TOPIC_WAIT_MS * NS_PER_MS;
     route(op);
+    async_submitted(&op->req->async);
 }
 
 /* ---- requests to the coordinator ---- */
@@ -169,7 +166,7 @@ static void on_result(struct coordinator_req *request, int status)
 
 static void on_not_started(struct env_task *task)
 {
-    struct transaction_op *op = container_of(task, struct transaction_op, finish);
+    struct transaction_op *op = container_of(task, struct transaction_op, retry);
     router_retry_or_finish(&op->call, ERR_LEADER_NOT_AVAILABLE);
 }
 
@@ -242,5 +239,5 @@ void transaction_op_submit(struct transaction_op *op, struct partition *partitio
     if (c != NULL)
         transaction_coordinator_submit(c, op->req->transactional_id, &op->request, ENDING_WAIT_MS, on_result);
     else /* The coordinator starts at the end of the loop iteration in which the leader becomes ready. */
-        env_defer(op->service->env, &op->finish, on_not_started);
+        env_defer(op->service->env, &op->retry, on_not_started);
 }

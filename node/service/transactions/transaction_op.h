@@ -28,8 +28,7 @@ struct transaction_op {
     uint64_t topic_deadline_ns;
     struct partition_call call;
     bool is_routed; /* `call` has been submitted. */
-    struct env_task finish;
-    int status;
+    struct env_task retry;
 
     /* Each call uses one of these. */
     struct coordinator_req request;
@@ -38,6 +37,7 @@ struct transaction_op {
     uint64_t *partitions; /* The storage of the event's partitions. Owned. */
 };
 
+/* Begins a submission, which transaction_op_fail or transaction_op_route ends. */
 struct transaction_op *transaction_op_create(const struct session *session, struct transaction_req *req,
                                              transaction_cb cb);
 /* Checks the right on the transactional id, and the id itself. Returns false after failing the call. */

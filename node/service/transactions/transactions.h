@@ -7,7 +7,7 @@
  *
  * The caller owns the request, which starts out zeroed. The request and everything that it points to stay in
  * place until the callback, which runs exactly once and never from inside the submitting call. The session
- * stays valid until the callback or transaction_req_cancel.
+ * stays valid until the callback or async_cancel.
  *
  * Any call can fail with:
  *   ERR_TRANSACTIONAL_ID_DENIED
@@ -22,6 +22,7 @@
 #ifndef SERVICE_TRANSACTIONS_TRANSACTIONS_H
 #define SERVICE_TRANSACTIONS_TRANSACTIONS_H
 
+#include "node/env/async.h"
 #include "node/partition/transactions/producer_view.h"
 #include "node/service/partition_call.h"
 #include "node/transaction/transaction_view.h"
@@ -31,24 +32,22 @@ struct transaction_req;
 typedef void (*transaction_cb)(struct transaction_req *req, int status);
 
 struct transaction_req {
+    /* A canceled request no longer uses its session. A change that has reached the coordinator is not undone.
+     */
+    ASYNC_HEADER;
+
     /* Set by the caller. */
-    void *data;
     const char *transactional_id;
     /* The producer's identity. transaction_init and transaction_end replace it with the next one. */
     int64_t producer_id;
     int16_t producer_epoch;
 
     /* Results. */
-    const char *message; /* Details of an error, or NULL or empty. Valid during the callback. */
-    struct route route;  /* Identifies the coordinator, if one is known. */
+    struct route route;                  /* Identifies the coordinator, if one is known. */
     const struct transaction_view *view; /* The result of transaction_describe. Valid during the callback. */
 
     struct transaction_op *op; /* Private. */
 };
-
-/* Detaches the call from its session and ends its waits. The callback still runs, later. A change that has
- * reached the coordinator is not undone. Has no effect before the submission or after the callback. */
-void transaction_req_cancel(struct transaction_req *req);
 
 /* Finds the live node that coordinates the id. Returns 0, or ERR_TRANSACTIONAL_ID_DENIED,
  * ERR_INVALID_ARGUMENT or ERR_LEADER_NOT_AVAILABLE. */

@@ -153,8 +153,12 @@ static void on_logged_out(struct cluster_op *op)
 {
     struct browser_logout *logout = container_of(op, struct browser_logout, op);
     audit_session(logout->login, "log-out", logout->login->claims.id, op->status);
-    logout->cb(logout, op->status);
+    async_complete(&logout->async, op->status);
 }
+
+ASYNC_DEFINE_DELIVER(deliver, struct browser_logout)
+
+static const struct async_type logout_type = {.deliver = deliver};
 
 int browser_session_end(const struct login *l, struct browser_logout *logout)
 {
@@ -172,6 +176,8 @@ int browser_session_end(const struct login *l, struct browser_logout *logout)
     change.log_out = &record;
     logout->op = (struct cluster_op){0};
     logout->login = l;
+    async_begin(&logout->async, &logout_type, s->env, NULL);
     cluster_submit(s->cluster, &logout->op, &change, LOGOUT_TIMEOUT_MS, on_logged_out);
+    async_submitted(&logout->async);
     return 0;
 }

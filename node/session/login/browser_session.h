@@ -9,6 +9,7 @@
 #define SESSION_LOGIN_BROWSER_SESSION_H
 
 #include "node/cluster/cluster_op.h"
+#include "node/env/async.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login.h"
 
@@ -30,6 +31,8 @@ int browser_session_start(const struct login *l, char token[SESSION_TOKEN_SIZE],
 bool browser_session_is_used(const struct login *l);
 
 struct browser_logout {
+    ASYNC_HEADER;
+
     void (*cb)(struct browser_logout *logout, int status); /* Set by the caller. */
 
     /* Private. */

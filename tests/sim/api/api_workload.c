@@ -160,7 +160,7 @@ static void on_node_stopping(void *data, struct sim_node *n)
     struct api_workload *w = data;
     for (struct caller *c = w->callers; c < w->callers + CALLERS; c++)
         if (caller_has_call(c) && c->node == n)
-            api_cancel(c->call);
+            async_cancel(&c->call->async);
     if (w->next_observer.stopping != NULL)
         w->next_observer.stopping(w->next_observer.data, n);
 }

@@ -48,5 +48,5 @@ void caller_cancel_if_due(struct caller *c)
 {
     if (caller_has_call(c) && now_ms(c) >= c->due_ms && cluster_node_is_up(c->node) &&
         !api_is_canceled(c->call))
-        api_cancel(c->call);
+        async_cancel(&c->call->async);
 }

@@ -1,6 +1,5 @@
 /* Record i of the source has the key i and the timestamp first_ms + i. The other producer's records have no
  * key. Batches go directly to the services of the nodes, and everything else through a native client. */
-#include "tests/sim/migration/migration_workload.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
@@ -8,6 +7,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/clients/client.h"
+#include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -401,7 +401,8 @@ static void read_topic(struct migration_workload *w)
         return;
     w->position = (struct fetch_partition){partition_for(&w->reader), LEADER_EPOCH_ANY, w->position.offset,
                                            .max_bytes = READ_BYTES};
-    w->fetch = (struct fetch_call){w, &fetch_no_limits, &w->position, 1, .max_bytes = READ_BYTES};
+    w->fetch =
+        (struct fetch_call){.data = w, .limits = &fetch_no_limits, &w->position, 1, .max_bytes = READ_BYTES};
     service_fetch(&w->reader.session, &w->fetch, on_fetched);
 }
 

@@ -1,5 +1,4 @@
 /* Fetches below the start, in the bucket, and from both tiers at once; see fetches.h. */
-#include "tests/sim/remote/fetches.h"
 #include "node/partition/internal.h"
 #include "node/service/data/fetch.h"
 #include "proto/crc32c.h"
@@ -8,6 +7,7 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/remote/fetches.h"
 #include <inttypes.h>
 
 enum {
@@ -265,5 +265,5 @@ void tiered_fetches_cancel(struct tiered_fetches *f, const struct sim_node *stop
     struct tiered_fetch *const all[] = {f->single, f->mixed, f->local, f->reading};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         if (is_pending(all[i]) && all[i]->node == stopping)
-            service_fetch_cancel(&all[i]->call);
+            async_cancel(&all[i]->call.async);
 }

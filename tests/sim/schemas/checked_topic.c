@@ -1,6 +1,5 @@
 /* Version N of the subject is an Avro enum with N symbols, and a payload is the position of a symbol. The key
  * of a record tells the reader whether its batch may be stored. */
-#include "tests/sim/schemas/checked_topic.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/produce.h"
@@ -8,6 +7,7 @@
 #include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/schemas/checked_producer.h"
+#include "tests/sim/schemas/checked_topic.h"
 #include <stdio.h>
 
 #define TOPIC "checked-topic"
@@ -222,7 +222,8 @@ static void read_topic(struct checked_topic *t)
         return;
     t->position = (struct fetch_partition){partition_for(&t->reader), LEADER_EPOCH_ANY, t->position.offset,
                                            .max_bytes = READ_BYTES};
-    t->fetch = (struct fetch_call){t, &fetch_no_limits, &t->position, 1, .max_bytes = READ_BYTES};
+    t->fetch =
+        (struct fetch_call){.data = t, .limits = &fetch_no_limits, &t->position, 1, .max_bytes = READ_BYTES};
     service_fetch(&t->reader.session, &t->fetch, on_fetched);
 }
 

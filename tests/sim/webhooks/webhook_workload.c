@@ -199,7 +199,7 @@ static void on_node_stopping(void *data, struct sim_node *n)
     struct webhook_workload *w = data;
     for (struct job *j = w->jobs; j < w->jobs + w->count; j++)
         if (j->node == n && j->incarnation == n->incarnation && j->stage == FETCHING)
-            result_req_cancel(&j->fetch);
+            async_cancel(&j->fetch.async);
 }
 
 struct webhook_workload *webhook_workload_create(struct sim_cluster *cluster, struct history *history)

@@ -84,9 +84,9 @@ static int64_t await_moment(void)
     return backup_status(cluster->nodes[0]->service.backup)->moment_ms;
 }
 
-static void on_started(struct copy_req *req, int status, const char *text)
+static void on_started(struct copy_req *req, int status)
 {
-    snprintf(message, sizeof message, "%s", text != NULL ? text : "");
+    snprintf(message, sizeof message, "%s", req->message);
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
 }
 

@@ -306,7 +306,7 @@ static void test_shutdown_completes_running_and_waiting_checks(void **state)
         stop_other_nodes();
         for (size_t i = 0; i < COUNT; i++) {
             START(&batches[i], TEXT);
-            partition_call_cancel(&batches[i].call.partition);
+            async_cancel(&batches[i].call.async);
             items[i] = (struct contract_item){.owner = topic, .value = TEXT, .value_size = strlen(TEXT)};
             contract_check(&session, &items[i], 1, on_checked, &calls[i]);
         }

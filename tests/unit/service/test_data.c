@@ -183,8 +183,10 @@ static void test_waiting_batch_is_not_stored_after_cancellation(void **state)
     start_append(&canceled, 0, partition);
     start_append(&last, 0, partition);
     sim_run_for(cluster.sim, 2 * NS_PER_MS);
-    assert_false(partition_call_cancel(&first.call.partition));
-    assert_true(partition_call_cancel(&canceled.call.partition));
+    assert_false(partition_call_is_waiting(&first.call.partition));
+    async_cancel(&first.call.async);
+    assert_true(partition_call_is_waiting(&canceled.call.partition));
+    async_cancel(&canceled.call.async);
     assert_int_equal(await(&canceled.outcome), ERR_OVERLOADED);
     assert_int_equal(await(&first.outcome), 0);
     assert_int_equal(await(&last.outcome), 0);
@@ -300,7 +302,7 @@ static void test_expired_or_canceled_fetch_stops_waiting(void **state)
     start_read(&canceled, 0, MAX_BYTES, MAX_BYTES, FOREVER_MS);
     assert_waits(&expired);
     service_fetch_expire(&expired.call);
-    service_fetch_cancel(&canceled.call);
+    async_cancel(&canceled.call.async);
     assert_false(expired.outcome.done || canceled.outcome.done);
     assert_returns(&expired, 1);
     assert_int_equal(await(&canceled.outcome), ERR_CANCELED);
@@ -378,7 +380,7 @@ static void test_canceled_requests_stop_waiting_for_leader(void **state)
     start_read(&r, node, MAX_BYTES, 1, 0);
     assert_waits(&r);
     cursor_close(cursor);
-    service_fetch_cancel(&r.call);
+    async_cancel(&r.call.async);
     assert_int_equal(await(&r.outcome), ERR_CANCELED);
     assert_true(r.outcome.took_ms < LEADER_WAIT_MS);
     sim_run_for(cluster.sim, 2 * LEADER_WAIT_MS * NS_PER_MS);

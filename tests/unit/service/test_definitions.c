@@ -189,7 +189,7 @@ static void test_exclusive_name_is_free_as_soon_as_its_session_ends(void **state
         RUN(binding_add, admin, "/", &((struct binding_meta){"amq.direct", "q", .routing_key = ""})),
         ERR_QUEUE_LOCKED);
     queue_declare(&other, &canceled.req, pending, on_done);
-    definition_req_cancel(&canceled.req);
+    async_cancel(&canceled.req.async);
     queues_end_session(&other);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .is_exclusive = true)), 0);
     assert_true(call.req.created && canceled.is_done);

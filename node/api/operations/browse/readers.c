@@ -1,6 +1,6 @@
 /* Lists the readers of a topic; see readers.h. */
-#include "node/api/operations/browse/readers.h"
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/browse/readers.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/groups/positions.h"
@@ -80,7 +80,7 @@ void readers_gather_groups(struct api_call *call, const char *topic, rows_cb don
     struct api_operation *operation = api_allocate(call, sizeof(*operation));
     *operation = reader_node_operations[0];
     if (call->timeout_ms < operation->relay_timeout_ms)
-        operation->relay_timeout_ms = call->timeout_ms;
+        operation->relay_timeout_ms = (unsigned)call->timeout_ms;
     gather_from_live_nodes(call, operation, json_pack("{ss}", "topic", topic), done);
 }
 

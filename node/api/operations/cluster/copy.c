@@ -85,25 +85,20 @@ static void get_copy(struct api_call *call)
         api_respond(call, describe_job(call->service, job));
 }
 
-static void on_changed(struct copy_req *req, int status, const char *message)
+static void on_changed(struct copy_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, message);
+        api_fail(req->data, status, req->message);
     else
         get_copy(req->data);
 }
 
 static struct copy_req *create_request(struct api_call *call)
 {
-    struct copy_req *req = call->state = api_allocate(call, sizeof *req);
+    struct copy_req *req = api_allocate(call, sizeof *req);
     req->data = call;
     req->timeout_ms = call->timeout_ms;
     return req;
-}
-
-static void on_canceled(struct api_call *call)
-{
-    admin_abandon_copy(call->state);
 }
 
 static void start_copy(struct api_call *call)
@@ -119,7 +114,7 @@ static void start_copy(struct api_call *call)
     req->source = queue != NULL ? queue : topic;
     req->name = api_string(call, "name", "");
     req->at_ms = api_integer(call, "at_ms", INT64_MAX);
-    api_on_cancel(call, on_canceled);
+    api_cancel_with(call, &req->async);
     admin_start_copy(call->session, req, on_changed);
 }
 

@@ -80,15 +80,9 @@ static void on_changed(struct restore_req *req, int status)
         get_restore(req->data);
 }
 
-static void on_canceled(struct api_call *call)
-{
-    admin_restore_abandon(call->state);
-    api_fail(call, ERR_CANCELED, NULL);
-}
-
 static void submit(struct api_call *call, enum restore_action action)
 {
-    struct admin_restore_req *req = call->state = api_allocate(call, sizeof(*req));
+    struct admin_restore_req *req = api_allocate(call, sizeof(*req));
     req->req = (struct restore_req){.data = call,
                                     .action = action,
                                     .url = api_string(call, "url", NULL),
@@ -99,7 +93,7 @@ static void submit(struct api_call *call, enum restore_action action)
     if (rv != 0)
         api_fail(call, rv, NULL);
     else
-        api_on_cancel(call, on_canceled);
+        api_cancel_with(call, &req->req.async);
 }
 
 static void start_restore(struct api_call *call)

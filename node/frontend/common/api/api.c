@@ -335,7 +335,7 @@ static void on_abandoned(struct http_response *response)
 {
     struct api_request *r = response->state;
     if (r->call != NULL)
-        api_cancel(r->call);
+        async_cancel(&r->call->async);
 }
 
 static bool carries_messages(const struct api_operation *operation)
@@ -427,8 +427,8 @@ static bool start_operation(struct api_request *r, const struct http_request *re
     r->call = api_call_start(r->api->monitoring, r->operation, http_login_session(r->login), arguments, 0,
                              on_done, r);
     /* The first part of a stream must not wait, because it carries the status. */
-    if (r->call != NULL && r->operation->is_stream && !r->continues_stream)
-        api_cancel(r->call);
+    if (r->operation->is_stream && !r->continues_stream)
+        async_cancel(&r->call->async);
     return true;
 }
 

@@ -88,7 +88,7 @@ static uint64_t deliver_first(struct browser *b)
     uint64_t cost = b->selector != NULL ? selector_cost(b->selector, record_sizes_of(record)) : 0;
     if (cost > ROUTING_COST_MAX) {
         b->status = ERR_TOO_LARGE;
-        snprintf(b->req.message, sizeof b->req.message,
+        snprintf(b->req.text, sizeof b->req.text,
                  "the selector takes too long for a message with %zu headers; use a simpler one",
                  record->header_count);
     } else if (b->selector == NULL || selector_matches(b->selector, record)) {
@@ -113,7 +113,7 @@ static void advance(struct env_timer *timer)
         free_if_idle(b);
     } else if (b->status != 0 || (b->is_complete && list_empty(&b->page))) {
         b->has_ended = true;
-        b->options.ended(b->options.data, b->status, b->status != 0 ? b->req.message : "");
+        b->options.ended(b->options.data, b->status, b->status != 0 ? b->req.text : "");
     } else if (list_empty(&b->page)) {
         b->is_scanning = true;
         b->scan.max_messages = b->credit == 0                  ? 1
@@ -150,8 +150,7 @@ struct browser *browser_open(const struct session *session, const struct browser
     b->scan = (struct scan){SCAN_LIST, .each = on_listed};
     list_init(&b->page);
     if (options->selector != NULL)
-        b->status =
-            selector_compile_jms(options->selector, &b->selector, b->req.message, sizeof b->req.message);
+        b->status = selector_compile_jms(options->selector, &b->selector, b->req.text, sizeof b->req.text);
     env_timer_start(b->env, &b->timer, 0, advance);
     env_timer_start(b->env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return b;
@@ -168,6 +167,6 @@ void browser_close(struct browser *b)
 {
     b->is_closed = true;
     env_timer_stop(b->env, &b->queue_check);
-    inspect_req_cancel(&b->req);
+    async_cancel(&b->req.async);
     free_if_idle(b);
 }

@@ -144,14 +144,14 @@ static void on_finished(struct env_task *task)
         req->op = NULL;
         req->subscription = status == 0 && op->is_consumer ? subscription_create(op) : NULL;
         req->destination = op->destination;
-        strcpy(req->message, status != 0 ? op->definition.message : "");
+        strcpy(req->message, status != 0 ? op->definition.text : "");
     }
     free(op);
     if (req != NULL)
         cb(req, status);
 }
 
-/* The explanation of an error is in `definition.message`. */
+/* The explanation of an error is in `definition.text`. */
 static void finish(struct destination_op *op, int status)
 {
     op->status = status;
@@ -163,7 +163,7 @@ __attribute__((format(printf, 3, 4))) static void fail(struct destination_op *op
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->definition.message, sizeof op->definition.message, format, arguments);
+    vsnprintf(op->definition.text, sizeof op->definition.text, format, arguments);
     va_end(arguments);
     finish(op, status);
 }
@@ -196,7 +196,7 @@ static void on_defined(struct definition_req *req, int status)
 static void on_inspected(struct inspect_req *req, int status)
 {
     struct destination_op *op = req->data;
-    strcpy(op->definition.message, req->message);
+    strcpy(op->definition.text, req->message);
     resume(op, status);
 }
 
@@ -317,9 +317,9 @@ void destinations_close(struct destinations *all)
         op->all = NULL;
         if (op->req != NULL)
             destination_req_stop(op->req);
-        definition_req_cancel(&op->definition);
-        inspect_req_cancel(&op->inspection);
-        if (op->definition.op == NULL && op->inspection.op == NULL) {
+        async_cancel(&op->definition.async);
+        async_cancel(&op->inspection.async);
+        if (!async_is_pending(&op->definition.async) && !async_is_pending(&op->inspection.async)) {
             env_task_stop(op->env, &op->task);
             free(op);
         }

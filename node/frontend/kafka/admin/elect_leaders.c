@@ -131,7 +131,7 @@ static void respond(struct election_req *election)
 static void end_wait(struct request *r)
 {
     struct election_call *call = r->state;
-    admin_elect_leaders_expire(&call->election);
+    async_cancel(&call->election.async);
 }
 
 void kafka_elect_leaders(struct request *r)

@@ -192,7 +192,7 @@ static void cancel(struct request *r)
     struct kafka_list *list = r->state;
     for (unsigned i = 0; i < list->item_count; i++)
         if (list->items[i].result != NULL)
-            partition_call_cancel(&list->items[i].call.partition);
+            async_cancel(&list->items[i].call.async);
 }
 
 void kafka_list_offsets(struct request *r)

@@ -81,7 +81,7 @@ static bool allocate_response(struct request *r, struct kafka_offset_for_leader_
 static void cancel(struct request *r)
 {
     struct kafka_epochs *epochs = r->state;
-    partition_call_cancel(&epochs->call.partition);
+    async_cancel(&epochs->call.async);
 }
 
 void kafka_offset_for_leader_epoch(struct request *r)

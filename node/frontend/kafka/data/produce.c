@@ -3,10 +3,10 @@
  *
  * Large batches remain slices of the request's frame. The response is sent when all calls have completed, or
  * when the client's timeout has passed. Calls that are in flight at the timeout outlive the request. */
-#include "node/service/data/produce.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/data/produce.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -283,7 +283,7 @@ static void cancel_items(struct kafka_produce *produce)
 {
     for (unsigned i = 0; i < produce->count; i++)
         if (!produce->items[i].done)
-            partition_call_cancel(&produce->items[i].call.partition);
+            async_cancel(&produce->items[i].call.async);
 }
 
 static void cancel(struct request *r)

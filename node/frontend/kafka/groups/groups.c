@@ -49,7 +49,8 @@ int16_t kafka_share_group_error(const struct group_req *req, int status)
 
 static void cancel_call(struct request *r)
 {
-    group_req_cancel(r->state);
+    struct group_req *req = r->state;
+    async_cancel(&req->async);
 }
 
 static void end_wait(struct request *r)
@@ -73,7 +74,7 @@ static void cancel_batch(struct request *r)
 {
     struct group_batch *batch = r->state;
     for (size_t i = 0; i < batch->count; i++)
-        group_req_cancel(batch->calls[i]);
+        async_cancel(&batch->calls[i]->async);
 }
 
 void *group_batch_create(struct request *r, size_t size, size_t capacity,

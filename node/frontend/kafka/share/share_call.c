@@ -415,7 +415,7 @@ void share_call_expire(struct share_call *call)
     wake(call);
 }
 
-void share_call_cancel(struct share_call *call)
+void share_call_stop(struct share_call *call)
 {
     if (call->session != NULL)
         finish(call, 0);

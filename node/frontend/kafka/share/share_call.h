@@ -48,7 +48,7 @@ struct share_result {
     size_t run_count;
 };
 
-/* The caller keeps this, and all that it points to, valid until the callback or share_call_cancel. */
+/* The caller keeps this, and all that it points to, valid until the callback or share_call_stop. */
 struct share_call {
     /* Set by the caller, who zeroes the other fields. */
     void *data;
@@ -91,6 +91,6 @@ void share_call_start(struct share_sessions *all, const struct session *client, 
 /* Ends the wait for records. */
 void share_call_expire(struct share_call *call);
 /* Ends the call without a callback. Its acknowledgements may still take effect. */
-void share_call_cancel(struct share_call *call);
+void share_call_stop(struct share_call *call);
 
 #endif

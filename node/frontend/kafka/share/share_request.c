@@ -91,7 +91,7 @@ struct share_call *share_request_decode(struct request *r, const struct kafka_sh
 
 static void cancel(struct request *r)
 {
-    share_call_cancel(r->state);
+    share_call_stop(r->state);
     kafka_finish_silently(r);
 }
 

@@ -4,7 +4,8 @@
 
 static void cancel_call(struct request *r)
 {
-    transaction_req_cancel(r->state);
+    struct transaction_req *req = r->state;
+    async_cancel(&req->async);
 }
 
 void *kafka_transaction_call(struct request *r, size_t size, struct kafka_string transactional_id,

@@ -269,7 +269,7 @@ static void on_found(struct definition_req *req, int status)
 
 static void cancel_find(struct request *r)
 {
-    definition_req_cancel(&((struct opening *)r->state)->find);
+    async_cancel(&((struct opening *)r->state)->find.async);
 }
 
 /* The receiver is registered immediately, because the request that closes it may follow in the same read. */

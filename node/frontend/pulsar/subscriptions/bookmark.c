@@ -48,7 +48,7 @@ static void on_stored(struct cluster_op *op)
     struct bookmark *b = container_of(op, struct bookmark, op);
     b->is_storing = false;
     if (op->status == ERR_TOO_LARGE)
-        snprintf(op->message, sizeof op->message,
+        snprintf(op->text, sizeof op->text,
                  "the metadata is full, or too many consumers have read nothing since their start or seek "
                  "(limits: %d per user, %d in all); close some, or start readers at a message id",
                  USER_BOOKMARKS_MAX, BOOKMARKS_MAX);

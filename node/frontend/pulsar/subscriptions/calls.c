@@ -92,7 +92,7 @@ static void on_last_located(struct partition_query *query, int status)
 static void on_bookmarked(struct bookmark *b, int status)
 {
     struct call *call = container_of(b, struct call, bookmark);
-    char message[sizeof b->op.message + 80];
+    char message[sizeof b->op.text + 80];
     snprintf(message, sizeof message, "%s%s",
              call->consumer->options.subscription != NULL
                  ? "the subscription has moved, but may start earlier within a batch: "
@@ -264,10 +264,9 @@ void topic_calls_abort(struct topic_consumer *c)
     for (struct list *node = list_first(&c->calls), *next; node != &c->calls; node = next) {
         next = node->next;
         struct call *call = LIST_ITEM(node, struct call, node);
-        if (call->inspection.op != NULL) {
-            inspect_req_cancel(&call->inspection);
-        } else if (call->query.pending != NULL || call->is_deferred) {
-            partition_query_cancel(&call->query);
+        async_cancel(&call->inspection.async);
+        async_cancel(&call->query.async);
+        if (call->is_deferred) {
             env_task_stop(env_of(call), &call->task);
             complete(call, ERR_CANCELED, NULL);
         }

@@ -48,7 +48,7 @@ static void on_declared(struct definition_req *req, int status)
     if (status == 0 && q != NULL &&
         (q->storage != QUEUE_ATTACHED || strcmp(q->settings.topic, n->topic) != 0)) {
         status = ERR_DEFINITION_DIFFERS;
-        snprintf(req->message, sizeof req->message,
+        snprintf(req->text, sizeof req->text,
                  "queue '%s' does not read the topic; delete it, or rename the subscription", n->name);
     }
     if (n->queue_id != NULL)
@@ -76,14 +76,15 @@ static void create(const struct creation *arguments, const struct topic_consumer
                                                                       : SUBSCRIPTION_SHARED}};
     _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
     memcpy(n->settings, settings, sizeof settings);
+    n->req.message = n->req.text; /* For a rejection. */
     snprintf(n->topic, sizeof n->topic, "%s", o->topic);
     int length = snprintf(n->name, sizeof n->name, "pulsar:%s:%s", o->topic, o->subscription);
     if ((n->status = authorize(&n->session, ACL_READ, ACL_TOPIC, n->topic)) != 0) {
-        snprintf(n->req.message, sizeof n->req.message, "user '%.200s' may not read topic '%s'",
-                 n->session.user, n->topic);
+        snprintf(n->req.text, sizeof n->req.text, "user '%.200s' may not read topic '%s'", n->session.user,
+                 n->topic);
     } else if (o->subscription[0] == '\0' || length > QUEUE_NAME_MAX) {
         n->status = ERR_INVALID_ARGUMENT;
-        snprintf(n->req.message, sizeof n->req.message,
+        snprintf(n->req.text, sizeof n->req.text,
                  "a subscription needs a name, which may have %zu bytes together with that of its topic",
                  QUEUE_NAME_MAX - strlen("pulsar::"));
     }
@@ -373,7 +374,7 @@ void topic_consumer_close(struct topic_consumer *c)
     topic_consumer_finish(c, NULL, NULL);
     topic_calls_abort(c);
     bookmark_release(c, true);
-    inspect_req_cancel(&c->resubscription);
+    async_cancel(&c->resubscription.async);
     topic_consumer_unref(c);
 }
 

@@ -12,7 +12,8 @@ enum { RATE_MAX = 500, ID_DIGITS = 16 };
 static struct move_task_req *request_for(struct sqs_call *call, const char *queue)
 {
     struct move_task_req *req = call->state;
-    *req = (struct move_task_req){call, VHOST_DEFAULT, queue, .timeout_ms = SQS_LEADER_TIMEOUT_MS};
+    *req = (struct move_task_req){
+        .data = call, .vhost = VHOST_DEFAULT, queue, .timeout_ms = SQS_LEADER_TIMEOUT_MS};
     return req;
 }
 

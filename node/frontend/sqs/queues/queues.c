@@ -124,7 +124,7 @@ static void delete_queue(struct sqs_call *call)
 
 static void cancel_inspection(struct sqs_call *call)
 {
-    inspect_req_cancel(&((struct state *)call->state)->inspection);
+    async_cancel(&((struct state *)call->state)->inspection.async);
 }
 
 static void on_purged(struct inspect_req *req, int status)

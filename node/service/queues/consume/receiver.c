@@ -249,7 +249,7 @@ static void complete_poll(struct receiver *r, int status)
     for (uint32_t i = 0; i < r->logs.count; i++)
         req->remaining += r->holders[i]->remaining;
     receiver_wake(r); /* Returns messages that are left in the buffers. */
-    req->cb(req, status);
+    async_complete(&req->async, status);
 }
 
 /* Polls one partition at a time, so that no more messages are leased than the client has asked for. */
@@ -292,7 +292,9 @@ static void advance_drain(struct receiver *r)
     struct receiver_req *req = r->drain;
     r->drain = NULL;
     receiver_set_credit(r, 0);
-    req->cb(req, r->goal == HOLDER_STAY ? 0 : r->end_status != 0 ? r->end_status : ERR_CANCELED);
+    async_complete(&req->async, r->goal == HOLDER_STAY ? 0
+                                : r->end_status != 0   ? r->end_status
+                                                       : ERR_CANCELED);
 }
 
 static void report_available(struct receiver *r)
@@ -346,17 +348,23 @@ static void complete_requests(struct receiver *r)
             return;
         was_last = &req->node == last;
         list_remove(&req->node);
-        req->cb(req, status_of(r, req));
+        async_complete(&req->async, status_of(r, req));
     }
 }
+
+ASYNC_DEFINE_DELIVER(deliver_result, struct receiver_req)
+
+static const struct async_type request_type = {.deliver = deliver_result};
 
 static void add_request(struct receiver *r, struct receiver_req *req, enum request_kind kind, receiver_cb cb)
 {
     req->kind = (int)kind;
+    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
     req->cb = cb;
     req->position = r->owner.settle_position;
     list_push(&r->requests, &req->node);
     receiver_wake(r);
+    async_submitted(&req->async);
 }
 
 /* ---- the task ---- */
@@ -732,6 +740,7 @@ void receiver_limit_polls(struct receiver *r, size_t max_bytes)
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb)
 {
     ASSERT(r->poll == NULL && !r->options.is_consumer);
+    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
     req->cb = cb;
     req->position = max;
     req->delivered = 0;
@@ -740,16 +749,19 @@ void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, r
     for (uint32_t i = 0; i < r->logs.count; i++)
         r->holders[i]->was_polled = false;
     receiver_wake(r);
+    async_submitted(&req->async);
 }
 
 void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb)
 {
     ASSERT(r->drain == NULL && r->options.has_credit);
+    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
     req->cb = cb;
     r->drain = req;
     for (uint32_t i = 0; i < r->logs.count; i++)
         holder_begin_drain(r->holders[i]);
     receiver_wake(r);
+    async_submitted(&req->async);
 }
 
 void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb)

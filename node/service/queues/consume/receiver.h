@@ -7,6 +7,7 @@
 #define SERVICE_QUEUES_CONSUME_RECEIVER_H
 
 #include "node/base/buf.h"
+#include "node/env/async.h"
 #include "node/service/service.h"
 #include "proto/queue/settings.h"
 
@@ -146,10 +147,11 @@ int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t fir
 void receiver_rewind(struct receiver *r);
 uint32_t receiver_unsettled(const struct receiver *r);
 
-/* A wait for one of the operations below. The caller keeps it in place until the callback, which runs exactly
- * once, even if the receiver is closed meanwhile. */
+/* A request for one of the operations below. It completes even if the receiver is closed meanwhile, and only
+ * that ends it early. */
 struct receiver_req {
-    void *data;
+    ASYNC_HEADER;
+
     uint32_t
         delivered; /* Results of receiver_poll: the messages delivered, and the ready ones that remain. */
     uint64_t remaining;

@@ -26,7 +26,6 @@ struct page_read {
     UT_hash_handle hh;
     struct list waits;
     bool is_at_end;
-    bool is_fetching;
     struct session session; /* That of the first waiter, whose user also pays for an abandoned fetch. */
     struct partition_query query;
 
@@ -144,7 +143,6 @@ static void on_decoded(struct decode_job *job)
 static void on_fetched(struct partition_query *query, int status)
 {
     struct page_read *read = container_of(query, struct page_read, query);
-    read->is_fetching = false;
     read->page = memory_alloc(sizeof *read->page);
     *read->page = (struct page){.next_offset = query->next_offset, .references = 1};
     if (status != 0 || query->batches.size == 0) {
@@ -169,11 +167,7 @@ bool page_wait_start(struct queue_router *router, struct page_wait *wait,
         return false;
     if (read == NULL) {
         read = memory_alloc(sizeof *read);
-        *read = (struct page_read){key,
-                                   router,
-                                   .is_at_end = is_at_end,
-                                   .is_fetching = true,
-                                   .session = *wait->session,
+        *read = (struct page_read){key, router, .is_at_end = is_at_end, .session = *wait->session,
                                    .query = {.topic_id = topic_id, .partition = partition}};
         list_init(&read->waits);
         HASH_ADD(hh, router->page_reads, key, sizeof key, read);
@@ -195,8 +189,5 @@ void page_wait_stop(struct page_wait *wait)
     if (!list_empty(&read->waits))
         return;
     leave_table(read);
-    if (read->is_fetching) { /* Otherwise its completion frees it. */
-        partition_query_cancel(&read->query);
-        free(read);
-    }
+    async_cancel(&read->query.async); /* The end of the query or of the job frees the read. */
 }

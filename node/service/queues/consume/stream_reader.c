@@ -59,7 +59,7 @@ static void drop_page(struct stream_reader *r)
 static void stop(struct stream_reader *r)
 {
     r->state = READER_ENDED;
-    partition_query_cancel(&r->location);
+    async_cancel(&r->location.async);
     page_wait_stop(&r->wait);
     env_timer_stop(r->router->env, &r->delay);
     pace_stop(r->router->env, &r->pace);
@@ -80,6 +80,13 @@ static void note_error(struct stream_reader *r, int status)
 static void on_located(struct partition_query *query, int status)
 {
     struct stream_reader *r = container_of(query, struct stream_reader, location);
+    if (query->async.is_canceled) {
+        if (r->is_closed)
+            free(r);
+        else if (r->state == READER_OPEN)
+            wake(r);
+        return;
+    }
     if (status != 0) {
         note_error(r, status);
         return;
@@ -234,7 +241,7 @@ static void advance(struct stream_reader *r)
         return;
     }
     bool needs_end = r->state == READER_OPEN && r->drained != NULL && r->drain_end < 0;
-    if ((r->state == READER_LOCATING || needs_end) && r->location.pending == NULL &&
+    if ((r->state == READER_LOCATING || needs_end) && !async_is_pending(&r->location.async) &&
         !env_timer_running(&r->delay))
         locate(r);
     if (r->state == READER_LOCATED) {
@@ -261,7 +268,8 @@ static void destroy(struct stream_reader *r)
     drop_page(r);
     free((void *)r->options.name);
     free((void *)r->options.topic);
-    free(r);
+    if (!async_is_pending(&r->location.async)) /* Otherwise on_located frees it. */
+        free(r);
 }
 
 static void on_run(struct env_task *task)
@@ -354,7 +362,7 @@ void stream_reader_pause(struct stream_reader *r, bool paused)
 void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data))
 {
     if (r->state == READER_OPEN)
-        partition_query_cancel(&r->location);
+        async_cancel(&r->location.async);
     r->drained = drained;
     r->drain_end = -1;
     wake(r);

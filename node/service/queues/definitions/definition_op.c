@@ -20,21 +20,29 @@ const struct metadata *op_metadata(const struct definition_op *op)
 
 /* ---- running ---- */
 
-void op_finish(struct definition_op *op, int status)
+static void deliver(struct async *a)
 {
-    struct definition_req *req = op->req;
-    definition_cb cb = op->cb;
-    if (status == 0)
-        req->message[0] = '\0';
+    struct definition_req *req = container_of(a, struct definition_req, async);
+    definition_cb cb = req->op->cb;
+    if (a->status == 0)
+        req->text[0] = '\0';
+    free(req->op);
     req->op = NULL;
-    free(op);
-    cb(req, status);
+    cb(req, a->status);
 }
 
-static void on_evaluated(struct env_task *task)
+static void cancel(struct async *a)
 {
-    struct definition_op *op = container_of(task, struct definition_op, task);
-    op_finish(op, op->change.status);
+    struct definition_req *req = container_of(a, struct definition_req, async);
+    req->op->session = NULL;
+    async_cancel(&req->op->probe.req.async);
+}
+
+static const struct async_type definition_type = {.deliver = deliver, .cancel = cancel};
+
+void op_finish(struct definition_op *op, int status)
+{
+    async_complete(&op->req->async, status);
 }
 
 static int fail_at_gate(struct definition_op *op, int status)
@@ -70,8 +78,8 @@ void definition_op_start(const struct session *session, struct definition_req *r
     op->change.data = op;
     req->created = false;
     req->queue_id = 0;
-    req->message[0] = '\0';
     req->op = op;
+    async_begin(&req->async, &definition_type, session->service->env, req->text);
     int status;
     if (strlen(op->vhost) > QUEUE_NAME_MAX || strlen(op->name) > QUEUE_NAME_MAX) {
         status = op_fail(op, ERR_INVALID_ARGUMENT, "a name has more than %d bytes; use a shorter one",
@@ -82,18 +90,9 @@ void definition_op_start(const struct session *session, struct definition_req *r
         op->name = req->name;
         status = evaluate_behind_gate(op);
     }
-    if (status != OP_PENDING) {
-        op->change.status = status;
-        env_defer(op->service->env, &op->task, on_evaluated);
-    }
-}
-
-void definition_req_cancel(struct definition_req *req)
-{
-    if (req->op == NULL)
-        return;
-    req->op->session = NULL;
-    inspect_req_cancel(&req->op->probe.req);
+    if (status != OP_PENDING)
+        async_complete_later(&req->async, status);
+    async_submitted(&req->async);
 }
 
 void op_evaluate_again(struct definition_op *op)
@@ -108,7 +107,7 @@ int op_fail(struct definition_op *op, int error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->message, sizeof(op->req->message), format, arguments);
+    vsnprintf(op->req->text, sizeof(op->req->text), format, arguments);
     va_end(arguments);
     return error;
 }

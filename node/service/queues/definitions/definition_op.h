@@ -63,7 +63,6 @@ struct definition_op {
     unsigned changes;
     char requester[USER_NAME_MAX + 1];
     struct audited_change *audit;
-    struct env_task task;
 };
 
 /* Copies `call`, and runs its function once it has passed names/gate.h, which is usually before returning. */

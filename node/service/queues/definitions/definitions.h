@@ -7,11 +7,12 @@
  *
  * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
  * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
- * valid until then, or until definition_req_cancel. */
+ * valid until then, or until async_cancel. */
 #ifndef SERVICE_QUEUES_DEFINITIONS_DEFINITIONS_H
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITIONS_H
 
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/env/async.h"
 #include "node/service/service.h"
 
 /* The state of this module. The service owns it. */
@@ -19,19 +20,19 @@ struct queue_definitions *queue_definitions_create(void);
 void queue_definitions_destroy(struct queue_definitions *d);
 
 struct definition_req {
-    void *data;
+    /* `message` names the object, and lives as long as the request. A canceled request no longer uses its
+     * session. */
+    ASYNC_HEADER;
+
     /* Results. */
     bool created;                  /* False if a declaration found an equivalent definition. */
     uint64_t queue_id;             /* The queue that the call has created, found or compared. */
     char name[QUEUE_NAME_MAX + 1]; /* Its name. */
-    char message[512];             /* Explains an error, and names the object. */
 
     struct definition_op *op; /* Private. */
+    char text[512];           /* The storage of `message`. */
 };
 typedef void (*definition_cb)(struct definition_req *req, int status);
-
-/* Detaches a pending call from its session. The callback still runs, and the change may still take effect. */
-void definition_req_cancel(struct definition_req *req);
 
 /* ---- virtual hosts ---- */
 

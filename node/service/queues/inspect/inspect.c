@@ -57,26 +57,23 @@ struct inspect_op {
     struct partition_query stream_range;
     struct routing_wait lease_wait;
     struct env_timer timeout;
-    struct env_task complete;
     struct removal_spec spec;
     struct removal *removal; /* NULL unless it is pending. */
     struct cluster_op removed;
     struct audited_change *audit;
     struct log_selection selection;
-    bool is_finished;
-    int status;
 };
 
 static void ask_leader(struct part *part);
 
 /* ---- completion ---- */
 
-static void on_complete(struct env_task *task)
+static void deliver(struct async *a)
 {
-    struct inspect_op *op = container_of(task, struct inspect_op, complete);
-    struct inspect_req *req = op->req;
+    struct inspect_req *req = container_of(a, struct inspect_req, async);
+    struct inspect_op *op = req->op;
     inspect_cb cb = op->cb;
-    int status = op->status;
+    int status = a->status;
     struct queue_stats *partitions = op->partitions;
     if (status == 0 && partitions != NULL) {
         req->partitions = partitions;
@@ -94,7 +91,7 @@ static void stop_waiting(struct inspect_op *op)
 {
     env_timer_stop(op->router->env, &op->timeout);
     routing_wait_stop(&op->lease_wait);
-    partition_query_cancel(&op->stream_range);
+    async_cancel(&op->stream_range.async);
     redrive_check_destroy(op->check);
     op->check = NULL;
     for (uint32_t i = 0; i < op->part_count; i++)
@@ -105,16 +102,14 @@ static void stop_waiting(struct inspect_op *op)
 __attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, int status,
                                                          const char *format, ...)
 {
-    if (op->is_finished || op->removal != NULL)
+    if (async_is_completing(&op->req->async) || op->removal != NULL)
         return;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->message, sizeof op->req->message, format, arguments);
+    vsnprintf(op->req->text, sizeof op->req->text, format, arguments);
     va_end(arguments);
-    op->is_finished = true;
-    op->status = status;
     stop_waiting(op);
-    env_defer(op->router->env, &op->complete, on_complete);
+    async_complete_later(&op->req->async, status); /* It follows the callback of a canceled `stream_range`. */
 }
 
 static void succeed(struct inspect_op *op)
@@ -144,7 +139,7 @@ static const struct queue_meta *access_queue(struct inspect_op *op)
     else if (queue_check_owner(op->session, q) != 0)
         finish(op, ERR_QUEUE_LOCKED, "queue '%s' in vhost '%s' is exclusive to another connection", q->name,
                q->vhost);
-    return op->is_finished ? NULL : q;
+    return async_is_completing(&op->req->async) ? NULL : q;
 }
 
 /* ---- deleting and purging ---- */
@@ -255,7 +250,8 @@ static int list_run(struct inspect_op *op, const Flotilla__QueueResult *result,
     struct run_reader reader = {0};
     run_reader_start(&reader, &run, bytes, wire->size);
     int status = 0;
-    while (!op->is_finished && (status = run_reader_next(&reader, &message.record)) == 1) {
+    while (!async_is_completing(&op->req->async) &&
+           (status = run_reader_next(&reader, &message.record)) == 1) {
         message.ref.offset = message.record.offset;
         struct queue_hold hold = {.offset = -1};
         if (op->holds < result->n_holders)
@@ -277,7 +273,7 @@ static void list_messages(struct inspect_op *op, const Flotilla__QueueResult *re
                           const struct slice *payload)
 {
     size_t at = 0;
-    for (size_t i = 0; i < result->n_runs && !op->is_finished; i++) {
+    for (size_t i = 0; i < result->n_runs && !async_is_completing(&op->req->async); i++) {
         const Flotilla__RecordRun *run = result->runs[i];
         if (run->size > payload->size - at || list_run(op, result, run, payload->data + at) < 0)
             finish(op, ERR_CORRUPT, "the queue's leader sent a message that cannot be decoded");
@@ -350,7 +346,7 @@ static void check_redrive(struct inspect_op *op, const Flotilla__QueueResult *re
 {
     op->req->count = 0;
     list_messages(op, result, payload);
-    if (!op->is_finished)
+    if (!async_is_completing(&op->req->async))
         redrive_check_start(op->check, op->session, on_redrive_checked, op);
 }
 
@@ -625,6 +621,8 @@ static void measure_stream(struct inspect_op *op, const struct queue_meta *q);
 static void on_stream_measured(struct partition_query *query, int status)
 {
     struct inspect_op *op = container_of(query, struct inspect_op, stream_range);
+    if (query->async.is_canceled)
+        return;
     const struct queue_meta *q = find_queue(op, op->queue_id);
     if (q == NULL)
         return;
@@ -702,6 +700,34 @@ static void on_leased(struct routing_wait *wait)
         dispatch(op, q);
 }
 
+static void admit(struct inspect_op *op)
+{
+    if (op->router->is_stopped) {
+        finish(op, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        return;
+    }
+    const struct queue_meta *q = access_queue(op);
+    if (q == NULL)
+        return;
+    /* An attached queue gains partitions and an inbox. Older metadata would hide their messages. */
+    if (q->storage == QUEUE_ATTACHED && !cluster_may_route(op->session->service->cluster)) {
+        restart_timeout(op);
+        cluster_await_routing(op->session->service->cluster, &op->lease_wait, on_leased);
+    } else {
+        dispatch(op, q);
+    }
+}
+
+static void cancel(struct async *a)
+{
+    struct inspect_req *req = container_of(a, struct inspect_req, async);
+    if (req->op->removal != NULL)
+        removal_cancel(req->op->removal);
+    finish(req->op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
+}
+
+static const struct async_type inspect_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
+
 static void start(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                   const struct inspect_op *arguments, inspect_cb cb)
 {
@@ -711,22 +737,11 @@ static void start(const struct session *session, struct inspect_req *req, uint64
     op->req = req;
     op->cb = cb;
     op->queue_id = queue_id;
-    *req = (struct inspect_req){.data = req->data, .timeout_ms = req->timeout_ms, .op = op};
+    *req = (struct inspect_req){.async = req->async, .op = op};
     list_push(&op->router->inspections, &op->node);
-    if (op->router->is_stopped) {
-        finish(op, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
-        return;
-    }
-    const struct queue_meta *q = access_queue(op);
-    if (q == NULL)
-        return;
-    /* An attached queue gains partitions and an inbox. Older metadata would hide their messages. */
-    if (q->storage == QUEUE_ATTACHED && !cluster_may_route(session->service->cluster)) {
-        restart_timeout(op);
-        cluster_await_routing(session->service->cluster, &op->lease_wait, on_leased);
-    } else {
-        dispatch(op, q);
-    }
+    async_begin(&req->async, &inspect_type, session->service->env, req->text);
+    admit(op);
+    async_submitted(&req->async);
 }
 
 /* ---- the interface ---- */
@@ -821,16 +836,6 @@ void queue_scan(const struct session *session, struct inspect_req *req, uint64_t
     struct inspect_op op = {
         .kind = INSPECT_SCAN, .right = scan->action == SCAN_DISCARD ? ACL_DELETE : ACL_READ, .scan = *scan};
     start(session, req, queue_id, &op, cb);
-}
-
-void inspect_req_cancel(struct inspect_req *req)
-{
-    struct inspect_op *op = req->op;
-    if (op == NULL)
-        return;
-    if (op->removal != NULL)
-        removal_cancel(op->removal);
-    finish(op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
 }
 
 void inspections_check_queues(struct queue_router *r)

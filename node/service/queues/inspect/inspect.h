@@ -3,11 +3,12 @@
  *
  * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
  * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
- * valid until then, or until inspect_req_cancel. Every call checks the session's rights, and can fail with
+ * valid until then, or until async_cancel. Every call checks the session's rights, and can fail with
  * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_TIMED_OUT or ERR_SHUTTING_DOWN. */
 #ifndef SERVICE_QUEUES_INSPECT_INSPECT_H
 #define SERVICE_QUEUES_INSPECT_INSPECT_H
 
+#include "node/env/async.h"
 #include "node/service/removal/conditions.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
@@ -37,8 +38,9 @@ struct queue_hold {
 };
 
 struct inspect_req {
-    void *data;
-    uint64_t timeout_ms; /* 0 means no limit, or 30 seconds for a purge or a deletion. */
+    /* A `timeout_ms` of 0 means no limit, or 30 seconds for a purge or a deletion. `message` lives as long as
+     * the request. A canceled request no longer uses its session. */
+    ASYNC_HEADER;
 
     /* Results. */
     struct queue_stats stats;  /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
@@ -54,7 +56,6 @@ struct inspect_req {
     bool is_complete; /* True if the scan has reached the end. */
     unsigned
         changes_sent; /* Above 1, `count` may omit what an earlier attempt of a scan's step has changed. */
-    char message[512];
     /* The counts and the position of each partition, after a successful queue_describe. Those of an inbox
      * count in partition 0, but do not affect its position. The array is valid
      * during the callback. */
@@ -63,11 +64,9 @@ struct inspect_req {
     bool has_more_holds; /* True if queue_list_holds has reached a limit. */
 
     struct inspect_op *op; /* Private. */
+    char text[512];        /* The storage of `message`. */
 };
 typedef void (*inspect_cb)(struct inspect_req *req, int status);
-
-/* Makes a pending call complete soon, and detaches it from its session. */
-void inspect_req_cancel(struct inspect_req *req);
 
 /* Sets `stats` and `partitions`. With `counts_as_use`, it restarts the timer of the queue's `expires`
  * setting. */

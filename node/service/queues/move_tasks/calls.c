@@ -22,7 +22,6 @@ enum call_kind { CALL_START, CALL_CANCEL, CALL_DESCRIBE };
 struct call {
     const struct session *session;
     struct move_task_req *req;
-    move_task_cb cb;
     enum call_kind kind;
     struct move_task_spec spec;
     uint64_t started_ns;
@@ -38,8 +37,8 @@ static const char not_active[] = "the move task does not exist or has ended";
 
 static void finish(struct call *c, int status, const char *message)
 {
-    snprintf(c->req->message, sizeof(c->req->message), "%s", message);
-    c->cb(c->req, status);
+    snprintf(c->req->text, sizeof(c->req->text), "%s", message);
+    async_complete(&c->req->async, status);
     free(c);
 }
 
@@ -174,7 +173,7 @@ static bool is_equal(const Flotilla__MoveTaskRecord *task, const struct move_tas
 static void wait_or_reject(struct call *c, const Flotilla__MoveTaskRecord *active)
 {
     struct service *s = c->session->service;
-    char message[sizeof(c->req->message)];
+    char message[sizeof(c->req->text)];
     bool may_end_soon =
         active->state == MOVE_TASK_CANCELING ||
         (active->rate == 0 && cluster_time_ms(s->cluster) - active->started_ms < BRIEF_TASK_MS);
@@ -215,7 +214,7 @@ static int check_selector(const char *text, char *message, size_t size)
 static void check_start(struct call *c, const struct queue_meta *q)
 {
     const Flotilla__MoveTaskRecord *same = queue_move_task(q, c->req->task_id);
-    int status = check_selector(text_of(c->spec.selector), c->lookup.message, sizeof(c->lookup.message));
+    int status = check_selector(text_of(c->spec.selector), c->lookup.text, sizeof(c->lookup.text));
     if (same != NULL && is_equal(same, &c->spec))
         finish(c, 0, "");
     else if (same != NULL)
@@ -258,34 +257,41 @@ static void find_queue(struct env_timer *timer)
                c->kind == CALL_DESCRIBE ? ACL_DESCRIBE : ACL_READ, on_queue_found);
 }
 
-static void begin(const struct call *arguments)
+ASYNC_DEFINE_DELIVER(deliver, struct move_task_req)
+
+static const struct async_type call_type = {.deliver = deliver, .has_timeout = true};
+
+static void begin(const struct call *arguments, move_task_cb cb)
 {
     struct call *c = memory_dup(arguments, sizeof(*arguments));
     c->started_ns = env_now_ns(c->session->service->env);
     c->inspection.timeout_ms = c->req->timeout_ms;
+    c->req->cb = cb;
+    async_begin(&c->req->async, &call_type, c->session->service->env, c->req->text);
     find_queue(&c->timer);
+    async_submitted(&c->req->async);
 }
 
 void move_task_start(const struct session *session, struct move_task_req *req,
                      const struct move_task_spec *spec, move_task_cb cb)
 {
-    struct call c = {session, req, cb, .kind = CALL_START, .spec = *spec};
+    struct call c = {session, req, .kind = CALL_START, .spec = *spec};
     if (spec->target == NULL)
         c.spec.target = spec->source;
     req->task_id = spec->id;
     if (spec->id == 0)
         env_random_bytes(session->service->env, &req->task_id, sizeof(req->task_id));
-    begin(&c);
+    begin(&c, cb);
 }
 
 void move_task_abort(const struct session *session, struct move_task_req *req, uint64_t task_id,
                      move_task_cb cb)
 {
     req->task_id = task_id;
-    begin(&(struct call){session, req, cb, .kind = CALL_CANCEL});
+    begin(&(struct call){session, req, .kind = CALL_CANCEL}, cb);
 }
 
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb)
 {
-    begin(&(struct call){session, req, cb, .kind = CALL_DESCRIBE});
+    begin(&(struct call){session, req, .kind = CALL_DESCRIBE}, cb);
 }

@@ -18,7 +18,6 @@
 struct edit_op {
     const struct session *session;
     struct edit_req *req;
-    edit_cb cb;
     struct definition_req lookup;
     struct inspect_req step;
     uint64_t queue_id, target_id;
@@ -39,7 +38,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct edit_op *op, int
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->message, sizeof(op->req->message), format, arguments);
+    vsnprintf(op->req->text, sizeof(op->req->text), format, arguments);
     va_end(arguments);
     access_change_end(op->audit, status);
     edited_close(&op->edited);
@@ -47,7 +46,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct edit_op *op, int
     bytes_close(&op->value.encoded);
     run_reader_close(&op->reader);
     bytes_close(&op->letter);
-    op->cb(op->req, status);
+    async_complete(&op->req->async, status);
     free(op);
 }
 
@@ -129,9 +128,10 @@ static void edit_and_redrive(struct edit_op *op)
 
 static void encode(struct edit_op *op, struct reencoding *r, void (*cb)(struct reencoding *r, int status))
 {
-    int status = r->json != NULL ? reencoding_start(op->session, r, cb) : 0;
-    if (r->json == NULL || status != 0)
-        cb(r, status);
+    if (r->json != NULL)
+        reencoding_start(op->session, r, cb);
+    else
+        cb(r, 0);
 }
 
 static void on_value_encoded(struct reencoding *r, int status)
@@ -155,8 +155,10 @@ static void on_key_encoded(struct reencoding *r, int status)
 static void encode_and_edit(struct edit_op *op)
 {
     const struct record *r = &op->original;
-    op->key = (struct reencoding){r->key, r->key_size, .json = op->req->key_json};
-    op->value = (struct reencoding){r->value, r->value_size, .json = op->req->value_json};
+    op->key =
+        (struct reencoding){.original = r->key, .original_size = r->key_size, .json = op->req->key_json};
+    op->value = (struct reencoding){
+        .original = r->value, .original_size = r->value_size, .json = op->req->value_json};
     encode(op, &op->key, on_key_encoded);
 }
 
@@ -236,10 +238,17 @@ static void on_queue_found(struct definition_req *lookup, int status)
         read_letter(op);
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct edit_req)
+
+static const struct async_type edit_type = {.deliver = deliver, .has_timeout = true};
+
 void dead_letter_edit(const struct session *session, struct edit_req *req, edit_cb cb)
 {
     struct edit_op *op = memory_alloc(sizeof(*op));
-    *op = (struct edit_op){.session = session, .req = req, .cb = cb, .lookup.data = op};
+    *op = (struct edit_op){.session = session, .req = req, .lookup.data = op};
+    req->cb = cb;
+    async_begin(&req->async, &edit_type, session->service->env, req->text);
     snprintf(op->id, sizeof(op->id), "%" PRIu32 ":%" PRId64, req->ref.partition, req->ref.offset);
     queue_find(session, &op->lookup, req->vhost, req->queue, ACL_READ, on_queue_found);
+    async_submitted(&req->async);
 }

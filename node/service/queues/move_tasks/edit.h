@@ -6,29 +6,33 @@
 #ifndef SERVICE_QUEUES_MOVE_TASKS_EDIT_H
 #define SERVICE_QUEUES_MOVE_TASKS_EDIT_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 
 /* The caller keeps the request, all that it points to, and the session in place until the callback. */
 struct edit_req {
-    void *data;
+    /* `timeout_ms` limits each wait for a leader. A canceled request runs to its end. */
+    ASYNC_HEADER;
+
     const char *vhost, *queue;
     struct message_ref ref; /* `delivery` is ignored. */
     const char *target;     /* NULL selects the queue in which the message died. */
     struct record changes;  /* As for edit_apply. */
-    uint64_t timeout_ms;
     /* If not NULL, the new key or value, which the call encodes with the schema of the old one. */
     const char *key_json, *value_json;
 
     /* Results. */
     char target_name[QUEUE_NAME_MAX + 1];
-    char message[512];
+
+    /* Private. */
+    void (*cb)(struct edit_req *req, int status);
+    char text[512]; /* The storage of `message`. */
 };
 typedef void (*edit_cb)(struct edit_req *req, int status);
 
-/* Needs the rights to read the queue and to write to the target. The callback runs once, never from inside
- * this call, and after success the edit is committed. Besides the errors of queue_scan, edit_apply and
- * reencoding_start:
+/* Needs the rights to read the queue and to write to the target. After success the edit is committed. Besides
+ * the errors of queue_scan, edit_apply and reencoding_start:
  *
  *   ERR_NOT_FOUND         the queue has no such message
  *   ERR_CONFLICT          a consumer holds it, or another request has taken it

@@ -9,20 +9,25 @@
 #define SERVICE_QUEUES_MOVE_TASKS_MOVE_TASKS_H
 
 #include "node/cluster/metadata/queues/move_tasks.h"
+#include "node/env/async.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 #include "proto/queue/stats.h"
 
 struct move_task_req {
-    void *data;
+    /* `timeout_ms` limits each wait for a leader. A canceled request runs to its end. */
+    ASYNC_HEADER;
+
     const char *vhost, *queue;
-    uint64_t timeout_ms; /* For the queue's leaders. 0 means no limit. */
 
     /* Results. */
     uint64_t queue_id, task_id;
     bool has_stats; /* False if no task is active, or after an error. */
     struct queue_stats stats;
-    char message[512];
+
+    /* Private. */
+    void (*cb)(struct move_task_req *req, int status);
+    char text[512]; /* The storage of `message`. */
 };
 typedef void (*move_task_cb)(struct move_task_req *req, int status);
 

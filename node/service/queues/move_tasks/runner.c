@@ -402,7 +402,7 @@ static void on_review(struct env_timer *timer)
     for (struct run *r = runner->runs; r != NULL; r = r->hh.next) {
         const struct queue_meta *q = queue_of(r);
         if (q == NULL || queue_active_move_task(q)->state == MOVE_TASK_CANCELING)
-            inspect_req_cancel(&r->inspection);
+            async_cancel(&r->inspection.async);
     }
     metadata_each_queue(view_metadata(runner->service), start_if_missing, runner);
 }
@@ -440,7 +440,7 @@ void move_task_runner_destroy(struct move_task_runner *runner)
         struct run *r = runner->runs;
         HASH_DEL(runner->runs, r);
         r->runner = NULL;
-        inspect_req_cancel(&r->inspection);
+        async_cancel(&r->inspection.async);
         if (env_timer_running(&r->timer)) {
             env_timer_stop(env, &r->timer);
             free(r);

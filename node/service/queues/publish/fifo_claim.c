@@ -204,7 +204,7 @@ void fifo_claim_stop(struct fifo_claim *c)
 {
     c->cb = NULL;
     c->append.is_abandoned = true;
-    inspect_req_cancel(&c->scan);
+    async_cancel(&c->scan.async);
     if (c->has_outcome) {
         env_task_stop(c->service->env, &c->appended);
         fail(c, ERR_CANCELED, "");

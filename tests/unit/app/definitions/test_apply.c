@@ -70,7 +70,7 @@ static void test_canceled_apply_ends_and_can_be_repeated(void **state)
         struct api_call *running = start(&last, &admin, "applyDefinitions", document(text, false));
         sim_run_for(cluster->sim, delay_ms * NS_PER_MS);
         if (!last.outcome.is_done)
-            api_cancel(running);
+            async_cancel(&running->async);
         int status = await_call(cluster, &last.outcome);
         assert_true(status == ERR_CANCELED || (status == 0 && delay_ms > 0));
     }

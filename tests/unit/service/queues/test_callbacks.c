@@ -123,8 +123,8 @@ static void restart_first_node(void)
 static void submit(int64_t result_ttl_ms)
 {
     struct call_outcome outcome = {0};
-    request = (struct submit_req){&outcome,
-                                  VHOST_DEFAULT,
+    request = (struct submit_req){.data = &outcome,
+                                  .vhost = VHOST_DEFAULT,
                                   "q",
                                   .callback_url = "http://caller.example/done",
                                   .result_ttl_ms = result_ttl_ms,
@@ -136,7 +136,8 @@ static void submit(int64_t result_ttl_ms)
 static void poll_result(void)
 {
     struct call_outcome outcome = {0};
-    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
+    struct result_req poll = {
+        .data = &outcome, .ticket = request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
     result_fetch(&visitor.session, &poll, on_fetched);
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
@@ -197,8 +198,8 @@ static void call_and_reply(struct access_node *n, const char *user, const char *
     const struct session session = access_node_session(n, user, "10.0.0.7:1");
     struct call_outcome outcome = {0};
     char address[QUEUE_NAME_MAX + 1];
-    request = (struct submit_req){&outcome,
-                                  VHOST_DEFAULT,
+    request = (struct submit_req){.data = &outcome,
+                                  .vhost = VHOST_DEFAULT,
                                   "q",
                                   .callback_url = url,
                                   .result_ttl_ms = RESULT_TTL_DEFAULT_MS,

@@ -259,7 +259,7 @@ static void test_redrive_stops_at_a_violation_unless_it_is_leased(void **state)
     for (unsigned ms = 0; ms < 8; ms++) {
         start_scan(plain, &redrive);
         router_fixture_run(&f, ms);
-        inspect_req_cancel(&scan_req);
+        async_cancel(&scan_req.async);
         assert_int_not_equal(await_call(cluster, &outcome), 0);
     }
 

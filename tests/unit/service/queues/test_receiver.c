@@ -549,7 +549,7 @@ static void test_describe_without_leader_times_out_or_is_canceled(void **state)
     queue_describe(&f.at[f.follower].session, &req, f.queue_id, false, on_inspected);
     assert_int_equal(await_call(cluster, &outcome), ERR_TIMED_OUT);
     queue_describe(&f.at[f.follower].session, &req, f.queue_id, false, on_inspected);
-    inspect_req_cancel(&req);
+    async_cancel(&req.async);
     assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
 }
 

@@ -74,7 +74,7 @@ static void on_topic_deleted(struct admin_req *admin, int status)
 static void start_topic_deletion(unsigned conditions)
 {
     static struct admin_req admin;
-    admin = (struct admin_req){&deletion, .conditions = conditions};
+    admin = (struct admin_req){.data = &deletion, .conditions = conditions};
     deletion.is_done = false;
     admin_delete_topic(&f.at[f.other_follower].session, &admin, "t", on_topic_deleted);
 }
@@ -469,7 +469,7 @@ static int submit_late(uint64_t fence, uint32_t logs)
     removal.objects = objects;
     removal.n_objects = logs > 0;
     removal.is_conditional = true;
-    struct cluster_op op = {&deletion, .removal = &removal};
+    struct cluster_op op = {.data = &deletion, .removal = &removal};
     cluster_delete_topic(f.at[f.follower].session.service->cluster, &op, "t", 0, on_changed);
     return await_call(cluster, &deletion);
 }
@@ -657,8 +657,8 @@ static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
     router_fixture_run(&f, 10);
     assert_int_equal(discarded.status, ERR_TIMED_OUT);
     assert_int_equal(discard.changes_sent, 1);
-    partition_query_cancel(&query);
-    inspect_req_cancel(&req);
+    async_cancel(&query.async);
+    async_cancel(&req.async);
     sim_host_thaw(cluster->hosts[f.leader]);
     assert_logged("topic=s action=purge messages=unknown");
     assert_logged("action=seek messages=unknown");

@@ -318,9 +318,11 @@ static void test_query_ends_at_any_stage_when_canceled_or_stopped(void **state)
             partition_query_read(&f.at[node].session, &query, 0, on_read);
             sim_run_for(cluster->sim, ns);
             bool was_done = outcome.is_done;
-            partition_query_cancel(&query);
-            router_fixture_run(&f, 10);
+            async_cancel(&query.async);
             assert_int_equal(outcome.is_done, was_done);
+            if (!was_done)
+                assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
+            router_fixture_run(&f, 10);
         }
         assert_int_equal(await_call(cluster, &outcome), 0);
     }

@@ -243,7 +243,7 @@ static void test_stop_at_any_step_completes_the_pending_calls(void **state)
         transaction_init(test_producer_session(&other, coordinator), &other.req, LONG_MS, test_producer_done);
         sim_run_for(cluster->sim, (seed - 1) * 200000);
         if (seed % 2 == 0)
-            transaction_req_cancel(&other.req); /* A node that fails closes its connections first. */
+            async_cancel(&other.req.async); /* A node that fails closes its connections first. */
         local_nodes_stop_node(cluster, coordinator, seed % 2 != 0);
         assert_true(other.outcome.is_done);
         assert_int_equal(test_producer_init(&other, LONG_MS), 0);
@@ -276,7 +276,7 @@ static void test_decision_waits_for_an_absent_partition_across_restarts(void **s
     transaction_init(test_producer_session(&other, test_producer_coordinator(&p)), &other.req, LONG_MS,
                      test_producer_done);
     run_ms(10);
-    transaction_req_cancel(&other.req);
+    async_cancel(&other.req.async);
     assert_int_equal(await_call(cluster, &other.outcome), ERR_CANCELED);
 
     for (unsigned i = 0; i < NODES; i++)

@@ -516,7 +516,7 @@ void js_pulls_end(struct jetstream_client *client)
         if (p->consumer != NULL) {
             end(p);
         } else {
-            definition_req_cancel(&p->find);
+            async_cancel(&p->find.async);
             leave_client(p);
         }
     }

@@ -44,7 +44,7 @@ static void remove_entry(struct jetstream_client *client, struct unacked *u)
 {
     if (u->check != NULL) {
         u->check->entry = NULL;
-        inspect_req_cancel(&u->check->req);
+        async_cancel(&u->check->req.async);
     }
     id_map_remove(&client->unacked_by_queue, u->queue_id);
     list_remove(&u->node);

@@ -186,7 +186,7 @@ static void end_run(struct run *run)
         lease_receive_stop(&run->receive);
     if (run->query != NULL) {
         run->query->pusher = NULL;
-        inspect_req_cancel(&run->query->req);
+        async_cancel(&run->query->req.async);
     }
     if (run->presence != NULL)
         receiver_close(run->presence, NULL, NULL);

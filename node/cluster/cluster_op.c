@@ -1,0 +1,26 @@
+/* Implements cluster_op.h. */
+#include "node/cluster/cluster_op.h"
+
+#include <stdio.h>
+
+static void deliver(struct async *a)
+{
+    struct cluster_op *op = container_of(a, struct cluster_op, async);
+    op->cb(op);
+}
+
+void cluster_op_begin(struct cluster_op *op, struct env *env, void (*cb)(struct cluster_op *op))
+{
+    static const struct async_type type = {.deliver = deliver};
+    async_begin(&op->async, &type, env, op->text);
+    op->cb = cb;
+}
+
+void cluster_op_resolve(struct cluster_op *op, struct env *env, int status, const char *message,
+                        void (*cb)(struct cluster_op *op))
+{
+    cluster_op_begin(op, env, cb);
+    snprintf(op->text, sizeof op->text, "%s", message);
+    async_complete_later(&op->async, status);
+    async_submitted(&op->async);
+}

@@ -1,0 +1,104 @@
+/* The header of an asynchronous request, and the contract that all requests share (decision 174).
+ *
+ *   IDLE --submit--> PENDING --------------------> IDLE, and the callback runs
+ *                       +-----> COMPLETING -----^
+ *
+ * The caller owns the request, which starts out zeroed apart from its arguments. From the submission until
+ * the callback, the request and everything that it points to stay in place. The callback runs exactly once,
+ * never from inside the submitting call or async_cancel, and may free the request or submit it again. A
+ * submitting function that returns an error has submitted nothing. Each transition is asserted.
+ *
+ * Three verbs end something early, and each has one meaning in all of node/:
+ *
+ *   cancel  asks a request to complete soon. Its callback still runs, and only then is its memory free.
+ *   stop    ends a timer, a wait or a transfer within the call. No callback follows, and the memory is free.
+ *           A `try_stop` returns false if it is too late for that. A module that needs time to stop takes a
+ *           callback for that purpose.
+ *   abort   makes a job fail, such as a copy or a transaction. The job reports that like any other failure.
+ */
+#ifndef ENV_ASYNC_H
+#define ENV_ASYNC_H
+
+#include "node/env/env.h"
+#include "proto/util/memory.h"
+
+/* data        Belongs to the caller.
+ * timeout_ms  Set by the caller if the request's declaration defines it. Otherwise it must be 0.
+ * message     A result: the details of an error, or "". Valid during the callback.
+ * status      A result: 0 or an error of proto/error.h. */
+#define ASYNC_PUBLIC_FIELDS                                                                                  \
+    void *data;                                                                                              \
+    uint64_t timeout_ms;                                                                                     \
+    const char *message;                                                                                     \
+    int status
+
+enum async_state { ASYNC_IDLE, ASYNC_PENDING, ASYNC_COMPLETING };
+
+struct async {
+    ASYNC_PUBLIC_FIELDS;
+    bool is_canceled; /* Read-only. It stays set until the next submission. */
+
+    /* Private. */
+    bool is_in_call; /* The submitting function or async_cancel is running. */
+    uint8_t state;
+    const struct async_type *type;
+    struct env *env;
+    struct env_task completion;
+};
+
+/* The first member of every request. `req->data` is short for `req->async.data`, and so on. */
+#define ASYNC_HEADER                                                                                         \
+    union {                                                                                                  \
+        struct async async;                                                                                  \
+        struct {                                                                                             \
+            ASYNC_PUBLIC_FIELDS;                                                                             \
+        };                                                                                                   \
+    }
+
+/* Returns true from the submission until the callback begins. */
+static inline bool async_is_pending(const struct async *a)
+{
+    return a->state != ASYNC_IDLE;
+}
+
+/* Asks a request to end its waits. The callback still runs, with ERR_CANCELED or any other outcome, and a
+ * change may still take effect. The request's declaration states if it stops using its session. Has no effect
+ * on a request that is idle or canceled already. */
+void async_cancel(struct async *a);
+
+/* ---- for the module that implements a request ---- */
+
+struct async_type {
+    void (*deliver)(struct async *a); /* Releases the request's resources and calls its typed callback. */
+    /* Runs at most once for a submission, also if the request is completing. NULL if it ends soon anyway. */
+    void (*cancel)(struct async *a);
+    bool has_timeout;
+};
+
+/* Defines the `deliver` function of a request that has a member `cb` and nothing to release. */
+#define ASYNC_DEFINE_DELIVER(name, request_type)                                                             \
+    static void name(struct async *a)                                                                        \
+    {                                                                                                        \
+        request_type *req = container_of(a, request_type, async);                                            \
+        req->cb(req, a->status);                                                                             \
+    }
+
+/* These two enclose the work of a submitting function. `text` is the buffer in which the module formats
+ * `message`, or NULL if it assigns that pointer. */
+void async_begin(struct async *a, const struct async_type *type, struct env *env, char *text);
+void async_submitted(struct async *a);
+
+/* Calls back immediately, so the results may point to the stack. */
+void async_complete(struct async *a, int status);
+/* Calls back at the end of the loop iteration, in the order of these calls. */
+void async_complete_later(struct async *a, int status);
+/* Calls back later if the submitting function or async_cancel is running, and otherwise immediately. */
+void async_complete_soon(struct async *a, int status);
+
+/* Returns true if the outcome is decided, and only the callback remains. */
+static inline bool async_is_completing(const struct async *a)
+{
+    return a->state == ASYNC_COMPLETING;
+}
+
+#endif
