@@ -21,7 +21,7 @@ int node_join_start(struct env *env, const struct node_config *config, struct no
                     void (*cb)(void *data, int status, const char *message), void *data, char *message,
                     size_t message_size);
 /* Ends the join soon. The cluster may have admitted the node already; the next start then completes the join.
- */
+ * The callback still runs. */
 void node_join_cancel(struct node_join *join);
 /* Returns the logger of the join, which is freed before `cb` is called. */
 struct logger *node_join_logger(struct node_join *join);

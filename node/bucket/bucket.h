@@ -4,7 +4,7 @@
  * plain content of objects, whose names are relative to the URL, such as "cuts/00000000000000000007". It
  * knows nothing about that content. A name is a folder and a file name, of letters, digits and "-._".
  *
- * A request calls its callback exactly once unless it is canceled, and never from inside the submitting call.
+ * A request calls its callback exactly once unless it is stopped, and never from inside the submitting call.
  * It retries transient failures, and gives up after about BUCKET_PATIENCE_MS without progress. The status is
  * 0 or one of these errors, and `message` then names the object, the cause and the remedy:
  *

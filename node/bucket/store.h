@@ -35,7 +35,7 @@ void store_add_name(struct store_result *result, const char *folder, const char 
 
 struct store_call {
     struct store_request request;
-    /* Runs once unless the call is canceled, and never from inside `start`. It takes over the result. */
+    /* Runs once unless the call is stopped, and never from inside `start`. It takes over the result. */
     void (*done)(struct store_call *call, struct store_result *result);
     void *attempt; /* Belongs to the store. It is NULL unless the call is pending. */
 };

@@ -221,7 +221,8 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
 void partition_fetch_follower(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
                               size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                               void (*cb)(struct fetch_req *req, int status));
-/* Cancels a fetch whose callback has not run yet. The callback runs later with ERR_CANCELED and no slices. */
+/* Cancels a fetch whose callback has not run yet. The callback still runs, with ERR_CANCELED and no slices.
+ */
 void partition_fetch_cancel(struct fetch_req *req);
 /* Returns the memory held by fetches that are reading or that await their callback. */
 size_t broker_reading_bytes(const struct broker *b);

@@ -31,14 +31,14 @@ struct remote_copier {
     struct remote_copy *copy; /* Private; NULL while the copier is idle. */
 };
 
-/* Copies the log. `cb` runs once unless the copier is canceled, and never from inside this call. It receives
+/* Copies the log. `cb` runs once unless the copier is stopped, and never from inside this call. It receives
  * 0; ERR_CORRUPT if everything but the lost objects has been copied; or the error that has interrupted the
  * copy, which is ERR_UNREACHABLE if it can end by itself. */
 void remote_copier_start(struct remote_copier *c, const struct remote_log *log,
                          void (*cb)(struct remote_copier *c, int status));
 /* Ends the copy with ERR_CANCELED after the current object. Readers do not know the spare of an object
  * that is being replaced, so the copier repeats that write until it has been verified, however long that
- * takes. */
+ * takes. The callback still runs. */
 void remote_copier_cancel(struct remote_copier *c);
 /* Makes the copier idle immediately, without a callback. Has no effect on an idle copier. */
 void remote_copier_stop(struct remote_copier *c);

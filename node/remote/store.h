@@ -2,7 +2,7 @@
  * verified writes, and the list of damaged objects.
  *
  * The caller owns each request, which starts out zeroed and stays in place while it is pending. A request
- * calls its callback exactly once unless it is canceled, and never from inside the submitting call. Every
+ * calls its callback exactly once unless it is stopped, and never from inside the submitting call. Every
  * failure is ERR_REMOTE_UNAVAILABLE, whether the bucket is down or an object is damaged, so that no caller
  * can take it for a deleted offset or a corrupt replica. `message` then names the object and the cause.
  *

@@ -56,7 +56,8 @@ struct rpc_join_request {
  * connection has closed. */
 void rpc_join_send(struct rpc_join_request *req, const struct address *member,
                    void (*cb)(struct rpc_join_request *req, int status));
-/* Makes a pending request complete soon, with ERR_CANCELED unless it already has a result. */
+/* Makes a pending request complete soon, with ERR_CANCELED unless it already has a result. The callback still
+ * runs. */
 void rpc_join_cancel(struct rpc_join_request *req);
 
 #endif

@@ -35,7 +35,7 @@ struct oauth_check {
 };
 
 /* Validates a token, which is copied. `cb` runs exactly once, never from inside this call, unless the check
- * is canceled. Its status is 0, ERR_AUTHENTICATION_FAILED, or ERR_NOT_READY if the key is unknown and the
+ * is stopped. Its status is 0, ERR_AUTHENTICATION_FAILED, or ERR_NOT_READY if the key is unknown and the
  * issuer cannot be reached. */
 void oauth_check_token(struct oauth *oauth, struct oauth_check *check, const char *token, size_t token_size,
                        void (*cb)(struct oauth_check *check, int status));
@@ -47,7 +47,7 @@ const struct oidc_client *oauth_client(const struct oauth *oauth);
  * ERR_OVERLOADED if OAUTH_GRANTS_PER_HOST of the client's address `host` are waiting, and otherwise 0. */
 int oauth_check_grant(struct oauth *oauth, struct oauth_check *check, const struct oidc_grant *grant,
                       const char *host, void (*cb)(struct oauth_check *check, int status));
-/* Cancels the callback, after which `check` may be freed. Has no effect on a zeroed or completed check. */
+/* Prevents the callback, after which `check` may be freed. Has no effect on a zeroed or completed check. */
 void oauth_check_stop(struct oauth_check *check);
 
 #endif

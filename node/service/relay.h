@@ -29,7 +29,8 @@ typedef void (*relay_cb)(void *data, int status, struct slice response);
 int relay_send(const struct session *session, enum relay_channel channel, uint32_t node_id,
                struct slice request, uint64_t timeout_ms, struct relay_ticket *ticket, relay_cb cb,
                void *data);
-/* Asks the other node to respond soon. This can get lost, and the request then runs to its normal end. */
+/* Asks the other node to respond soon. This can get lost, and the request then runs to its normal end. The
+ * callback still runs. */
 void relay_cancel(struct service *s, struct relay_ticket ticket);
 /* Fails the requests that were sent with ERR_CONNECTION_LOST, while their callbacks can still use the
  * cluster. The service must be stopped, so that they send no others. */

@@ -34,12 +34,12 @@ struct marker_sender {
 /* The sender must stay in place until the broker is destroyed and the RPC layer has closed. */
 void marker_sender_init(struct marker_sender *s, struct env *env, struct rpc *rpc, struct broker *broker,
                         struct cluster *cluster);
-/* Every job must have finished or been canceled. */
+/* Every job must have finished or been stopped. */
 void marker_sender_stop(struct marker_sender *s);
 void marker_sender_leader_changed(struct marker_sender *s);
 
 /* Starts to write the marker to the partitions; both are copied. `done` runs once all have it, never from
- * inside this call. The job is valid until then, or until it is canceled. */
+ * inside this call. The job is valid until then, or until it is stopped. */
 struct marker_job *marker_job_start(struct marker_sender *s, const struct marker *marker,
                                     const uint64_t *partitions, size_t count, void (*done)(void *data),
                                     void *data);

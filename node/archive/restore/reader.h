@@ -31,7 +31,7 @@ struct reader_callbacks {
 struct archive_reader *archive_reader_create(struct env *env, struct bucket *b,
                                              const struct reader_source *sources, size_t count,
                                              const struct reader_callbacks *callbacks, void *data);
-/* Cancels what is left. Accepts NULL. */
+/* Stops what is left. Accepts NULL. */
 void archive_reader_destroy(struct archive_reader *r);
 /* While the reader is paused, it delivers nothing. */
 void archive_reader_pause(struct archive_reader *r, bool is_paused);

@@ -31,7 +31,7 @@ struct http_outbound {
     /* The hosts on which the cluster itself listens at the URL's port, one on each line, or NULL. The client
      * connects to none of them. */
     const char *cluster_hosts;
-    /* Runs once unless the transfer is canceled, and never from inside the submitting call. */
+    /* Runs once unless the transfer is stopped, and never from inside the submitting call. */
     void (*done)(void *data, const struct http_outcome *outcome);
     void *data;
 };

@@ -11,7 +11,7 @@ struct node_search;
  * request are copied. */
 int node_search_start(struct tracer *tracer, const struct session *session, struct slice request,
                       struct node_search **search, relay_cb cb, void *data);
-/* Makes a struct node_search respond soon with what it has found. */
+/* Makes a struct node_search respond soon with what it has found. The callback still runs. */
 void node_search_cancel(void *search);
 /* Makes all searches respond from inside this call. */
 void node_search_end_all(struct tracer *tracer);

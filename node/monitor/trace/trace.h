@@ -30,7 +30,8 @@ int trace_start(struct tracer *tracer, const struct session *session, const Flot
                 struct trace **trace, trace_cb cb, void *data);
 /* Returns the explanation for an error of trace_start, or NULL if the standard text applies. */
 const char *trace_start_error(int error);
-/* Makes a pending trace stop on all nodes, and call back soon with what it has found. */
+/* Makes a pending trace stop on all nodes, and call back soon with what it has found. The callback still
+ * runs. */
 void trace_cancel(struct trace *t);
 
 /* Starts to index and to serve other nodes. The lower layers must be set. */

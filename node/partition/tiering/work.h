@@ -81,7 +81,7 @@ void leader_note_uploaded(struct tiering_work *w, const struct remote_change *ch
 
 /* ---- upload.c ---- */
 
-/* Both functions set w->upload, which ends with leader_note_uploaded unless it is canceled. */
+/* Both functions set w->upload, which ends with leader_note_uploaded unless it is stopped. */
 /* Uploads about `bytes` of the batches between the offsets, the first of which must be local. */
 void upload_chunk(struct tiering_work *w, int64_t from_offset, int64_t limit_offset, size_t bytes);
 void upload_page(struct tiering_work *w, const struct remote_part *parts, size_t count);

@@ -73,7 +73,7 @@ struct stream_result {
     int64_t next_offset; /* -1 after the last page. */
 };
 
-/* The caller owns the struct, and keeps it in place until the callback or the cancellation. */
+/* The caller owns the struct, and keeps it in place until the callback or stream_call_stop. */
 struct stream_call {
     void *data;
     /* The result is valid during the callback. Besides the errors above, `status` can be:

@@ -37,7 +37,7 @@ struct listing_result {
 /* The result is valid during the call. */
 typedef void (*listing_cb)(void *data, int status, const struct listing_result *result);
 
-/* Returns an error, or 0 and then calls `cb` exactly once unless the listing is canceled, never from inside
+/* Returns an error, or 0 and then calls `cb` exactly once unless the listing is stopped, never from inside
  * this call. */
 int listing_start(const struct session *session, const struct listing_query *query, struct listing **listing,
                   char message[INSPECTOR_MESSAGE_SIZE], listing_cb cb, void *data);

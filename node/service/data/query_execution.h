@@ -11,7 +11,7 @@ struct query_execution;
 typedef void (*query_execution_cb)(void *data, int status, const Flotilla__Query__Response *response);
 
 /* Copies the session and the request, which must have a valid action and topic id size. `cb` runs exactly
- * once unless the execution is canceled, and never from inside this call. */
+ * once unless the execution is stopped, and never from inside this call. */
 struct query_execution *query_execute(const struct session *session, const Flotilla__Query__Request *request,
                                       query_execution_cb cb, void *data);
 void query_execution_stop(struct query_execution *e);

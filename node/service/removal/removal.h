@@ -54,7 +54,8 @@ struct removal_spec {
  * otherwise logs them as unknown. A condition that cannot be checked fails with ERR_TIMED_OUT. */
 struct removal *removal_start(struct service *s, struct cluster_op *op, const struct removal_spec *spec,
                               void (*cb)(struct cluster_op *op));
-/* Makes a purge or a conditional deletion fail with ERR_CANCELED, unless it is too late. */
+/* Makes a purge or a conditional deletion fail with ERR_CANCELED, unless it is too late. The callback still
+ * runs. */
 void removal_cancel(struct removal *r);
 /* Starts a deletion with IF_INACTIVE, unless one is pending for the queue. */
 void removal_note_unused(struct service *s, uint64_t queue_id, uint64_t cause_version);

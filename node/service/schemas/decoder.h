@@ -43,7 +43,7 @@ struct decoder_page;
  * stopped, returns NULL instead: every item has a constant error, and `done` does not run. */
 struct decoder_page *decoder_start(const struct session *session, struct decoder_item *items, size_t count,
                                    void (*done)(void *data), void *data);
-/* Skips the work that has not begun. `done` still runs, never from inside this call. */
+/* Skips the work that has not begun. The callback still runs, never from inside this call. */
 void decoder_cancel(struct decoder_page *page);
 
 /* The service owns the decoder, and destroys it after the cluster has closed. */

@@ -176,7 +176,7 @@ uint64_t journal_put_durable_index(struct journal *j, uint64_t raft_group_id,
                                    uint64_t recorded_durable_index);
 /* A wait for durability. journal_wait calls `cb` when `sequence` is durable, or with an error when the
  * journal has failed. If either is already the case, `cb` is called from inside the call. The caller owns the
- * struct and must cancel a pending wait before freeing it. */
+ * struct and must stop a pending wait before freeing it. */
 struct journal_wait {
     void *data;
     void (*cb)(struct journal_wait *wait, int status); /* private from here */

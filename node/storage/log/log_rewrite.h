@@ -64,6 +64,7 @@ int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index);
  * After an error, some of the oldest covered segments may have been replaced. */
 void log_rewrite(struct log *log, struct log_rewrite_req *req,
                  void (*cb)(struct log_rewrite_req *req, int status));
+/* Makes a pending rewrite end soon. The callback still runs. */
 void log_rewrite_cancel(struct log_rewrite_req *req);
 
 #endif

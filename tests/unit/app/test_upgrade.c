@@ -168,7 +168,7 @@ static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped
     AWAIT(cluster, !cluster_node_alive(cluster_of(cluster, 0), 2));
     struct cluster_op op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.message, ": node 2 is down, node 3 is too old"));
+    assert_non_null(strstr(op.text, ": node 2 is down, node 3 is too old"));
     local_nodes_start_node(cluster, 1);
     AWAIT(cluster, is_settled(cluster));
     assert_levels(cluster, CURRENT);
@@ -216,7 +216,7 @@ static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
     struct cluster_op op = upgrade(cluster, false);
     sim_host_thaw(cluster->hosts[OLD]);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.message, ": node 3 is down; this attempt changed nothing"));
+    assert_non_null(strstr(op.text, ": node 3 is down; this attempt changed nothing"));
     AWAIT(cluster, is_settled(cluster));
     assert_levels(cluster, CURRENT);
     assert_false(reports_incomplete_upgrade(cluster, 0));
@@ -234,15 +234,15 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     sim_host_freeze(cluster->hosts[OLD]);
     AWAIT(cluster, done);
     assert_int_equal(op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(op.message, "rollback is no longer possible"));
-    assert_non_null(strstr(op.message, "node 3: "));
-    assert_null(strstr(op.message, "node 2"));
+    assert_non_null(strstr(op.text, "rollback is no longer possible"));
+    assert_non_null(strstr(op.text, "node 3: "));
+    assert_null(strstr(op.text, "node 2"));
     assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), CURRENT);
     assert_true(reports_incomplete_upgrade(cluster, 1));
 
     op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.message, "rollback is no longer possible"));
+    assert_non_null(strstr(op.text, "rollback is no longer possible"));
 
     sim_host_thaw(cluster->hosts[OLD]);
     AWAIT(cluster, is_settled(cluster));
@@ -267,7 +267,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     sim_host_thaw(cluster->hosts[1]);
     sim_host_thaw(cluster->hosts[2]);
     assert_int_equal(op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(op.message, "rollback is no longer possible"));
+    assert_non_null(strstr(op.text, "rollback is no longer possible"));
 }
 
 static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)

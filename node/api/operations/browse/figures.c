@@ -136,7 +136,7 @@ void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done
     struct api_operation *operation = api_allocate(call, sizeof(*operation));
     *operation = figure_leader_operations[MEASURE_PARTITIONS];
     operation->relay_timeout_ms =
-        call->timeout_ms < FIGURES_TIMEOUT_MS ? call->timeout_ms : FIGURES_TIMEOUT_MS;
+        call->timeout_ms < FIGURES_TIMEOUT_MS ? (unsigned)call->timeout_ms : FIGURES_TIMEOUT_MS;
     gather_rows(call, operation, rows, done);
 }
 
@@ -339,7 +339,7 @@ static void describe(struct queue_measurement *m, const struct queue_meta *q, js
         return;
     uint32_t timeout_ms = m->add_details != NULL ? QUEUE_DETAILS_TIMEOUT_MS : FIGURES_TIMEOUT_MS;
     if (timeout_ms > m->call->timeout_ms)
-        timeout_ms = m->call->timeout_ms;
+        timeout_ms = (uint32_t)m->call->timeout_ms;
     struct description *d = api_allocate(m->call, sizeof(*d));
     *d = (struct description){{.data = m, .timeout_ms = timeout_ms}, item, q->id, is_of_dead_letters};
     m->partitions += partitions;

@@ -1,7 +1,7 @@
 /* The destinations of JMS and STOMP, and their meaning in terms of queues and exchanges (decision 158).
  *
  * The caller owns each request, which starts out zeroed, and keeps it in place until the callback. The
- * arguments are copied. The callback runs exactly once unless the request is canceled, and never from inside
+ * arguments are copied. The callback runs exactly once unless the request is stopped, and never from inside
  * the submitting call. Each call checks the session's rights. */
 #ifndef FRONTEND_COMMON_DESTINATIONS_DESTINATION_H
 #define FRONTEND_COMMON_DESTINATIONS_DESTINATION_H
@@ -43,7 +43,7 @@ bool destination_is_pattern(const struct destination *d);
 void destination_of_message(const struct record *record, const char *queue, struct destination *d);
 
 /* The destinations of one connection: its client id, temporary destinations and subscriptions. The session
- * must remain valid until destinations_close, which cancels the pending requests and releases all of them. */
+ * must remain valid until destinations_close, which stops the pending requests and releases all of them. */
 struct destinations *destinations_open(const struct session *session, const char *vhost);
 void destinations_close(struct destinations *all);
 

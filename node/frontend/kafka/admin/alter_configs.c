@@ -125,7 +125,7 @@ static void alter_group(const struct config_change *c, struct kafka_string name,
         }
         a->settings[i] = (struct queue_setting){c->entries[i].name, c->entries[i].value};
     }
-    a->req.data = c->item;
+    a->req = (struct definition_req){.data = c->item};
     a->change = (struct share_settings_change){a->settings, c->count, reset_others, validate_only};
     share_settings_alter(&call->session, &a->req, group, &a->change, on_group_altered);
 }

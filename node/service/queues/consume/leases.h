@@ -55,7 +55,7 @@ struct lease_receive {
 
     void *data;
     /* Runs for each message, immediately before a `done` without an error. If it returns false, this message
-     * and the following ones return to the queue uncounted. It must not abandon its own request. */
+     * and the following ones return to the queue uncounted. It must not stop its own request. */
     bool (*deliver)(void *data, const struct delivery *delivery);
     /* Reports 0, also without messages; ERR_LEADER_NOT_AVAILABLE if there is no message and a partition has
      * not responded for 10 seconds; ERR_REMOTE_UNAVAILABLE if there is none and a partition has waited for

@@ -616,8 +616,7 @@ static void test_discard_seek_and_trim_are_logged(void **state)
 
 static void on_queried(struct partition_query *query, int status)
 {
-    (void)query;
-    assert_int_equal(status, 0);
+    assert_int_equal(status, query->async.is_canceled ? ERR_CANCELED : 0);
 }
 
 static void test_stream_purge_and_abandoned_requests_are_logged(void **state)

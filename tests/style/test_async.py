@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""Checks the rules of node/env/async.h that the compiler and the assertions cannot."""
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TABLE = "tests/unit/service/test_async.c"
+REQUEST_LAYERS = ("session", "service", "monitor", "api")
+STRUCT = re.compile(r"^struct (\w+) \{\n(.*?)^\};", re.M | re.S)
+FUNCTION = re.compile(r"(^/\*(?:(?!\*/).)*\*/\n)?^\w[\w *]*?(\w+)\(([^;{]*)\);", re.M | re.S)
+
+sources = {path.relative_to(ROOT): path.read_text() for path in sorted((ROOT / "node").rglob("*.[ch]"))}
+headers = {path: text for path, text in sources.items() if path.suffix == ".h"}
+structs = {name: body for text in headers.values() for name, body in STRUCT.findall(text)}
+requests = {name for name, body in structs.items() if "ASYNC_HEADER;" in body}
+functions = [(path, *found) for path, text in headers.items() for found in FUNCTION.findall(text)]
+
+
+def check_verbs():
+    for path, comment, name, parameters in functions:
+        words = name.split("_")
+        calls_back = "callback still runs" in " ".join(comment.replace("*", " ").split())
+        if "abandon" in words:
+            yield f"{path}: {name} must say cancel, stop or abort"
+        if "stop" in words and "try" not in words and calls_back:
+            yield f"{path}: {name} must say cancel, because the callback still runs"
+        if "cancel" not in words or name.endswith(("_on_cancel", "_handle_cancel")):  # These react to one.
+            continue
+        if not calls_back:
+            yield f"{path}: {name} must state that the callback still runs, or say stop or abort"
+        if words[-1] == "cancel" and requests.intersection(re.findall(r"struct (\w+)", parameters)):
+            yield f"{path}: {name} must be the `cancel` of an async_type"
+
+
+def check_shapes():
+    """A struct that is passed to a callback with a status is a request, unless it is a wait or a step of one."""
+    stoppable = {name for _, _, function, parameters in functions if function.endswith(("_stop", "_cancel"))
+                 for name in re.findall(r"struct (\w+)", parameters)}
+    for path, text in headers.items():
+        if path.parts[1] in REQUEST_LAYERS:
+            for name in set(re.findall(r"\(\*\w*cb\)\(struct (\w+) \*\w+,\s+int status", text)) - requests - stoppable:
+                yield f"{path}: struct {name} must begin with ASYNC_HEADER"
+
+
+def check_table():
+    rows = set(re.findall(r"ROW\((\w+)\)", (ROOT / TABLE).read_text()))
+    for path, text in sources.items():
+        for hook in re.findall(r"struct async_type \w+ = \{[^}]*\.cancel = (\w+)", text):
+            name = re.search(rf"void {hook}\([^)]*\)\n\{{.*?struct (\w+), async\)", text, re.S)[1]
+            if name not in rows:
+                yield f"{path}: struct {name} can be canceled, and needs a row in {TABLE}"
+
+
+problems = [*check_verbs(), *check_shapes(), *check_table()]
+sys.exit("\n".join(problems) if problems else 0)
