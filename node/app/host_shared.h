@@ -1,10 +1,10 @@
-/* Creates and destroys the objects that the cores of a host share (env/host_shared.h). */
+/* Creates and destroys the objects that the cores of a host share (env/cores/host_shared.h). */
 #ifndef APP_HOST_SHARED_H
 #define APP_HOST_SHARED_H
 
 #include "node/config/config.h"
+#include "node/env/cores/host_shared.h"
 #include "node/env/env.h"
-#include "node/env/host_shared.h"
 
 /* `env` is that of core 0, and `config` is that of the whole host. The data directory may not exist yet. */
 struct host_shared *host_shared_create(struct env *env, const struct node_config *config);

@@ -1,10 +1,10 @@
 /* Encodes the changes of queue_changes.h, and deletes the transient queues of ended processes.
  * queue_batches.c sends them. */
 #include "node/base/assert.h"
+#include "node/cluster/clock/served_time.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
-#include "node/cluster/nodes/served_time.h"
 #include "node/cluster/queue_changes.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"

@@ -1,6 +1,6 @@
 #include "node/base/assert.h"
 #include "node/config/identify.h"
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 #include "node/storage/data_dir.h"
 #include "proto/bytes.h"
 #include "proto/error.h"

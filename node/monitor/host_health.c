@@ -4,7 +4,7 @@
 #include "node/monitor/monitor.h"
 #include "node/rpc/rpc.h"
 #include "node/service/siblings.h"
-#include "proto/util/cluster_health.h"
+#include "proto/cluster_health.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Builds this host's report on the cluster, which proto/util/cluster_health.h merges with those of the
+/* Builds this host's report on the cluster, which proto/cluster_health.h merges with those of the
  * others. */
 #ifndef MONITOR_STATUS_REPORT_H
 #define MONITOR_STATUS_REPORT_H

@@ -12,8 +12,8 @@
 #define QUEUE_ENGINE_H
 
 #include "node/base/logger.h"
+#include "node/cluster/clock/served_time.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/nodes/served_time.h"
 #include "node/queue/fate.h"
 #include "node/queue/link.h"
 #include "node/queue/log/queue_log.h"

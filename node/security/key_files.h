@@ -5,7 +5,7 @@
 #define SECURITY_KEY_FILES_H
 
 #include "node/config/config.h"
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 
 enum { KEY_MESSAGE_SIZE = CONFIG_PATH_SIZE + 512 };
 

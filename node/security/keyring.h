@@ -10,7 +10,7 @@
 
 #include "node/base/metrics.h"
 #include "node/config/config.h"
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 
 struct keyring;
 

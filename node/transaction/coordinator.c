@@ -1,7 +1,7 @@
 /* Starts and stops a partition's coordinator, expires its idle ids, and shows its state. */
 #include "node/transaction/internal.h"
 
-#include "node/cluster/nodes/served_time.h"
+#include "node/cluster/clock/served_time.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

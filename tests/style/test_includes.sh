@@ -108,7 +108,7 @@ done < <(matching "#include \"node/frontend/($(paste -sd'|' <<<"$frontends"))/" 
 
 # Requests resolve names behind node/service/name_gate.h.
 only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/host.c node/service/names/ \
-    node/service/queues/router/{publisher,inspect}.c tests/
+    node/service/queue_router/{publisher,inspect}.c tests/
 only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions/definitions.h \
     node/service/queues/definitions/{queue,vhost}_calls.c
 only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|action)->(run|handle)|op->evaluate)\(' node/api/call.c \
@@ -118,7 +118,7 @@ only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
 only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
-    client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/yaml/ client/cli/commands/cmd_consume.c client/cli/pipe/plan.c \
+    client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/util/yaml_mistakes. client/cli/topics/cmd_consume.c client/cli/pipe/plan.c \
     client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c
 only "the client's driver" '#include "client/driver/' client/driver/ client/api/
 only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/ \

@@ -7,7 +7,7 @@ import re
 import sys
 
 NODE = pathlib.Path(__file__).resolve().parents[2] / "node"
-ROUTER, METADATA = "service/queues/router/", "cluster/metadata/"
+ROUTER, METADATA = "service/queue_router/", "cluster/metadata/"
 
 RULES = {
     r"cluster_(delete_(queue|topic|session_queues|records|exchange)|remove_binding|clean_up_queue)\b": [ROUTER + "removal/removal.c"],
@@ -23,7 +23,7 @@ RULES = {
     r"OPERATION_(PURGE|SEEK)\b": ["queue/leader/requests.c", "queue/table/operation.h"],
     r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c"],
     r"stream_call_start\b": ["service/data/stream_execution.c", "queue/log/partition_log.c"],  # The second only lists.
-    r"QUEUE_DOOMED, true": ["queue/leader/delivery/unused.c"],
+    r"QUEUE_DOOMED, true": ["queue/leader/unused.c"],
     r"QUEUE_FRAME__BODY_SEEK\b": [ROUTER + "removal/survey.c"],
     r"SCAN_ACTION__SCAN_DISCARD\b": [ROUTER + "removal/survey.c"],
     r"QUEUE_FRAME__BODY_SCAN\b": [ROUTER + "removal/survey.c", ROUTER + "inspect.c"],  # The second lists and redrives.

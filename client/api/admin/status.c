@@ -1,6 +1,6 @@
 /* Implements flotilla_cluster_status, which collects the status reports of all nodes. */
 #include "client/api/admin/call.h"
-#include "proto/util/cluster_health.h"
+#include "proto/cluster_health.h"
 
 enum {
     /* Shorter timeout for a node that the first report lists as unreachable. Such a node is probably down. It

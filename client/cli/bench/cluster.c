@@ -1,6 +1,6 @@
 /* Starts, restarts and cleans up the cluster under test, and measures its latency baselines. */
-#include "client/cli/admin/group_list.h"
 #include "client/cli/bench/bench.h"
+#include "client/cli/topics/group_list.h"
 #include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
 

@@ -1,5 +1,5 @@
 /* The commands `flotilla cluster balance` and `flotilla cluster moves`. */
-#include "client/cli/admin/placement.h"
+#include "client/cli/cluster/placement.h"
 #include "client/cli/commands/commands.h"
 
 #include <inttypes.h>

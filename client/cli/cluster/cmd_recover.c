@@ -1,6 +1,6 @@
 /* `flotilla cluster recover`: continues from the survivors after a majority of the nodes is lost for good. */
-#include "client/cli/admin/group_list.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/topics/group_list.h"
 #include "client/cli/util/connect.h"
 #include "flotilla_admin.h"
 #include <ctype.h>

@@ -1,5 +1,5 @@
 /* The commands `flotilla cluster decommission` and `flotilla cluster remove`. */
-#include "client/cli/admin/placement.h"
+#include "client/cli/cluster/placement.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/interrupt.h"
 

@@ -1,5 +1,5 @@
 /* The commands that change a queue: create, alter, pause, resume, purge, seek and delete. */
-#include "client/cli/admin/placement.h"
+#include "client/cli/cluster/placement.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"

@@ -3,8 +3,8 @@
 #ifndef CLI_TOP_SNAPSHOT_H
 #define CLI_TOP_SNAPSHOT_H
 
-#include "client/cli/admin/group_list.h"
-#include "client/cli/admin/topic_usage.h"
+#include "client/cli/topics/group_list.h"
+#include "client/cli/topics/topic_usage.h"
 
 enum top_section { TOP_NODES, TOP_TOPICS, TOP_GROUPS, TOP_QUEUES, TOP_SECTIONS };
 

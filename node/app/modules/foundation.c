@@ -6,7 +6,7 @@
 #include "node/app/node_events.h"
 #include "node/archive/remote/location.h"
 #include "node/bucket/bucket.h"
-#include "node/env/host_shared.h"
+#include "node/env/cores/host_shared.h"
 #include "node/remote/store.h"
 #include "node/service/assembly/assembly.h"
 #include "node/session/login/login.h"

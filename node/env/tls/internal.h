@@ -2,7 +2,7 @@
 #ifndef ENV_TLS_INTERNAL_H
 #define ENV_TLS_INTERNAL_H
 
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 #include <openssl/ssl.h>
 #include <stdatomic.h>
 

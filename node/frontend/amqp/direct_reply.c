@@ -1,7 +1,7 @@
 /* Direct reply-to: a consumer of the pseudo-queue AMQP_REPLY_QUEUE gets a reply address
- * (service/queues/router/reply.h), which replaces that name in the property reply-to of the channel's messages. */
+ * (service/queue_router/reply.h), which replaces that name in the property reply-to of the channel's messages. */
 #include "node/frontend/amqp/source.h"
-#include "node/service/queues/router/reply.h"
+#include "node/service/queue_router/reply.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

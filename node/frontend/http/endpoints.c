@@ -1,6 +1,6 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /stopz, /metrics and /crl/. */
 #include "node/config/config.h"
-#include "node/env/host_shared.h"
+#include "node/env/cores/host_shared.h"
 #include "node/frontend/common/spread.h"
 #include "node/frontend/http/auth.h"
 #include "node/frontend/http/endpoints.h"

@@ -4,7 +4,7 @@
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/queue_access.h"
+#include "node/service/queue_access.h"
 #include "proto/crc32c.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"

@@ -1,9 +1,9 @@
-#include "node/queue/leader/fence.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/inactivity.h"
-#include "node/queue/leader/delivery/unused.h"
+#include "node/queue/leader/fence.h"
+#include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/unused.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 

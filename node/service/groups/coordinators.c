@@ -1,5 +1,5 @@
 /* Configures the group coordinators and provides them with the list of topics. */
-#include "node/cluster/nodes/served_time.h"
+#include "node/cluster/clock/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
 #include "node/service/groups/coordinators.h"

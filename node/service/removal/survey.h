@@ -3,7 +3,7 @@
 #ifndef SERVICE_REMOVAL_SURVEY_H
 #define SERVICE_REMOVAL_SURVEY_H
 
-#include "node/service/queues/router/log_client.h"
+#include "node/service/queue_router/log_client.h"
 #include "node/service/removal/removal.h"
 
 enum survey_round {

@@ -1,5 +1,5 @@
 /* Tests the TLS stream over loopback sockets. A bare OpenSSL object plays the misbehaving clients. */
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 #include "proto/util/memory.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/certificates.h"

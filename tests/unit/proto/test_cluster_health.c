@@ -1,5 +1,5 @@
 /* Tests how the nodes' status reports are merged. */
-#include "proto/util/cluster_health.h"
+#include "proto/cluster_health.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_SUPPORT_CERTIFICATES_H
 #define TESTS_UNIT_SUPPORT_CERTIFICATES_H
 
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 
 /* Every field is optional. */
 struct certificate_options {

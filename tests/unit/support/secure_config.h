@@ -4,7 +4,7 @@
 #define TESTS_UNIT_SUPPORT_SECURE_CONFIG_H
 
 #include "node/config/config.h"
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 
 /* Indexes in the node's listeners. The first listener is native. */
 enum { PLAINTEXT_LISTENER = 1, TLS_LISTENER };

@@ -3,7 +3,7 @@
 #define UNIT_SUPPORT_WIRE_H
 
 #include "node/env/env.h"
-#include "node/env/tls.h"
+#include "node/env/tls/tls.h"
 
 struct wire {
     struct env *env;

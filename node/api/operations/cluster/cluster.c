@@ -3,8 +3,8 @@
 #include "node/config/config.h"
 #include "node/monitor/status_report.h"
 #include "node/session/authorize.h"
+#include "proto/cluster_health.h"
 #include "proto/security/base64.h"
-#include "proto/util/cluster_health.h"
 #include <stdio.h>
 
 enum { REPORT_ARENA_BYTES = 1 << 20, REPORTS_ARENA_BYTES = 32 << 20 };

@@ -1,6 +1,6 @@
 /* Parses and formats the addresses of destinations; see destination.h. */
 #include "node/frontend/common/destinations/address.h"
-#include "node/service/queues/queue_access.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/result_address.h"
 #include "proto/error.h"
 #include "proto/util/utf8.h"

@@ -5,9 +5,9 @@
  * completes. */
 #include "node/frontend/common/destinations/address.h"
 #include "node/selector/selector.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/queues/queue_access.h"
 #include "proto/error.h"
 #include "proto/queue/binding_filter.h"
 #include "proto/util/memory.h"

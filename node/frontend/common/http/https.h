@@ -1,4 +1,4 @@
-/* TLS for the HTTP listeners. libmicrohttpd uses GnuTLS, so this module applies the policy of node/env/tls.h
+/* TLS for the HTTP listeners. libmicrohttpd uses GnuTLS, so this module applies the policy of node/env/tls/tls.h
  * to that library, with the files that the keyring has checked.
  *
  * libmicrohttpd cannot replace its credentials while it runs. Each connection therefore gets the current

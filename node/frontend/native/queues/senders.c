@@ -3,8 +3,8 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
 #include "node/frontend/native/queues/senders.h"
+#include "node/service/queue_router/reply.h"
 #include "node/service/queues/publish/publisher.h"
-#include "node/service/queues/router/reply.h"
 #include "proto/error.h"
 #include "proto/queue/wire_limits.h"
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/translation.h"
+#include "node/service/queue_protection.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/queues/protection.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/translation.h"
+#include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/notifications.h"
-#include "node/service/queues/protection.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
-#include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/affinity.h"
-#include "node/queue/leader/delivery/inactivity.h"
+#include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/search.h"
+#include "node/queue/leader/inactivity.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

@@ -10,11 +10,11 @@
 #ifndef SERVICE_QUEUES_CONSUME_HOLDER_H
 #define SERVICE_QUEUES_CONSUME_HOLDER_H
 
+#include "node/service/queue_router/log_client.h"
+#include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/consume/delivery_times.h"
 #include "node/service/queues/consume/lease_set.h"
 #include "node/service/queues/consume/receiver.h"
-#include "node/service/queues/router/log_client.h"
-#include "node/service/queues/router/queue_logs.h"
 
 /* The state that the holders of one receiver share. The callbacks must not destroy a holder. */
 struct holder_owner {

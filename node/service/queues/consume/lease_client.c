@@ -3,7 +3,7 @@
 
 #include "node/cluster/role.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/queue_access.h"
+#include "node/service/queue_access.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

@@ -6,10 +6,10 @@
 #ifndef SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
 #define SERVICE_QUEUES_CONSUME_LEASE_CLIENT_H
 
+#include "node/service/queue_router/log_client.h"
+#include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/consume/takers.h"
-#include "node/service/queues/router/log_client.h"
-#include "node/service/queues/router/queue_logs.h"
 
 enum { LEASE_LEADER_TIMEOUT_MS = 10000 };
 

@@ -5,9 +5,9 @@
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/receiver_internal.h"
-#include "node/service/queues/queue_access.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>

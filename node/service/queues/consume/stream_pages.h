@@ -5,7 +5,7 @@
 
 #include "node/base/buf.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/service/queues/router/router.h"
+#include "node/service/queue_router/router.h"
 #include "proto/batch.h"
 
 struct page_record {

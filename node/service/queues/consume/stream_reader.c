@@ -6,7 +6,7 @@
 
 #include "node/cluster/role.h"
 #include "node/service/groups/positions.h"
-#include "node/service/queues/queue_access.h"
+#include "node/service/queue_access.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/node_id.h"

@@ -5,7 +5,7 @@
 #ifndef SERVICE_QUEUES_CONSUME_TAKERS_H
 #define SERVICE_QUEUES_CONSUME_TAKERS_H
 
-#include "node/service/queues/router/router.h"
+#include "node/service/queue_router/router.h"
 
 struct taker {
     uint64_t boot, number; /* The take's id in its leases. */

@@ -9,9 +9,9 @@
 
 #include "node/cluster/queue_changes.h"
 #include "node/service/name_gate.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/queues/queue_access.h"
 #include "node/session/access.h"
 
 #define RESERVED_PREFIX "amq."

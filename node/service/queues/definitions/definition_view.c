@@ -1,7 +1,7 @@
 /* Shows a session the definitions that it may describe; see definitions.h. */
 #include "node/service/metadata_view.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
-#include "node/service/queues/queue_access.h"
 #include <string.h>
 
 struct listing {

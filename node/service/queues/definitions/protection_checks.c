@@ -1,7 +1,7 @@
 /* Checks the labels of protection.h when they are set. */
 #include "node/service/metadata_view.h"
+#include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/service/queues/protection.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

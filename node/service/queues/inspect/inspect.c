@@ -4,10 +4,10 @@
 
 #include "node/cluster/routing_lease.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/queue_access.h"
+#include "node/service/queue_router/log_client.h"
+#include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/inspect/redrive_check.h"
-#include "node/service/queues/queue_access.h"
-#include "node/service/queues/router/log_client.h"
-#include "node/service/queues/router/queue_logs.h"
 #include "node/service/removal/removal.h"
 #include "node/service/removal/survey.h"
 #include "proto/queue/edit.h"

@@ -1,9 +1,9 @@
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/publish/fan_out.h"
-#include "node/service/queues/queue_access.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,10 +2,10 @@
  * delay or expire it. Its value is a batch of two records: the recipients, and the message. */
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
+#include "node/service/queue_router/appender.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/publish/fifo_claim.h"
-#include "node/service/queues/router/appender.h"
 #include "node/session/creators.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -4,9 +4,9 @@
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 
+#include "node/service/queue_router/appender.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/service/queues/queue_contract.h"
-#include "node/service/queues/router/appender.h"
 #include "node/session/authorize.h"
 
 enum { WRITE_RIGHTS_CACHED = 8 };

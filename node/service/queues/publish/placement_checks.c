@@ -4,7 +4,7 @@
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/service/data/admission.h"
-#include "node/service/queues/queue_access.h"
+#include "node/service/queue_access.h"
 #include "proto/queue/death.h"
 #include "proto/queue/import.h"
 #include "proto/util/memory.h"

@@ -4,7 +4,7 @@
 #define SERVICE_QUEUES_TRANSACTIONS_PRODUCERS_H
 
 #include "node/partition/transactions/claim.h"
-#include "node/service/queues/router/router.h"
+#include "node/service/queue_router/router.h"
 
 struct own_producer {
     struct transaction_claim claim; /* The producer id is -1 if the id must be initialized. */

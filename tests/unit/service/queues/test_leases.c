@@ -1,8 +1,8 @@
 /* Tests detached leases on three simulated nodes. */
-#include "node/cluster/nodes/served_time.h"
+#include "node/cluster/clock/served_time.h"
 #include "node/service/access/access_admin.h"
+#include "node/service/queue_router/router.h"
 #include "node/service/queues/consume/leases.h"
-#include "node/service/queues/router/router.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"

@@ -2,7 +2,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/work/pace.h"
 #include "node/monitor/monitor.h"
-#include "node/service/queues/router/reply.h"
+#include "node/service/queue_router/reply.h"
 #include "proto/partitioner.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"

@@ -7,9 +7,9 @@
 #include "node/queue/host_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/queue_router/router.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/definitions/policies.h"
-#include "node/service/queues/router/router.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/util/units.h"
 #include <setjmp.h>

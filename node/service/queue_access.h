@@ -1,0 +1,39 @@
+/* Authorization for queues and exchanges. It maps a virtual host and a name to the resource name that ACLs
+ * use (docs/reference/permissions.md). */
+#ifndef SERVICE_QUEUE_ACCESS_H
+#define SERVICE_QUEUE_ACCESS_H
+
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/session/authorize.h"
+
+/* The names that a node chooses begin with this prefix. No rule can name such a queue in advance, so a
+ * session has every right on one that is exclusive to it. */
+#define GENERATED_QUEUE_PREFIX "amq.gen-"
+
+/* These work like authorize_again, and return 0 or the denial. `last` may be NULL. */
+int authorize_queue(const struct session *session, struct access_decision *last, enum acl_operation operation,
+                    const char *vhost, const char *name);
+int authorize_exchange(const struct session *session, struct access_decision *last,
+                       enum acl_operation operation, const char *vhost, const char *name);
+/* Works like authorize_permits for ACL_QUEUE or ACL_EXCHANGE. */
+bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name);
+/* Returns true if the ACLs allow the operation, but the resource's policy does not. The functions above
+ * include that denial. */
+bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name);
+/* These apply only the queue's policy: to a session, and to an SNS topic that sends to the queue. */
+bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
+                          enum acl_operation operation);
+bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic);
+/* Applies only the policy of an SNS topic. */
+bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
+                          enum acl_operation operation);
+/* These apply the policies to receivers that have no session, and that may be older than the policy. The
+ * second includes the topic of an HTTP subscription. */
+bool topic_admits_receiver(const struct service *s, const char *vhost, const char *topic, bool is_encrypted);
+bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted);
+/* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
+int queue_check_owner(const struct session *session, const struct queue_meta *q);
+
+#endif

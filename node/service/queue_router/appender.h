@@ -1,0 +1,72 @@
+/* An appender appends the messages of all of this node's publishers to one queue log, in order and exactly
+ * once. It merges the messages of a loop iteration into one batch, and sends its batches as an idempotent
+ * producer (node/partition/producers/producer_state.h). It exists until its log is deleted, because it owns the
+ * sequence numbers.
+ */
+#ifndef SERVICE_QUEUE_ROUTER_APPENDER_H
+#define SERVICE_QUEUE_ROUTER_APPENDER_H
+
+#include "node/service/queue_router/log_client.h"
+#include "proto/queue/stream_record.h"
+
+struct append_outcome {
+    int status;
+    const char *text; /* Explains an error. */
+    enum stream_rejection rejection;
+    bool is_duplicate;
+    bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
+    bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
+    int64_t offset;      /* As in struct publish_result. */
+};
+
+/* A wait for one message. It may be added to several appenders, and each of them calls `done` once, never
+ * from inside appender_add. The callbacks must not call an appender. */
+struct append_req {
+    void (*done)(struct append_req *req, const struct append_outcome *outcome);
+    void (*blocked)(struct append_req *req); /* Reports that the message waits for disk space. */
+    bool waits_for_disk;
+    bool is_abandoned; /* The owner sets this to allow the appender to give up. */
+};
+
+struct subscription;
+
+/* The queue log that a message goes to. */
+struct append_target {
+    uint64_t log_id;
+    uint32_t partition;
+    int64_t first_offset; /* The offset under which clients see the log's first record. */
+    size_t max_batch_bytes;
+    bool is_screened;        /* See queue_settings_screen_publishes. */
+    int64_t dedup_window_ms; /* 0 unless the log must check the message's id. */
+
+    /* These fields apply only to a topic. */
+    bool is_for_all_queues; /* Every attached queue that this node knows must get the message. */
+    struct stream_conditions conditions;
+    int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
+    const struct subscription *wrapped_for;  /* If not NULL, the copy has its envelope. */
+    bool scopes_id;                          /* See fan_out_scope_id. */
+    const struct subscription *redriven_for; /* See fan_out_redriven_id. */
+};
+
+/* Copies the record. `size` is its batch_record_size_bound. */
+void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
+                  size_t size, struct append_req *req);
+
+/* Returns the highest id of the queues that are attached to the log's topic, or 0. */
+uint64_t appender_newest_queue(const struct queue_router *r, uint64_t log_id);
+
+/* These three serve a transaction, which has its own appender for each log. The claim stays valid until
+ * appender_close, which completes the pending messages with `status`. */
+struct transaction_claim;
+struct appender *appender_open(struct queue_router *r, uint64_t log_id,
+                               const struct transaction_claim *claim);
+void appender_add_to(struct appender *a, const struct append_target *target, const struct record *record,
+                     size_t size, struct append_req *req);
+void appender_close(struct appender *a, int status);
+
+/* Frees the appenders of deleted logs. Their messages complete with `is_log_deleted`. */
+void appenders_check_logs(struct queue_router *r);
+/* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */
+void appenders_stop(struct queue_router *r);
+
+#endif

@@ -1,0 +1,87 @@
+/* A log client sends requests to the leader of one queue log, and follows that leader across elections.
+ *
+ * It is connected to one leader and term at a time. Within a connection, the leader receives all frames in
+ * order. When a connection ends, its pending requests are dropped without a callback, and the owner repeats
+ * those that it still needs after the next `connected`. The leader never executes a frame of an earlier
+ * connection after one of a later connection. */
+#ifndef SERVICE_QUEUE_ROUTER_LOG_CLIENT_H
+#define SERVICE_QUEUE_ROUTER_LOG_CLIENT_H
+
+#include "node/queue/engine.h"
+#include "node/service/queue_router/router.h"
+
+struct log_client;
+
+struct log_client_callbacks {
+    void (*connected)(struct log_client *c); /* Never runs from inside a call to this module. */
+    /* May run from inside log_client_retry and log_client_reconnect, and must not close a client. May be
+     * NULL. */
+    void (*disconnected)(struct log_client *c);
+};
+
+struct log_client {
+    struct queue_router *router;    /* Read-only. */
+    uint64_t log_id;                /* Read-only. */
+    struct queue_log_leader leader; /* Read-only. The node id is 0 while the client is not connected. */
+
+    const struct log_client_callbacks *callbacks; /* This field and the following ones are private. */
+    struct known_log *log;
+    struct list node;
+    struct list requests;
+    struct env_task check;
+    struct env_timer retry;
+    uint64_t backoff_ns;
+    uint64_t connected_ns;
+};
+
+struct log_request;
+typedef void (*log_request_cb)(struct log_request *req, const Flotilla__QueueResult *result,
+                               const struct slice *payload);
+
+/* The owner keeps a request in place while it is pending. All fields are private, and start out zeroed. */
+struct log_request {
+    uint64_t id; /* 0 unless the request is pending. */
+    log_request_cb cb;
+    struct list node;
+    UT_hash_handle hh;
+};
+
+void log_client_open(struct log_client *c, struct queue_router *r, uint64_t log_id,
+                     const struct log_client_callbacks *callbacks);
+/* Drops the pending requests and ends the callbacks. Closing a zeroed or closed client has no effect. */
+void log_client_close(struct log_client *c);
+/* These two end the connection. The next one starts after a back-off, or in this loop iteration. */
+void log_client_retry(struct log_client *c);
+void log_client_reconnect(struct log_client *c);
+
+static inline bool log_client_is_connected(const struct log_client *c)
+{
+    return c->leader.node_id != 0;
+}
+
+/* These two need a connection. They fill in the frame's log id, term and request id. `payload` may be NULL.
+ */
+void log_client_send(struct log_client *c, Flotilla__QueueFrame *frame, const struct slice *payload);
+void log_client_request(struct log_client *c, struct log_request *req, Flotilla__QueueFrame *frame,
+                        const struct slice *payload, log_request_cb cb);
+/* Ignores the result of a request. Has no effect unless the request is pending. */
+void log_request_stop(struct log_client *c, struct log_request *req);
+
+static inline bool log_request_is_pending(const struct log_request *req)
+{
+    return req->id != 0;
+}
+
+/* Returns true if a request that failed with this error may succeed in a later connection. */
+bool log_error_is_temporary(int status);
+/* Returns the explanation of a result's error. */
+const char *log_result_text(const Flotilla__QueueResult *result);
+
+/* ---- events of the router ---- */
+
+void log_clients_receive(struct queue_router *r, const Flotilla__QueueFrame *frame,
+                         const struct slice *payload);
+void log_clients_leader_changed(struct queue_router *r, uint64_t log_id);
+void log_clients_link_reset(struct queue_router *r, uint32_t node_id);
+
+#endif
