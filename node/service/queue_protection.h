@@ -12,4 +12,7 @@ struct access_policy queue_access_policy(const struct queue_meta *q);
 /* Returns true if the queue has asked for encrypted disks, and every node declares them. */
 bool queue_is_encrypted(const struct service *s, const struct queue_meta *q);
 
+/* Returns a node that does not declare its disks encrypted, or 0. */
+uint32_t find_unencrypted_node(const struct service *s);
+
 #endif

@@ -5,7 +5,25 @@
  *
  * `struct service` holds the state that all calls of one node share. Every call takes the client's session
  * (session.h) and addresses topics and partitions by name or id, so that no pointer to a replica leaves this
- * layer. All functions run on the node's event loop. */
+ * layer. All functions run on the node's event loop.
+ *
+ * The files of this folder serve all subfolders, and each subfolder uses only those listed before it:
+ *
+ *      schemas/        the schema registry and contracts
+ *      data/           produce, fetch and queries of a partition
+ *      queue_router/   the links to the leaders of queues
+ *      removal/        deletion of topics, queues and messages
+ *      admin/          changes of topics and nodes
+ *      access/         changes of users, ACLs and quotas
+ *      backup/         archives and restores
+ *      queues/         definitions, publishing, consuming and inspection
+ *      groups/         consumer groups and share groups
+ *      transactions/   transactional producers
+ *      requests/       requests with stored replies
+ *      webhooks/       deliveries to URLs
+ *      discovery/      waits for metadata, leaders and coordinators
+ *      assembly/       creates the parts, and passes events to them
+ */
 #ifndef SERVICE_SERVICE_H
 #define SERVICE_SERVICE_H
 
@@ -54,7 +72,7 @@ struct service {
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
     struct name_gate *name_gate;                 /* See name_gate.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions/definitions.h. */
-    struct queue_router *queue_router;           /* See queues/router/router.h. */
+    struct queue_router *queue_router;           /* See queue_router/router.h. */
     struct registry *registry;                   /* See schemas/registry.h. */
     struct schema_compiler *schema_compiler;     /* See schemas/compiler.h. */
     struct contracts *contracts;                 /* See schemas/contract.h. */

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base selector env net storage config security bucket remote rpc consensus cluster partition coordinator transaction queue archive service api frontend app)
+layers=(base selector env net storage config security bucket remote rpc consensus cluster partition coordinator transaction queue archive session service monitor api frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/archive/restore/restore_view.h
@@ -93,7 +93,7 @@ while read -r file; do
 done < <(matching "$(including "#include \"($hidden)\"")" node/api node/frontend)
 while read -r file; do
     fail "$file: reads topics or groups without a session; use the functions of metadata_view.h that take one"
-done < <(matching '\bview_metadata\(|service->(cluster|broker|consensus|coordinators|rpc)\b' node/api node/frontend)
+done < <(matching '\bview_metadata\(|(service->|sessions(->|\.))(cluster|broker|consensus|coordinators|rpc)\b' node/api node/frontend)
 forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do
@@ -107,8 +107,8 @@ while read -r file; do
 done < <(matching "#include \"node/frontend/($(paste -sd'|' <<<"$frontends"))/" node/app client | grep -vx node/app/main.c)
 
 # Requests resolve names behind node/service/name_gate.h.
-only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/host.c node/service/names/ \
-    node/service/queue_router/{publisher,inspect}.c tests/
+only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/host.c node/service/name_gate.c \
+    node/service/queues/{publish/publisher,inspect/inspect}.c tests/
 only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions/definitions.h \
     node/service/queues/definitions/{queue,vhost}_calls.c
 only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|action)->(run|handle)|op->evaluate)\(' node/api/call.c \

@@ -7,10 +7,10 @@ import re
 import sys
 
 NODE = pathlib.Path(__file__).resolve().parents[2] / "node"
-ROUTER, METADATA = "service/queue_router/", "cluster/metadata/"
+REMOVAL, METADATA = "service/removal/", "cluster/metadata/"
 
 RULES = {
-    r"cluster_(delete_(queue|topic|session_queues|records|exchange)|remove_binding|clean_up_queue)\b": [ROUTER + "removal/removal.c"],
+    r"cluster_(delete_(queue|topic|session_queues|records|exchange)|remove_binding|clean_up_queue)\b": [REMOVAL + "removal.c"],
     r"CHANGE[(_](DELETE_QUEUE|END_OWNER|DELETE_EXCHANGE|REMOVE_BINDING)\b": ["cluster/queue_changes.c"],
     r"REQUEST_DELETE_(TOPIC|RECORDS)\b": ["cluster/controller/operations.c"],
     r"= \w+COMMAND_DELETE_TOPIC\b": ["cluster/controller/controller.c"],
@@ -19,15 +19,15 @@ RULES = {
     r"tables_remove_queue\b": [METADATA + "queues/removals.c", "cluster/recovery/restored_metadata.c"],
     # A copy takes back only the topics that it has failed to add.
     r"tables_remove_topic\b": [METADATA + "metadata_apply.c", METADATA + "queues/queue_tables.c", METADATA + "archive/copy_job.c"],
-    r"(?i)QUEUE_(PURGE|CHECK)__INIT|QUEUE_FRAME__BODY_(PURGE|CHECK)\b": [ROUTER + "removal/survey.c"],
+    r"(?i)QUEUE_(PURGE|CHECK)__INIT|QUEUE_FRAME__BODY_(PURGE|CHECK)\b": [REMOVAL + "survey.c"],
     r"OPERATION_(PURGE|SEEK)\b": ["queue/leader/requests.c", "queue/table/operation.h"],
     r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c"],
     r"stream_call_start\b": ["service/data/stream_execution.c", "queue/log/partition_log.c"],  # The second only lists.
     r"QUEUE_DOOMED, true": ["queue/leader/unused.c"],
-    r"QUEUE_FRAME__BODY_SEEK\b": [ROUTER + "removal/survey.c"],
-    r"SCAN_ACTION__SCAN_DISCARD\b": [ROUTER + "removal/survey.c"],
-    r"QUEUE_FRAME__BODY_SCAN\b": [ROUTER + "removal/survey.c", ROUTER + "inspect.c"],  # The second lists and redrives.
-    r"\b(survey_start|stream_removal_send)\b": [ROUTER + "removal/removal.c"],
+    r"QUEUE_FRAME__BODY_SEEK\b": [REMOVAL + "survey.c"],
+    r"SCAN_ACTION__SCAN_DISCARD\b": [REMOVAL + "survey.c"],
+    r"QUEUE_FRAME__BODY_SCAN\b": [REMOVAL + "survey.c", "service/queues/inspect/inspect.c"],  # The second lists and redrives.
+    r"\b(survey_start|stream_removal_send)\b": [REMOVAL + "removal.c"],
     r"query__stream_request__init|QUERY__STREAM_REQUEST__INIT": ["service/data/partition_query.c"],
 }
 

@@ -3,6 +3,7 @@
 #define TESTS_UNIT_MONITORING_OF_H
 
 #include "node/app/node_internal.h"
+#include "proto/util/memory.h"
 
 static inline struct monitoring *monitoring_of(struct service *s)
 {

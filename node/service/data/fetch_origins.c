@@ -2,6 +2,7 @@
 #include "node/base/hash.h"
 #include "node/base/id_map.h"
 #include "node/service/data/fetch_origins.h"
+#include "node/service/data/reader_position.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -36,21 +37,6 @@ struct fetch_origins {
     struct id_map connections;     /* By session id. */
     size_t entry_count;
 };
-
-uint64_t client_key_extend(uint64_t hash, const char *text)
-{
-    do
-        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3);
-    while (*text++ != '\0');
-    return hash;
-}
-
-uint64_t client_key_of(const char *host, const char *client_id)
-{
-    return client_key_extend(client_key_extend(UINT64_C(0xcbf29ce484222325), host + (host[0] == '/')),
-                             client_id) |
-           1;
-}
 
 static struct origin_client *find_client(const struct fetch_origins *all, uint64_t key)
 {

@@ -7,11 +7,6 @@
 
 #include "node/service/partition_call.h"
 
-/* Returns a nonzero hash, which is equal on all nodes, of all that links a Kafka fetch to a member. */
-uint64_t client_key_of(const char *host, const char *client_id);
-/* Returns a hash of such a key and a further text. */
-uint64_t client_key_extend(uint64_t hash, const char *text);
-
 struct fetch_origin {
     int64_t offset; /* The lowest fetched offset, or INT64_MAX if there is none. */
     /* True if reading began at the result of an offset lookup. Otherwise it may have begun earlier, on

@@ -1,6 +1,5 @@
 /* Finds the partitions that a group reads; see positions.h. */
 #include "node/coordinator/coordinator.h"
-#include "node/service/data/fetch_origins.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/share_queues.h"
 #include "node/service/metadata_view.h"

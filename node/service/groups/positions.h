@@ -8,20 +8,8 @@
 #ifndef SERVICE_GROUPS_POSITIONS_H
 #define SERVICE_GROUPS_POSITIONS_H
 
+#include "node/service/data/reader_position.h"
 #include "node/service/groups/inspect.h"
-
-struct position_owner {
-    uint64_t client; /* See client_key_of. */
-    uint64_t member; /* A hash of the member's id. */
-};
-
-struct group_position {
-    const struct topic_meta *topic;
-    uint32_t partition;
-    int64_t committed;           /* -1 if the group has no offset in the partition. */
-    uint64_t queue_id;           /* The queue that holds the progress of a share group; otherwise 0. */
-    struct position_owner owner; /* Zero if the position has an offset or a queue. */
-};
 
 /* Visits each existing partition in which the group has an offset, an owner or a queue, exactly once. Checks
  * no right. */

@@ -4,8 +4,8 @@
  * one job on a worker thread, so a page holds one compiled schema at a time, and can end between two runs. */
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/queue_changes.h"
 #include "node/env/work/decode_pool.h"
-#include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/operation.h"
@@ -49,7 +49,7 @@ struct decoder {
 
 /* A catch-up cannot be canceled, so it may outlive its page. */
 struct page_catch_up {
-    struct admin_req req;
+    struct cluster_op op;
     struct env_timer timer;
     struct decoder *decoder;
     struct decoder_page *page; /* NULL once the catch-up is overdue. */
@@ -274,12 +274,12 @@ static void await_turn(struct decoder_page *p)
 
 /* ---- unknown ids ---- */
 
-static void on_caught_up(struct admin_req *req, int status)
+static void on_caught_up(struct cluster_op *op)
 {
-    struct page_catch_up *c = container_of(req, struct page_catch_up, req);
+    struct page_catch_up *c = container_of(op, struct page_catch_up, op);
     if (c->page != NULL) {
         env_timer_stop(c->decoder->service->env, &c->timer);
-        c->page->has_caught_up = status == 0;
+        c->page->has_caught_up = op->status == 0;
         await_turn(c->page);
     } else {
         c->decoder->overdue_catch_ups--;
@@ -300,7 +300,7 @@ static void catch_up(struct decoder_page *p)
     struct page_catch_up *c = memory_alloc(sizeof(*c));
     *c = (struct page_catch_up){.decoder = p->decoder, .page = p};
     env_timer_start(p->decoder->service->env, &c->timer, CATCH_UP_WAIT_MS * NS_PER_MS, on_catch_up_overdue);
-    admin_catch_up(p->session, &c->req, on_caught_up);
+    cluster_catch_up(p->decoder->service->cluster, &c->op, on_caught_up);
 }
 
 static bool has_unknown_id(const struct decoder_page *p)

@@ -6,9 +6,9 @@
 #ifndef SERVICE_SCHEMAS_OPERATION_H
 #define SERVICE_SCHEMAS_OPERATION_H
 
+#include "node/cluster/cluster_op.h"
 #include "node/cluster/schema_changes.h"
 #include "node/env/work/decode_pool.h"
-#include "node/service/admin/admin.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/registry.h"
 #include "node/session/pools.h"
@@ -57,7 +57,7 @@ struct schema_op {
     struct list node;
     struct env_task task;
     struct decode_job job;
-    struct admin_req catch_up;
+    struct cluster_op catch_up;
     struct cluster_op proposal;
 };
 

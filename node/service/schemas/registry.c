@@ -4,6 +4,7 @@
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/queue_changes.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 #include "node/session/access.h"
@@ -265,9 +266,10 @@ int schema_op_propose(struct schema_op *op)
     return SCHEMA_OP_PENDING;
 }
 
-static void on_caught_up(struct admin_req *req, int status)
+static void on_caught_up(struct cluster_op *req)
 {
     struct schema_op *op = req->data;
+    int status = req->status;
     op->has_caught_up = true;
     if (status == 0)
         run(op, kinds[op->request.operation].start);
@@ -279,8 +281,8 @@ static int catch_up(struct schema_op *op)
 {
     if (is_overloaded(op))
         return ERR_OVERLOADED;
-    op->catch_up.data = op;
-    admin_catch_up(&op->session, &op->catch_up, on_caught_up);
+    op->catch_up = (struct cluster_op){.data = op};
+    cluster_catch_up(op->session.service->cluster, &op->catch_up, on_caught_up);
     return SCHEMA_OP_PENDING;
 }
 

@@ -1,4 +1,4 @@
-/* Tests the parsers of SASL messages. The tests in tests/unit/service/login run complete exchanges. */
+/* Tests the parsers of SASL messages. The tests in tests/unit/session/login run complete exchanges. */
 #include "node/security/sasl.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -5,7 +5,7 @@
 #include "node/service/queues/consume/stream_reader_internal.h"
 
 #include "node/cluster/role.h"
-#include "node/service/groups/positions.h"
+#include "node/service/data/reader_position.h"
 #include "node/service/queue_access.h"
 #include "node/session/pools.h"
 #include "proto/error.h"

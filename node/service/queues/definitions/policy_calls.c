@@ -1,7 +1,6 @@
 /* Sets, deletes and shows policies; see policies.h. */
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/security/access_policy.h"
-#include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/policies.h"

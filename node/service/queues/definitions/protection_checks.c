@@ -1,42 +1,17 @@
-/* Checks the labels of protection.h when they are set. */
-#include "node/service/metadata_view.h"
+/* Checks the labels of queue_protection.h when they are set. */
 #include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/policy_access.h"
 #include "proto/error.h"
-#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-
-struct access_policy queue_access_policy(const struct queue_meta *q)
-{
-    return (struct access_policy){ACCESS_POLICY_QUEUE, q->name,
-                                  queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
-}
-
-/* Returns a node that does not declare its disks encrypted, or 0. */
-static uint32_t unencrypted_node(const struct service *s)
-{
-    struct node_view *nodes = memory_alloc(view_max_nodes(s) * sizeof(*nodes));
-    uint32_t id = 0;
-    for (size_t i = view_nodes(s, nodes); i-- > 0;)
-        if (nodes[i].meta == NULL || !nodes[i].meta->disks_encrypted)
-            id = nodes[i].id;
-    free(nodes);
-    return id;
-}
-
-bool queue_is_encrypted(const struct service *s, const struct queue_meta *q)
-{
-    return queue_setting_value(q->set, q->set_count, LABEL_ENCRYPTED) != NULL && unencrypted_node(s) == 0;
-}
 
 static int check_encryption(struct definition_op *op, const char *value)
 {
     if (strcmp(value, "true") != 0)
         return op_fail(op, ERR_INVALID_CONFIG, LABEL_ENCRYPTED " must be true, or not set");
-    uint32_t node = unencrypted_node(op->service);
+    uint32_t node = find_unencrypted_node(op->service);
     if (node == 0)
         return 0;
     return op_confirm(

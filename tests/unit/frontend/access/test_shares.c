@@ -708,7 +708,7 @@ static bool routing_leaves_room(void)
         count++;
     assert_true(count > 30);
     creators_close(
-        &node.cluster.nodes[0]->service); /* As after a restart, only the stored creators remain. */
+        &node.cluster.nodes[0]->service.sessions); /* As after a restart, only the stored creators remain. */
     assert_int_equal(add_costly_binding("alice", count), ERR_TOO_LARGE);
     assert_int_equal(add_costly_binding("alice", 0), 0); /* It exists. */
     bool holds = add_costly_binding("bob", ++count) == 0;

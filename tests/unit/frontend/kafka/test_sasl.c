@@ -1,5 +1,5 @@
 /* Tests SaslHandshake, SaslAuthenticate and re-authentication on a simulated node. The mechanisms and the
- * lifetime of sessions, which all protocols share, are tested in tests/unit/service/login. */
+ * lifetime of sessions, which all protocols share, are tested in tests/unit/session/login. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
