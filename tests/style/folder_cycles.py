@@ -9,7 +9,7 @@ import pathlib
 import re
 import sys
 
-FUNCTION = r"^(?!static|typedef)\w[^\n(;]*?(\w+)\([^;{]*\)"
+FUNCTION = r"^(?!static|typedef|__attribute__)\w[^\n(;]*?(\w+)\([^;{]*\)"
 
 
 def dependencies(sources):

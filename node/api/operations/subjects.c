@@ -2,6 +2,7 @@
 #include "node/api/operations/topics.h"
 #include "node/api/values.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/removal/stream_query.h"
 #include "proto/subject.h"
 
 /* Completes the request with the argument "subject", and starts it. */
@@ -20,7 +21,7 @@ static void query_stream(struct api_call *call, enum acl_operation right, struct
     } else {
         struct partition_query *query = api_allocate(call, sizeof *query);
         *query = (struct partition_query){.data = call, .topic_id = topic->id};
-        partition_query_stream(call->session, query, &request, cb);
+        stream_query_start(call->session, query, &request, cb);
         api_cancel_with(call, &query->async);
     }
 }

@@ -1,5 +1,6 @@
 /* Takes each query to the partition's leader, where query_execution.h runs it. All queries may be repeated.
  */
+#include "node/base/assert.h"
 #include "node/service/data/partition_query.h"
 
 #include "node/env/sabotage.h"
@@ -398,30 +399,11 @@ void stream_removal_send(struct stream_removal *removal, void (*done)(void *data
     p->removed_data = data;
 }
 
-struct change_call {
-    struct stream_removal removal;
-    struct cluster_op op;
-};
-
-static void on_removed(struct cluster_op *op)
-{
-    struct change_call *call = container_of(op, struct change_call, op);
-    async_complete_soon(&call->removal.query->async, op->status);
-    free(call);
-}
-
 void partition_query_stream(const struct session *session, struct partition_query *query,
                             const struct stream_request *request, partition_query_cb cb)
 {
-    if (stream_action_right(request->action) != ACL_DELETE) {
-        start_stream(session, query, request, cb);
-        return;
-    }
-    struct change_call *call = memory_alloc(sizeof *call);
-    *call = (struct change_call){.removal = {session, query, .request = *request}};
-    query->cb = cb;
-    const struct removal_spec spec = {REMOVE_INDEXED, .session = session, .stream = &call->removal};
-    removal_start(session->service, &call->op, &spec, on_removed);
+    ASSERT(stream_action_right(request->action) != ACL_DELETE);
+    start_stream(session, query, request, cb);
 }
 
 struct stream_request stream_request_of(enum stream_action action, const char *filter)

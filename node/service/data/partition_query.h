@@ -61,12 +61,10 @@ void partition_query_read(const struct session *session, struct partition_query 
  * `items`, `next_offset` and, for the actions that find a message, `record`. A topic without an index is
  * unknown.
  *
- * A change needs the right to delete the topic. Messages and the names of subjects need the right to read it,
+ * Messages and the names of subjects need the right to read it,
  * and are charged to the fetch quota. The other actions need the right to describe it.
  *
- * A change first looks up the partition's end, and never affects a later message, however often it is
- * repeated. The `count` of a purge omits what an attempt with an unknown outcome has removed. STREAM_DELETE
- * fails with ERR_OFFSET_OUT_OF_RANGE outside the offsets of `state`, which is then valid. */
+ * The action must not be a change; see removal/stream_query.h. */
 void partition_query_stream(const struct session *session, struct partition_query *query,
                             const struct stream_request *request, partition_query_cb cb);
 /* Returns a request for the whole partition. `filter` is one pattern, or NULL or "" for all subjects. */

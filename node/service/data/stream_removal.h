@@ -1,9 +1,9 @@
-/* The query that removes messages from a stream. Only removal_start (queues/removal.h) may send it. */
+/* The query that removes messages from a stream. Only removal_start (removal/removal.h) may send it. */
 #ifndef SERVICE_DATA_STREAM_REMOVAL_H
 #define SERVICE_DATA_STREAM_REMOVAL_H
 
+#include "node/cluster/metadata/queues/removals.h"
 #include "node/service/data/partition_query.h"
-#include "node/service/removal/removal.h"
 
 struct stream_removal {
     const struct session *session;

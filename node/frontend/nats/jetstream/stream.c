@@ -1,4 +1,5 @@
 #include "node/frontend/nats/jetstream/stream.h"
+#include "node/service/removal/stream_query.h"
 
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
@@ -83,7 +84,7 @@ void js_stream_query(struct js_request *r, struct partition_query *query, struct
                      partition_query_cb cb)
 {
     *query = (struct partition_query){.data = r, .topic = r->stream};
-    partition_query_stream(&r->session, query, &request, cb);
+    stream_query_start(&r->session, query, &request, cb);
 }
 
 json_t *js_stream_info(const struct session *session, const struct topic_meta *stream)

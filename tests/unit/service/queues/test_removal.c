@@ -1,4 +1,5 @@
 /* Tests conditional deletions, their fences and the log lines of removals, on three simulated nodes. */
+#include "node/service/removal/stream_query.h"
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 
@@ -632,16 +633,14 @@ static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
     test_publisher_confirm(p);
     const struct session *session = &f.at[f.follower].session;
     struct partition_query query = {.topic_id = id};
-    partition_query_stream(session, &query, &(struct stream_request){STREAM_DELETE, .end_offset = INT64_MAX},
-                           on_queried);
+    stream_query_start(session, &query, &(struct stream_request){STREAM_DELETE, .end_offset = INT64_MAX},
+                       on_queried);
     assert_logged("topic=s action=discard messages=1 cause=request user=");
-    partition_query_stream(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 4},
-                           on_queried);
+    stream_query_start(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 4}, on_queried);
     assert_logged("topic=s action=purge messages=3 cause=request user=");
 
     query = (struct partition_query){.topic_id = id};
-    partition_query_stream(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 6},
-                           on_queried);
+    stream_query_start(session, &query, &(struct stream_request){STREAM_PURGE, .end_offset = 6}, on_queried);
     while (query.state.end_offset == 0) /* The purge follows this lookup. */
         sim_run_for(cluster->sim, 1000);
     sim_host_freeze(cluster->hosts[f.leader]);

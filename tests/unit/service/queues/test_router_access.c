@@ -1,6 +1,7 @@
 /* Tests the rights and quotas that the queue router applies. */
 #include "node/service/access/access_admin.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/removal/stream_query.h"
 #include "proto/queue/import.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
@@ -165,7 +166,7 @@ static void test_topic_publish_and_queries_need_their_rights(void **state)
         assert_int_equal(test_publisher_await(p), granted > 1 ? 0 : ERR_TOPIC_DENIED);
         partition_query_read(&alice.session, &query, 0, on_queried);
         assert_int_equal(await_call(cluster, &outcome), granted > 2 ? 0 : ERR_TOPIC_DENIED);
-        partition_query_stream(&alice.session, &query, &purge, on_queried);
+        stream_query_start(&alice.session, &query, &purge, on_queried);
         assert_int_equal(await_call(cluster, &outcome), granted > 3 ? 0 : ERR_TOPIC_DENIED);
     }
     for (unsigned node = 0; node < LOCAL_NODES_MAX; node++) {

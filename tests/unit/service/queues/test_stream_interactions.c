@@ -5,6 +5,7 @@
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/metadata_view.h"
+#include "node/service/removal/stream_query.h"
 #include "proto/util/memory.h"
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
@@ -199,7 +200,7 @@ static void test_long_transaction_is_named_as_the_cause(void **state)
     for (enum stream_action action = STREAM_DELETE; action <= STREAM_PURGE; action++) {
         struct partition_query query = {.topic = "t"};
         const struct stream_request request = {action, .offset = 2, .end_offset = INT64_MAX};
-        partition_query_stream(&f.at[0].session, &query, &request, on_queried);
+        stream_query_start(&f.at[0].session, &query, &request, on_queried);
         assert_int_equal(await_call(cluster, &outcome), ERR_INVALID_TRANSACTION_STATE);
     }
     end_transaction(false);
