@@ -375,8 +375,8 @@ static void test_listeners_default_to_port_settings(void **state)
     load(&l, "--listen-host|::|--advertise-host|[2001:db8::1]|--kafka-port|0|--insecure|true",
          "FLOTILLA_LISTENERS=");
     assert_listeners(&l, "default native [::]:9192 [2001:db8::1]:9192\n"
-                         "default kafka [::]:0 [2001:db8::1]:0\n"
                          "default http [::]:9392 [2001:db8::1]:9392\n"
+                         "default kafka [::]:0 [2001:db8::1]:0\n"
                          "default amqp [::]:5672 [2001:db8::1]:5672\n");
 }
 

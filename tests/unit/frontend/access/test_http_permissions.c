@@ -39,7 +39,7 @@ static unsigned http_status(struct access_node *node, const char *path, const ch
                                   .metrics = &n->metrics,
                                   .keyring = n->keyring,
                                   .logins = &n->server.http_logins,
-                                  .api = &(struct api){0},
+                                  .api = &(struct api){.monitoring = &n->monitoring},
                                   .access_control = ACCESS_ENFORCE};
     struct http_request request = {
         .method = "GET", .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
