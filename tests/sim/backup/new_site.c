@@ -1,9 +1,9 @@
 /* Drives the product's restore job as an operator would, and disturbs it. */
-#include "tests/sim/backup/new_site.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/backup/new_site.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -76,7 +76,7 @@ bool site_submit(struct sim_cluster *cluster, struct history *history, const str
             return true;
         if (now_ns >= end_ns)
             history_fail(history, "no progress: the restore action %d has not succeeded in %d s: %s",
-                         (int)request->action, PROGRESS_MS / 1000, s != NULL ? s->req.message : "");
+                         (int)request->action, PROGRESS_MS / 1000, s != NULL ? s->req.text : "");
         if (is_pending(s) || now_ns < retry_ns)
             continue;
         const struct sim_node *n = cluster_draw_node(cluster, cluster_members(cluster));

@@ -1,10 +1,10 @@
 /* Destroys a majority of the disks or machines, performs the recovery, and checks the surviving logs. */
-#include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/recovery.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -378,6 +378,7 @@ static bool attempt_recovery(struct disaster *d, uint64_t crash_ms)
         if (d->is_lost[i])
             lost[count++] = i + 1;
     d->has_result = false;
+    d->op = (struct cluster_op){0}; /* A node that was killed has left it pending. */
     cluster_recover(n->node->cluster, &d->op, lost, count, &d->report, 0, on_recovered);
     run_for(d, crash_ms);
     if (crash_ms != 0 && cluster_node_is_up(victim))
@@ -403,7 +404,7 @@ static void recover_from_survivors(struct disaster *d)
     }
     for_survivors(d, verify_leader);
     if (!is_recovered)
-        report_violation(d, "no progress: cluster recover fails: %s", d->op.message);
+        report_violation(d, "no progress: cluster recover fails: %s", d->op.text);
     else if (d->violation[0] == '\0' && !converges(d, CONVERGE_MS, why, sizeof(why)))
         report_violation(d, "no progress: %d s after cluster recover, %s", CONVERGE_MS / 1000, why);
     for_survivors(d, verify_leader);

@@ -101,6 +101,7 @@ static void declare(struct job *j)
         {"backoff-max", "500ms"}};
     static const struct queue_declaration d = {VHOST_DEFAULT, QUEUE, settings,
                                                .setting_count = sizeof(settings) / sizeof(settings[0])};
+    j->definition = (struct definition_req){0}; /* A node that was killed has left it pending. */
     queue_declare(&j->session, &j->definition, &d, on_declared);
 }
 
