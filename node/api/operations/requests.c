@@ -1,7 +1,7 @@
 /* The operations that accept a request now and return the worker's reply later. */
+#include "node/service/requests/requests.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/requests/requests.h"
 #include "proto/util/memory.h"
 
 #define RESULT_PATH "/v1/requests/"
@@ -63,11 +63,6 @@ static void on_fetched(struct result_req *req, int status)
                     describe(&req->address, req->ticket, container_of(req, struct fetching, req)->reply));
 }
 
-static void on_canceled(struct api_call *call)
-{
-    async_cancel(&((struct fetching *)call->state)->req.async);
-}
-
 static void fetch(struct api_call *call)
 {
     if (!api_check_quota(call, QUOTA_FETCH))
@@ -79,7 +74,7 @@ static void fetch(struct api_call *call)
                                  .timeout_ms = API_TIMEOUT_MS,
                                  .found = on_found};
     result_fetch(call->session, &f->req, on_fetched);
-    api_on_cancel(call, on_canceled);
+    api_cancel_with(call, &f->req.async);
 }
 
 static const struct field submit_body[] = {

@@ -4,7 +4,7 @@
  * visible in this node's metadata view.
  *
  * The caller owns the `struct admin_req` and keeps it, and everything that the arguments point to, in place
- * until the callback. The callback runs exactly once, never from inside the submitting call.
+ * until the callback. env/async.h has the contract.
  *
  * Each call first checks the session's rights (docs/reference/permissions.md), and writes the outcome of a
  * change to the audit log. The session is not used after the submitting call has returned. */

@@ -6,7 +6,7 @@
  * with the changes that are still completing.
  *
  * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
- * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
+ * callback. env/async.h has the contract. The session must remain
  * valid until then, or until async_cancel. */
 #ifndef SERVICE_QUEUES_DEFINITIONS_DEFINITIONS_H
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITIONS_H

@@ -2,7 +2,7 @@
  * leaders.
  *
  * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
- * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
+ * callback. env/async.h has the contract. The session must remain
  * valid until then, or until async_cancel. Every call checks the session's rights, and can fail with
  * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_TIMED_OUT or ERR_SHUTTING_DOWN. */
 #ifndef SERVICE_QUEUES_INSPECT_INSPECT_H
