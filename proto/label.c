@@ -1,5 +1,5 @@
-#include "proto/label.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -8,30 +8,16 @@ const char *label_key(const char *name)
     return strncmp(name, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0 ? name + strlen(LABEL_PREFIX) : NULL;
 }
 
-size_t label_value_max(const char *name)
-{
-    if (strcmp(name, LABEL_POLICY) == 0 || strcmp(name, LABEL_PREFIX "sns.Policy") == 0)
-        return LABEL_POLICY_MAX;
-    return strcmp(name, LABEL_SUBJECTS) == 0 ? LABEL_SUBJECTS_MAX : LABEL_VALUE_MAX;
-}
-
-bool label_is_reserved(const char *name)
-{
-    const char *key = label_key(name);
-    return key != NULL &&
-           (strncmp(key, "sqs.", 4) == 0 || strncmp(key, "sns.", 4) == 0 || strncmp(key, "nats.", 5) == 0);
-}
-
 int label_usage_add(struct label_usage *usage, const char *name, const char *value, char *reason,
                     size_t reason_size)
 {
     size_t key_size = strlen(label_key(name)), value_size = strlen(value);
     usage->count++;
     usage->bytes += key_size + value_size;
-    if (key_size == 0 || key_size > LABEL_KEY_MAX || value_size > label_value_max(name))
+    if (key_size == 0 || key_size > LABEL_KEY_MAX || value_size > LABEL_VALUE_MAX)
         snprintf(reason, reason_size,
-                 "%.64s is invalid; allowed: a key of 1 to %d bytes and a value of up to %zu", name,
-                 LABEL_KEY_MAX, label_value_max(name));
+                 "%.64s is invalid; allowed: a key of 1 to %d bytes and a value of up to %d", name,
+                 LABEL_KEY_MAX, LABEL_VALUE_MAX);
     else if (usage->count > LABELS_MAX || usage->bytes > LABELS_BYTES_MAX)
         snprintf(reason, reason_size,
                  "too many labels; allowed: %d, with %d bytes in total; remove some first", LABELS_MAX,

@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/metadata.h"
 #include "node/env/async.h"
+#include "proto/management.h"
 
 /* Node ids as a client sent them, with the preferred leader first. The controller validates them. */
 struct replica_list {
@@ -29,6 +30,8 @@ struct cluster_op {
     /* The user who asks, if shares apply to it (docs/reference/shares.md), or NULL. It is copied too. */
     const char *requester;
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
+    /* For creating a topic, and for altering a topic, a queue or an exchange. It is copied too. */
+    struct management management;
 
     /* Results. */
     uint8_t topic_id[TOPIC_ID_SIZE];

@@ -171,7 +171,7 @@ static void check_encryption(const struct cluster *c, struct problem_list *list)
 {
     if (!c->self.disks_encrypted && encrypted_disks_user(c->metadata_log.metadata) != NULL) {
         problem_add(list, PROBLEM_DISKS_UNENCRYPTED,
-                    "a queue has SqsManagedSseEnabled, but this node lacks the setting disks-encrypted");
+                    "a queue has require-encryption, but this node lacks the setting disks-encrypted");
     }
 }
 

@@ -59,7 +59,7 @@ enum problem_severity {
     X(SECRETS_UNENCRYPTED, "secrets_unencrypted", WARNING,                                                   \
       "Start every node with the same secrets-key-file. See docs/how-to/secrets-key.md.")                    \
     X(DISKS_UNENCRYPTED, "disks_unencrypted", WARNING,                                                       \
-      "Encrypt the node's disks and set disks-encrypted, or turn SqsManagedSseEnabled off.")                 \
+      "Encrypt the node's disks and set disks-encrypted, or turn require-encryption off.")                   \
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \
       "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/back-up.md.")         \
     X(DEMOTED, "demoted", WARNING,                                                                           \

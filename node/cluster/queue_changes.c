@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/queue_changes.h"
@@ -40,6 +41,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     record.name = (char *)spec->name;
     record.settings = encode_settings(spec->settings, spec->setting_count);
     record.n_settings = spec->setting_count;
+    record.management = management_encode(&spec->management);
     if (spec->user != NULL)
         record.user = (char *)spec->user;
     if (spec->topic_id != NULL)
@@ -62,6 +64,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     }
     cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), 0, cb);
     free(record.settings);
+    free(record.management);
 }
 
 void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct queue_meta *q,
@@ -85,7 +88,9 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
     alter.time_ms = cluster_time_ms(c);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
+    alter.management = management_encode(&op->management);
     cluster_submit(c, op, METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &alter), 0, cb);
+    free(alter.management);
     free(alter.settings);
 }
 
@@ -234,10 +239,12 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.hash_property = (char *)(exchange->hash_property != NULL ? exchange->hash_property : "");
     record.declaration = binary(exchange->declaration.data, exchange->declaration.size);
     record.creator = creator_of(op);
-    record.labels = encode_settings(exchange->labels, exchange->label_count);
-    record.n_labels = exchange->label_count;
+    record.settings = encode_settings(exchange->set, exchange->set_count);
+    record.n_settings = exchange->set_count;
+    record.management = management_encode(&exchange->management);
     cluster_submit(c, op, METADATA_COMMAND(CREATE_EXCHANGE, .create_exchange = &record), 0, cb);
-    free(record.labels);
+    free(record.settings);
+    free(record.management);
 }
 
 void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
@@ -247,10 +254,12 @@ void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char
     Flotilla__ExchangeRecord record = FLOTILLA__EXCHANGE_RECORD__INIT;
     record.vhost = (char *)vhost;
     record.name = (char *)name;
-    record.labels = encode_settings(changes, count);
-    record.n_labels = count;
+    record.settings = encode_settings(changes, count);
+    record.n_settings = count;
+    record.management = management_encode(&op->management);
     cluster_submit(c, op, METADATA_COMMAND(ALTER_EXCHANGE, .alter_exchange = &record), 0, cb);
-    free(record.labels);
+    free(record.settings);
+    free(record.management);
 }
 
 void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,

@@ -23,6 +23,7 @@ struct queue_spec {
     struct declaration declaration;
     const char *user;        /* See struct queue_meta. */
     const uint8_t *topic_id; /* Only for a stream without the setting `topic`: the topic that it will own. */
+    struct management management;
 };
 
 /* Fails with ERR_EXISTS if the name is taken. Then, and after a success, op->queue_id is the id of the queue
@@ -54,7 +55,7 @@ void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uin
 /* Fails with ERR_EXISTS or ERR_UNKNOWN_VHOST. */
 void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
                              void (*cb)(struct cluster_op *op));
-/* Changes the labels of an x-sns exchange. Fails with ERR_UNKNOWN_EXCHANGE or ERR_INVALID_CONFIG. */
+/* Changes the settings and the labels. Fails with ERR_UNKNOWN_EXCHANGE or ERR_INVALID_CONFIG. */
 void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
                             const struct queue_setting *changes, size_t count,
                             void (*cb)(struct cluster_op *op));

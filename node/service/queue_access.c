@@ -26,7 +26,7 @@ static struct access_policy policy_of(const struct service *s, enum acl_resource
     }
     const struct exchange_meta *e = metadata_exchange(m, vhost, name);
     return (struct access_policy){ACCESS_POLICY_TOPIC, name,
-                                  e != NULL ? queue_setting_value(e->labels, e->label_count, SNS_LABEL_POLICY)
+                                  e != NULL ? queue_setting_value(e->set, e->set_count, SETTING_ACCESS_POLICY)
                                             : NULL};
 }
 
@@ -65,7 +65,7 @@ bool topic_admits_receiver(const struct service *s, const char *vhost, const cha
 bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted)
 {
     const struct access_policy policy = queue_access_policy(q);
-    const char *topic = queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC);
+    const char *topic = q->settings.subscription_of;
     return policy_admits_receiver(&s->sessions, &policy, is_encrypted) &&
            (topic == NULL || topic_admits_receiver(s, q->vhost, topic, is_encrypted));
 }

@@ -7,8 +7,7 @@
 
 struct access_policy queue_access_policy(const struct queue_meta *q)
 {
-    return (struct access_policy){ACCESS_POLICY_QUEUE, q->name,
-                                  queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
+    return (struct access_policy){ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy};
 }
 
 uint32_t find_unencrypted_node(const struct service *s)
@@ -24,6 +23,5 @@ uint32_t find_unencrypted_node(const struct service *s)
 
 bool queue_is_encrypted(const struct service *s, const struct queue_meta *q)
 {
-    return queue_setting_value(q->set, q->set_count, LABEL_ENCRYPTED) != NULL &&
-           find_unencrypted_node(s) == 0;
+    return q->settings.requires_encryption && find_unencrypted_node(s) == 0;
 }

@@ -1,4 +1,4 @@
-/* The protections that a queue's reserved labels promise to every protocol (proto/label.h, decision 148): its
+/* The protections that a queue's settings promise to every protocol (decision 148): its
  * policy, the sources of its dead letters, and encrypted disks. */
 #ifndef SERVICE_QUEUE_PROTECTION_H
 #define SERVICE_QUEUE_PROTECTION_H

@@ -2,7 +2,6 @@
 #include "node/service/metadata_view.h"
 #include "node/service/subject_access.h"
 #include "proto/error.h"
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -60,10 +59,10 @@ int subject_authorize_publish(const struct session *session, const char *subject
     return rv == 0 && reply != NULL ? authorize(session, ACL_WRITE, ACL_SUBJECT, reply) : rv;
 }
 
-int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size)
+int captures_authorize(const struct session *session, const char *setting, char *message, size_t message_size)
 {
     struct subject_list list;
-    subject_list_parse(&list, label); /* The controller rejects an invalid label. */
+    subject_list_parse(&list, setting); /* The controller rejects an invalid setting. */
     for (size_t i = 0; i < list.count; i++) {
         int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
         if (denial != 0) {
@@ -75,11 +74,11 @@ int captures_authorize(const struct session *session, const char *label, char *m
     return 0;
 }
 
-int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+int captures_authorize_republish(const struct session *session, const char *topic, const char *setting,
                                  char *message, size_t message_size)
 {
     char pattern[SUBJECT_MAX + 1];
-    if (!republish_pattern(label, pattern)) {
+    if (!republish_pattern(setting, pattern)) {
         snprintf(message, message_size, "the destination of republish is invalid");
         return ERR_INVALID_CONFIG;
     }
@@ -91,13 +90,4 @@ int captures_authorize_republish(const struct session *session, const char *topi
                  "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
                  session->user, pattern);
     return denial;
-}
-
-bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1])
-{
-    json_t *json = label != NULL ? json_loads(label, JSON_DECODE_ANY, NULL) : NULL;
-    bool is_valid = json_is_string(json) && json_string_length(json) <= SUBJECT_MAX;
-    strcpy(text, is_valid ? json_string_value(json) : "");
-    json_decref(json);
-    return is_valid;
 }

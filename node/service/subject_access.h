@@ -4,7 +4,6 @@
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/session/authorize.h"
-#include "proto/label.h"
 #include "proto/subject.h"
 
 /* This is not the name of an inbox, so only a rule can allow it. */
@@ -18,18 +17,13 @@ int subject_authorize_all(const struct session *session, enum acl_operation oper
 /* Returns true if the pattern has a wildcard, and the session may read a subject that begins like it. */
 bool subject_is_partly_readable(const struct session *session, const char *pattern);
 
-/* Returns 0 if the session may read every subject that this value of LABEL_SUBJECTS captures, and otherwise
+/* Returns 0 if the session may read every subject that this value of TOPIC_SUBJECTS captures, and otherwise
  * ERR_SUBJECT_DENIED with a message. */
-int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size);
-/* Works likewise for LABEL_REPUBLISH, which needs the rights to read the topic and to write every
+int captures_authorize(const struct session *session, const char *setting, char *message,
+                       size_t message_size);
+/* Works likewise for TOPIC_REPUBLISH, which needs the rights to read the topic and to write every
  * destination. */
-int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+int captures_authorize_republish(const struct session *session, const char *topic, const char *setting,
                                  char *message, size_t message_size);
-
-/* Each holds a JSON string. */
-#define LABEL_DELIVER_SUBJECT LABEL_PREFIX "nats.deliver_subject"
-#define LABEL_DELIVER_GROUP   LABEL_PREFIX "nats.deliver_group"
-/* Decodes such a label. Returns false, and an empty text, if it is NULL, invalid or too long. */
-bool audience_label_parse(const char *label, char text[SUBJECT_MAX + 1]);
 
 #endif

@@ -13,10 +13,10 @@
 
 #include "proto/batch.h"
 
-#define MIGRATION_SETTING "migration.in.progress"
-#define MIGRATION_LABELS  "label.migration."
-#define MIGRATION_SOURCE  MIGRATION_LABELS "source"      /* The source's cluster id. */
-#define MIGRATION_END     MIGRATION_LABELS "end-offsets" /* The sum of the end offsets at the cutover. */
+#define MIGRATION_PREFIX  "migration." /* Of the topic settings that hold the state of a migration. */
+#define MIGRATION_SETTING MIGRATION_PREFIX "in.progress"
+#define MIGRATION_SOURCE  MIGRATION_PREFIX "source"      /* The source's cluster id. */
+#define MIGRATION_END     MIGRATION_PREFIX "end.offsets" /* The sum of the end offsets at the cutover. */
 
 enum {
     /* The leader epochs of a migrated topic are above this one, and thereby above those of the source. */

@@ -6,9 +6,9 @@
 #define BINDING_JMS_SELECTOR "x-flotilla-selector" /* In the syntax of JMS. */
 /* The binding skips the messages whose HEADER_ORIGIN begins with this value. */
 #define BINDING_NO_LOCAL "x-flotilla-no-local"
-/* Precedes the name of a label's setting. The binding is added only if its queue has the label with the
- * argument's value at that moment. A missing label counts as empty. */
-#define BINDING_CONDITION_PREFIX "x-flotilla-if-"
+/* Precedes the name of an attribute (proto/management.h). The binding is added only if its queue has the
+ * attribute with the argument's value at that moment. A missing one counts as empty. */
+#define BINDING_CONDITION_PREFIX "x-flotilla-if-attribute."
 
 /* Identifies a message's sender for routing. It is not stored. */
 #define HEADER_ORIGIN "flotilla-origin"

@@ -1,7 +1,8 @@
 /* Validates policies, and combines them with the settings of a queue; see policy.h. */
-#include "proto/queue/policy.h"
 #include "proto/amqp/table.h"
 #include "proto/error.h"
+#include "proto/management.h"
+#include "proto/queue/policy.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -96,8 +97,17 @@ static bool is_lower(const struct limit *limit, const char *a, const char *b)
 static const char *objection(const char *name, bool is_operator)
 {
     /* A webhook would read queues that its author could not name yet, and its secrets belong to one queue. */
-    static const char *const individual[] = {"paused",      "subjects",       "hold",           "amqp-type",
-                                             "webhook-url", "webhook-secret", "callback-secret"};
+    static const char *const individual[] = {"paused",
+                                             "subjects",
+                                             "hold",
+                                             "amqp-type",
+                                             "webhook-url",
+                                             "webhook-secret",
+                                             "callback-secret",
+                                             "deliver-subject",
+                                             SETTING_ACCESS_POLICY,
+                                             SETTING_REDRIVE_ALLOW,
+                                             SETTING_ENCRYPTION};
     const struct queue_setting_key *key = queue_setting_find(name);
     bool is_individual = label_key(name) != NULL;
     for (size_t i = 0; i < COUNT_OF(individual); i++)
@@ -385,13 +395,18 @@ static bool parse_combined(const struct policy_subject *q, struct policy_outcome
     struct queue_setting *set = memory_alloc((q->set_count + o->count + 1) * sizeof *set);
     size_t count = 0;
     for (size_t i = 0; i < q->set_count; i++)
-        if (label_key(q->set[i].name) == NULL || queue_setting_marks_jetstream(q->set[i].name))
+        if (label_key(q->set[i].name) == NULL)
             set[count++] = q->set[i];
     for (size_t i = 0; i < o->count; i++)
         if (!o->items[i].is_in_conflict)
             set[count++] = (struct queue_setting){o->items[i].name, o->items[i].value};
     bool is_valid = queue_settings_parse(&o->settings, set, count, reason, size) == 0;
     free(set);
+    const char *conflict = is_valid ? rules_conflict(q->rules, &o->settings) : NULL;
+    if (conflict != NULL) {
+        snprintf(reason, size, "%s", conflict);
+        return false;
+    }
     if (is_valid && q->is_only_compacted &&
         (inherits_limit(o, "max-age") || inherits_limit(o, "max-bytes"))) {
         snprintf(reason, size, "the stream's topic needs delete in its cleanup.policy");

@@ -68,6 +68,7 @@ struct policy_subject {
     const unsigned char *declaration; /* See proto/amqp/arguments.h. It may be empty. */
     size_t declaration_size;
     bool is_only_compacted; /* A stream whose topic deletes nothing by age or size. */
+    uint32_t rules;         /* See proto/management.h. */
 };
 /* Returns the one target under which policies select the queue. */
 enum policy_target policy_target_of(const struct policy_subject *q);

@@ -1,11 +1,12 @@
 /* Parses and checks queue settings; see settings.h. Applying a metadata command depends on these rules, so a
  * new setting or a different range changes the format. */
-#include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/queue/settings.h"
 #include "proto/queue/subjects.h"
 #include "proto/security/encrypted_text.h"
 #include "proto/security/webhook_signature.h"
+#include "proto/subject.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -50,7 +51,7 @@ static const struct key keys[] = {
      NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX)},
     {{"start-offsets", "", "The offsets at which an attached queue starts in the listed partitions.", true},
      TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true},
-    {{"latest-before", "none", "Below this offset of a JetStream stream, an attached queue takes only the last record of each subject.", true},
+    {{"latest-before", "none", "Below this offset of a topic with subjects, an attached queue takes only the last record of each subject.", true},
      NUMBER, FIELD(latest_before), LIMIT(0, INT64_MAX)},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
      NUMBER, FIELD(partitions), RANGE(1, 256)},
@@ -66,9 +67,13 @@ static const struct key keys[] = {
      CHOICE, FIELD(auto_delete), BOOLEAN},
     {{"stream", "false", "Makes the queue a stream: a topic to which exchanges route, and which consumers read from any offset.", true},
      CHOICE, FIELD(is_stream), BOOLEAN, .scope = FOR_BOTH},
+    {{"subscription-of", "", "The exchange whose HTTP subscription the queue's webhook serves. The queue is deleted with that subscription.", true},
+     TEXT, FIELD(subscription_of), RANGE(1, QUEUE_NAME_MAX)},
 
     {{"subjects", "", "Limits an attached queue to the records with these subjects. A change applies from the last delivery on.", false},
      TEXT, FIELD(subjects), RANGE(1, QUEUE_SUBJECTS_BYTES_MAX), .lists_subjects = true},
+    {{"deliver-subject", "", "The subject to which the queue of a push consumer sends its messages.", false},
+     TEXT, FIELD(deliver_subject), RANGE(1, SUBJECT_MAX)},
     {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age and its compaction.", false},
      CHOICE, FIELD(hold), BOOLEAN},
     {{"read-uncommitted", "false", "An attached queue also delivers the records of open and aborted transactions.", false},
@@ -142,6 +147,13 @@ static const struct key keys[] = {
     {{"amqp-type", "none", "The type that an AMQP client declared. Policies select by it, and replace the defaults of that declaration.", false},
      CHOICE, FIELD(amqp_type), .choices = {"none", "classic", "quorum"}},
 
+    {{SETTING_ACCESS_POLICY, "", "A policy document in JSON, whose Deny statements restrict every protocol.", false},
+     TEXT, FIELD(access_policy), RANGE(1, POLICY_DOCUMENT_MAX), .scope = FOR_BOTH},
+    {{SETTING_REDRIVE_ALLOW, "", "A document in JSON that names the queues whose dead letters this one accepts.", false},
+     TEXT, FIELD(redrive_allow_policy), RANGE(1, 4096), .scope = FOR_BOTH},
+    {{SETTING_ENCRYPTION, "false", "Requires the setting disks-encrypted on every node.", false},
+     CHOICE, FIELD(requires_encryption), BOOLEAN, .scope = FOR_BOTH},
+
     {{"webhook-url", "", "The URL to which the cluster posts each message. The nodes' webhook-hosts must allow it.", false},
      TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
     {{"webhook-secret", "", "Signs the webhook's requests. It is never shown.", false},
@@ -196,11 +208,6 @@ bool queue_setting_is_secret(const char *name)
     return key != NULL && key->is_secret;
 }
 
-bool queue_setting_marks_jetstream(const char *name)
-{
-    return strncmp(name, LABEL_PREFIX "nats.", strlen(LABEL_PREFIX "nats.")) == 0;
-}
-
 static bool url_may_hold_token(const char *url)
 {
     enum { TOKEN_LENGTH_MIN = 16 };
@@ -242,6 +249,46 @@ const char *queue_setting_value(const struct queue_setting *set, size_t count, c
         if (strcmp(set[count].name, name) == 0)
             return set[count].value;
     return NULL;
+}
+
+const struct queue_setting *queue_settings_difference(const struct queue_setting *set, size_t count,
+                                                      const struct queue_setting *changes,
+                                                      size_t change_count)
+{
+    for (size_t i = 0; i < change_count; i++) {
+        const char *value = queue_setting_value(set, count, changes[i].name), *wanted = changes[i].value;
+        if (value == NULL || wanted == NULL ? value != wanted : strcmp(value, wanted) != 0)
+            return &changes[i];
+    }
+    return NULL;
+}
+
+size_t queue_settings_bytes(const struct queue_setting *set, size_t count)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += set[i].value != NULL ? strlen(set[i].name) + strlen(set[i].value) : 0;
+    return bytes;
+}
+
+int exchange_setting_check(struct label_usage *usage, const char *name, const char *value, char *reason,
+                           size_t reason_size)
+{
+    if (label_key(name) != NULL)
+        return value != NULL ? label_usage_add(usage, name, value, reason, reason_size) : 0;
+    size_t limit = strcmp(name, SETTING_ACCESS_POLICY) == 0     ? POLICY_DOCUMENT_MAX
+                   : strcmp(name, SETTING_DELIVERY_POLICY) == 0 ? 4096
+                                                                : 0;
+    if (limit == 0)
+        snprintf(reason, reason_size,
+                 "unknown exchange setting %.64s; allowed: " SETTING_ACCESS_POLICY
+                 ", " SETTING_DELIVERY_POLICY ", label.KEY",
+                 name);
+    else if (value != NULL && strlen(value) > limit)
+        snprintf(reason, reason_size, "%s is too long; allowed: %zu bytes", name, limit);
+    else
+        return 0;
+    return ERR_INVALID_CONFIG;
 }
 
 /* ---- lists of offsets ---- */
@@ -464,9 +511,8 @@ static const char *check_delivery(const struct queue_settings *s)
         return "order=key excludes priorities; remove one of them";
     if ((s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT) && s->priorities > 1)
         return "subjects and latest-before exclude priorities; remove one of them";
-    if (s->key_affinity != KEY_AFFINITY_NONE && (s->is_jetstream || s->webhook_url != NULL))
-        return "key-affinity needs connected consumers, so it excludes webhooks and JetStream; use order=key "
-               "instead";
+    if (s->key_affinity != KEY_AFFINITY_NONE && s->webhook_url != NULL)
+        return "key-affinity needs connected consumers, so it excludes webhooks; use order=key instead";
     if (s->default_priority >= s->priorities)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)
@@ -513,7 +559,6 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
     const char *values[KEY_COUNT] = {NULL};
     *settings = (struct queue_settings){0};
     for (size_t i = 0; i < count; i++) {
-        settings->is_jetstream |= set[i].value != NULL && queue_setting_marks_jetstream(set[i].name);
         if (label_key(set[i].name) != NULL)
             continue;
         const struct key *key = find_key(set[i].name);
@@ -527,7 +572,6 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
         if (value != NULL && !assign(settings, &keys[i], value))
             return reject_value(&keys[i], value, reason, reason_size);
     }
-    settings->is_jetstream &= settings->topic != NULL && !settings->is_stream;
     if (settings->dead_letter_exchange != NULL && values[find_key("dead-letter") - keys] == NULL)
         settings->dead_letter = DEAD_LETTER_EXCHANGE;
 

@@ -11,11 +11,17 @@
 #include "proto/label.h"
 #include "proto/queue/message.h"
 
+#define SETTING_ACCESS_POLICY   "access-policy" /* An exchange has it too. */
+#define SETTING_REDRIVE_ALLOW   "redrive-allow-policy"
+#define SETTING_ENCRYPTION      "require-encryption"
+#define SETTING_DELIVERY_POLICY "delivery-policy" /* Only of an exchange. */
+
 enum {
     QUEUE_NO_LIMIT = -1,
     /* Limit on the settings in one declaration or change, which can replace all labels. */
     QUEUE_SETTINGS_MAX = 64 + 2 * LABELS_MAX,
-    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on a value, except that of a label or of `subjects`. */
+    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on a value, except labels, policies and subjects. */
+    POLICY_DOCUMENT_MAX = 20 << 10,
 };
 
 enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };
@@ -98,8 +104,7 @@ struct queue_settings {
     /* These are only for attached queues. See proto/queue/subjects.h. */
     const char *subjects;  /* subjects: patterns, separated by spaces [all subjects] */
     int64_t latest_before; /* latest-before: fixed; below this offset, one record for each subject [none] */
-    /* True if the queue has a label of NATS. It then follows the rules of a consumer (decision 145). */
-    bool is_jetstream;
+    const char *deliver_subject; /* deliver-subject: its subscribers receive the messages */
 
     /* These settings are only for own storage. */
     enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */
@@ -117,6 +122,13 @@ struct queue_settings {
     enum queue_amqp_type amqp_type; /* amqp-type: none, classic, quorum; see proto/queue/policy.h [none] */
 
     enum key_affinity key_affinity; /* key-affinity: none, sticky, balanced; for all consumers [none] */
+
+    /* The protections of decision 148. The policies are JSON documents, which the service checks. */
+    const char *access_policy;        /* access-policy */
+    const char *redrive_allow_policy; /* redrive-allow-policy [any source] */
+    bool requires_encryption;         /* require-encryption [false] */
+
+    const char *subscription_of; /* subscription-of: fixed; the exchange for which the webhook delivers */
 };
 
 struct queue_setting {
@@ -139,9 +151,8 @@ void queue_setting_allowed(const struct queue_setting_key *key, char *text, size
 /* Returns false if a stream, or any other queue, must leave this setting at its default. A label fits both.
  */
 bool queue_setting_fits(const char *name, bool is_stream);
-/* These accept any name. */
+/* Accepts any name. */
 bool queue_setting_is_secret(const char *name);
-bool queue_setting_marks_jetstream(const char *name);
 /* Returns true for a secret, and for a webhook's URL that may hold a token: one with a query, or with a long
  * path segment. */
 bool queue_setting_needs_encryption(const char *name, const char *value);
@@ -163,6 +174,19 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
 bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name);
 /* Returns the last value that the list has for a setting or a label, or NULL. */
 const char *queue_setting_value(const struct queue_setting *set, size_t count, const char *name);
+/* Returns the first of the changes that would have an effect on the text of `set`, or NULL. */
+const struct queue_setting *queue_settings_difference(const struct queue_setting *set, size_t count,
+                                                      const struct queue_setting *changes,
+                                                      size_t change_count);
+/* Returns the size of the names and values, without the entries that have no value. */
+size_t queue_settings_bytes(const struct queue_setting *set, size_t count);
+/* Adds a setting or a label of an exchange to `usage`. Returns 0, or ERR_INVALID_CONFIG with a reason. */
+int exchange_setting_check(struct label_usage *usage, const char *name, const char *value, char *reason,
+                           size_t reason_size);
+static inline bool exchange_setting_exists(const char *name)
+{
+    return exchange_setting_check(NULL, name, NULL, NULL, 0) == 0;
+}
 /* Returns the partition's entry in `start-offsets`, or -1 if it has none. */
 int64_t queue_settings_start_offset(const struct queue_settings *s, uint32_t partition);
 /* Writes the name of the queue that receives the dead letters of `queue` under DEAD_LETTER_QUEUE. */

@@ -57,7 +57,8 @@ struct queue_stats {
     uint64_t returned;    /* Ready again after a delivery. */
     uint64_t attempted;   /* Delivered at least once, and not moving. */
     uint64_t redelivered; /* Delivered more than once, and not moving. */
-    /* Only a describe sets these. They are exact for a JetStream consumer, and zero in a sum over partitions.
+    /* Only a describe sets these. They are exact under RULE_NUMBERS_DELIVERIES, and zero in a sum over
+     * partitions.
      */
     int64_t delivered_end;       /* The offset after the highest delivered message, or else the start. */
     int64_t settled_end;         /* No delivered message below this offset awaits its acknowledgement. */

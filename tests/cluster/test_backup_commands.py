@@ -223,7 +223,7 @@ def check_deleted_topic(c):
 
 
 def check_queue(c):
-    succeeds(c, "queue", "create", "q", "--ttl", "1h", "--dead-letter-queue", "failed", "--label", "nats.a=b c")
+    succeeds(c, "queue", "create", "q", "--ttl", "1h", "--dead-letter-queue", "has failed")
     c.tool("queue", "send", "q", input="one\ntwo\n")
     await_moment(c)
     output = succeeds(c, "restore", c.archive, "--queue", "q", "--as", "q2")

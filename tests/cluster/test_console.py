@@ -294,7 +294,7 @@ def check_change_and_delete(c, tab, api):
 
 
 def check_subjects_of_a_stream(c, tab, api):
-    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"label.nats.subjects": "s.>"}})
+    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"subjects": "s.>"}})
     for value in "first", "second", "third":
         api("POST", "/topics/stream/records", {"value": value, "headers": {"flotilla-routing-key": "s.a"}})
     tab.open("topics/stream")

@@ -28,7 +28,7 @@ def create(c, kind, settings=()):
         return name
     c.admin("POST", "/topics", {"name": name, "partitions": 1, "settings": settings})
     if kind == "stream":
-        c.admin("PATCH", f"/topics/{name}", {"settings": {"label.nats.subjects": name + ".*"}})
+        c.admin("PATCH", f"/topics/{name}", {"settings": {"subjects": name + ".*"}})
         c.tool("acl", "grant", USER, "--operation", "write", "--subject", name + ".own")
     return name
 

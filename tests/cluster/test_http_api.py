@@ -366,7 +366,7 @@ def check_offsets_and_trimming(c, nodes):
 
 def check_subjects(c, nodes):
     api, url = nodes[0], "/topics/stream"
-    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"label.nats.subjects": "s.>"}})
+    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"subjects": "s.>"}})
     for subject in "s.a", "s.b", "s.a", "s.a":
         api("POST", url + "/records", {"value": "v", "headers": {"flotilla-routing-key": subject}})
     for node in nodes:

@@ -241,10 +241,11 @@ prints 'offset 0 ' queue seek early --partition 0 --to -1h
 prints 'offset 5 ' queue seek early --partition 0 --to 2999-01-01
 prints 'offset 0 ' queue seek early --partition 0 --to beginning
 exits 1 'different names' exchange bind amq.headers early --match a=1 --match a=2
-prints 'created' queue create tagged --label sqs.tag.a=1 --label plain=2
+printf 'queues:\n  tagged: {managed-by: sqs, attribute.sqs.tag.a: 1, label.plain: 2}\n' >tagged.yaml
+prints 'tagged' apply -f tagged.yaml
 printf 'queues:\n  tagged: {}\n' >tagged.yaml
 prints 'label.plain' apply -f tagged.yaml
-has tagged '"label.sqs.tag.a":"1"'
+prints 'Managed by sqs Attribute sqs.tag.a=1' queue describe tagged
 prints '^0 1 2 $' queue receive replay --count 3
 eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --to 1
 prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay

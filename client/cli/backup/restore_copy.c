@@ -1,7 +1,6 @@
 #include "client/cli/backup/restore_copy.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/progress.h"
-#include "proto/label.h"
 #include "proto/queue/settings.h"
 #include <string.h>
 
@@ -60,12 +59,10 @@ static void print_omitted(const json_t *job, const char *kind)
     }
     json_object_foreach (settings, name, value) {
         const struct queue_setting_key *key = is_queue ? queue_setting_find(name) : NULL;
-        if (key != NULL && key->is_fixed)
+        if (key != NULL && (key->is_fixed || strcmp(name, "deliver-subject") == 0))
             continue;
-        json_t *word =
-            json_sprintf("%s%s=%s", key != NULL ? "--" : "", is_queue && key == NULL ? label_key(name) : name,
-                         json_string_value(value));
-        printf("%s", !is_queue ? " --config " : key == NULL ? " --label " : " ");
+        json_t *word = json_sprintf("%s%s=%s", is_queue ? "--" : "", name, json_string_value(value));
+        printf("%s", is_queue ? " " : " --config ");
         cli_print_shell_word(json_string_value(word));
         json_decref(word);
     }

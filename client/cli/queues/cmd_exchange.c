@@ -75,10 +75,8 @@ static void print_description(const json_t *e)
         display_field("Hashes", "the property %s", cli_member_text(e, "hash_property"));
     if (flags_of(e)[0] != 0)
         display_field("Flags", "%s", flags_of(e));
-    json_t *labels = json_object_get(e, "labels"), *value;
-    const char *name;
-    json_object_foreach (labels, name, value)
-        display_field("Label", "%s=%s", name + strlen("label."), json_string_value(value));
+    display_map("Setting", cli_member(e, "settings"));
+    display_management(e);
     if (cli_member_integer(e, "binding_count") == 0)
         display_field("Bindings", "none; add one with `flotilla exchange bind %s QUEUE`",
                       cli_member_text(e, "name"));

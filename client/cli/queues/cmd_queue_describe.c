@@ -283,6 +283,7 @@ static void print_description(const json_t *q, const json_t *consumers)
     if (cli_member(q, "redrive") != NULL)
         print_redrive(cli_member(q, "redrive"));
     print_policies(q);
+    display_management(q);
     if (cli_member(q, "owner") != NULL)
         display_field("Owner", "%s", cli_member_text(q, "owner"));
     if (created_ms >= 0)

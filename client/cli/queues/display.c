@@ -112,6 +112,23 @@ void display_field(const char *label, const char *format, ...)
     free(value);
 }
 
+void display_map(const char *label, const json_t *map)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach ((json_t *)map, name, value)
+        display_field(label, "%s=%s", name, json_string_value(value));
+}
+
+void display_management(const json_t *object)
+{
+    if (cli_member(object, "managed_by") != NULL)
+        display_field("Managed by", "%s", cli_member_text(object, "managed_by"));
+    if (cli_member(object, "rules") != NULL)
+        display_field("Rules", "%s", cli_member_text(object, "rules"));
+    display_map("Attribute", cli_member(object, "attributes"));
+}
+
 /* ---- messages ---- */
 
 static bool starts_with(const struct flotilla_header *header, const char *prefix)

@@ -22,6 +22,10 @@ void display_preview_cell(struct cli_table *table, const void *data, size_t size
 void display_header_cell(struct cli_table *table, const struct flotilla_message *message, const char *name);
 /* Prints a line of a description, with the values of consecutive lines aligned. */
 void display_field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Prints a field for each entry of a map, which may be NULL. */
+void display_map(const char *label, const json_t *map);
+/* Prints the manager, the rules and the attributes of a topic, a queue or an exchange, if it has any. */
+void display_management(const json_t *object);
 
 /* Prints a message's body. A terminal gets its control characters escaped. Any other output gets the exact
  * bytes, and a newline if `adds_newline` is true. */

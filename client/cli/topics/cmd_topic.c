@@ -6,6 +6,7 @@
 #include "client/cli/usage/setting_units.h"
 #include "client/cli/util/operation.h"
 
+#include "client/cli/queues/display.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -404,6 +405,8 @@ static void print_description(const json_t *topic)
                  is_copying ? "copying; producers are rejected until `flotilla migrate cutover`"
                             : "complete");
     }
+    printf("%s", cli_member(topic, "managed_by") != NULL ? "\n" : "");
+    display_management(topic);
     if (cli_member(topic, "owner") != NULL) {
         printf("\nowner: %s\n", cli_member_text(topic, "owner"));
     }

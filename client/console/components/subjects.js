@@ -8,7 +8,7 @@ import { ask } from './dialog.js';
 import { MessageDetail } from './messages.js';
 import { dataTable, emptyState, SearchBox, whenLoaded } from './widgets.js';
 
-export const isStream = settings => Boolean(settings?.['label.nats.subjects']);
+export const isStream = settings => Boolean(settings?.subjects);
 
 /** `deleted` runs after a success. */
 export const deleteRecordButton = (url, { offset }, deleted) => html`

@@ -70,6 +70,7 @@ export const Exchange = component(({ name }) => {
     'Publishing to it fails. Its bindings are deleted, and so is an auto-delete exchange without others. The queues remain.');
   return () => {
     const exchange = matches.data?.items.find(item => item.name === name);
+    const texts = Object.entries({ ...(exchange?.managed_by && { 'managed by': exchange.managed_by }), ...exchange?.settings, ...exchange?.attributes });
     const summary = exchange && `A ${exchange.type} exchange in the virtual host ${route.query.vhost || '/'}`;
     return html`
       ${pageHeader({ parent: 'Exchanges', title: name, summary }, exchange && html`
@@ -77,8 +78,8 @@ export const Exchange = component(({ name }) => {
         ${!name.startsWith('amq.') && html`<button class="danger" onclick=${remove}>Delete</button>`}
         <button class="primary" onclick=${publish}>Publish</button>`)}
       ${(exchange?.policy || exchange?.alternate) && html`<p>${badges(exchange)}</p>`}
-      ${exchange?.labels && html`<p>${Object.entries(exchange.labels).map(([key, value]) => html`
-        <span class="badge" title=${value}>${key.slice('label.'.length)}: ${value.length > 40 ? `${value.slice(0, 40)}…` : value}</span>`)}</p>`}
+      ${texts.length > 0 && html`<p>${texts.map(([key, value]) => html`
+        <span class="badge" title=${value}>${key}: ${value.length > 40 ? `${value.slice(0, 40)}…` : value}</span>`)}</p>`}
       ${whenLoaded(matches, () => (exchange ? BindingTable({ exchange: name }) : errorNote({ message: 'There is no such exchange.' })))}`;
   };
 });

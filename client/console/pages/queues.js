@@ -172,6 +172,7 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Acknowledged', fmt.rate(queue.rate(q => q.acknowledged)))}
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
       ${data.owner && keyFigure('Owner', data.owner)}
+      ${data.managed_by && keyFigure('Managed by', data.managed_by)}
     </dl>
     ${HistoryCharts({ url: `${url}/history`, parameters: { vhost: route.query.vhost }, charts: CHARTS, compact: true })}`;
   const streamFigures = data => html`
@@ -179,6 +180,7 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Messages', fmt.count(data.ready))}
       ${keyFigure('Published', fmt.rate(queue.rate(q => q.published)))}
       ${data.owner && keyFigure('Owner', data.owner)}
+      ${data.managed_by && keyFigure('Managed by', data.managed_by)}
     </dl>`;
 
   const summary = () => [route.query.vhost && `Virtual host ${route.query.vhost}`, topic() && `${queue.data.stream ? 'A stream in' : 'Reads'} the topic ${topic()}`].filter(Boolean).join(' · ');

@@ -158,8 +158,8 @@ export const Topic = component(({ name }) => {
     return RecordBrowser({ url, isStream: isStream(settings) });
   }
 
-  const summary = ({ partitions, replicas, owner }) =>
-    `${fmt.plural(partitions, 'partition')}, ${fmt.plural(replicas, 'replica')}${owner ? `, owned by ${owner}` : ''}`;
+  const summary = ({ partitions, replicas, owner, managed_by }) =>
+    `${fmt.plural(partitions, 'partition')}, ${fmt.plural(replicas, 'replica')}${owner ? `, owned by ${owner}` : ''}${managed_by ? `, managed by ${managed_by}` : ''}`;
   return () => html`
     ${pageHeader({ parent: 'Topics', title: name, summary: topic.data && summary(topic.data) }, topic.data && !topic.data.internal && html`
       <button onclick=${resize}>Resize</button>

@@ -1,5 +1,6 @@
 #include "node/api/definitions/check.h"
 
+#include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/definitions/schemas.h"
@@ -62,8 +63,8 @@ static void check_topic_property(struct mistakes *m, struct definitions *set, st
         check_count(m, p, nearest == counts[0] ? PARTITIONS_LIMIT : PARTITION_REPLICAS_MAX);
     else if (nearest != NULL)
         mistake(m, p->line, "unknown setting %s, did you mean %s?", p->name, nearest);
-    else if (label_key(p->name) == NULL && strlen(p->value) > TOPIC_CONFIG_VALUE_MAX)
-        mistake(m, p->line, "%s is too long; allowed: %d bytes", p->name, TOPIC_CONFIG_VALUE_MAX);
+    else if (label_key(p->name) == NULL && strlen(p->value) > topic_config_value_max(p->name))
+        mistake(m, p->line, "%s is too long; allowed: %zu bytes", p->name, topic_config_value_max(p->name));
     else
         check_topic_setting(m, set, p, config);
 }
@@ -79,8 +80,10 @@ static void check_topic(struct mistakes *m, struct definitions *set, struct defi
     struct topic_config config;
     char reason[REASON_SIZE];
     topic_config_defaults(&config);
+    managed_check(m, set, d, RULES_OF_TOPICS);
     for (size_t i = 0; i < d->property_count; i++)
-        check_topic_property(m, set, &d->properties[i], &config);
+        if (!managed_is_property(d->properties[i].name))
+            check_topic_property(m, set, &d->properties[i], &config);
     if (topic_config_check(&config, reason, sizeof(reason)) != 0)
         mistake(m, definition_line(d, "min.compaction.lag.ms"), "%s", reason);
 }
@@ -100,9 +103,11 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
                           size_t reason_size)
 {
     struct queue_setting *set = memory_zalloc((queue->property_count + 1) * sizeof(*set));
+    size_t count = 0;
     for (size_t i = 0; i < queue->property_count; i++)
-        set[i] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
-    int rc = queue_settings_parse(settings, set, queue->property_count, reason, reason_size);
+        if (!managed_is_property(queue->properties[i].name))
+            set[count++] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
+    int rc = queue_settings_parse(settings, set, count, reason, reason_size);
     free(set);
     if (rc != 0 && definition_hides(queue, "webhook-url") &&
         strncmp(reason, "webhook-url=", strlen("webhook-url=")) == 0)
@@ -115,19 +120,21 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
 static size_t line_of_reason(const struct definition *d, const char *reason)
 {
     for (size_t i = 0; i < d->property_count; i++)
-        if (queue_setting_find(d->properties[i].name) == NULL && label_key(d->properties[i].name) == NULL)
+        if (queue_setting_find(d->properties[i].name) == NULL && label_key(d->properties[i].name) == NULL &&
+            !managed_is_property(d->properties[i].name))
             return d->properties[i].line;
     char name[64] = "";
     sscanf(reason, "%63[a-z-]", name);
     return definition_line(d, name);
 }
 
-static void check_queue(struct mistakes *m, const struct definition *d)
+static void check_queue(struct mistakes *m, struct definitions *set, struct definition *d)
 {
     struct queue_settings settings;
     struct selector *selector = NULL;
     char reason[REASON_SIZE];
     check_name(m, d);
+    managed_check(m, set, d, RULES_OF_QUEUES);
     if (definition_get(d, "paused") != NULL)
         mistake(m, definition_line(d, "paused"),
                 "paused is a state and not part of the file; remove it, and use `flotilla queue pause`");
@@ -170,14 +177,16 @@ static void check_exchange_property(struct mistakes *m, const struct property *p
     }
 }
 
-static void check_exchange(struct mistakes *m, const struct definition *d)
+static void check_exchange(struct mistakes *m, struct definitions *set, struct definition *d)
 {
+    managed_check(m, set, d, RULES_OF_EXCHANGES);
     check_name(m, d);
     for (size_t i = 0; i < d->property_count; i++) {
         if (definition_is_predefined(d))
             mistake(m, d->properties[i].line, "%s is predefined and takes only bindings; remove %s", d->name,
                     d->properties[i].name);
-        else if (label_key(d->properties[i].name) == NULL || !has_type(d, EXCHANGE_SNS))
+        else if (!managed_is_property(d->properties[i].name) &&
+                 (!exchange_setting_exists(d->properties[i].name) || !has_type(d, EXCHANGE_SNS)))
             check_exchange_property(m, &d->properties[i]);
     }
     const char *type = definition_get(d, "type");
@@ -320,10 +329,10 @@ static void check_one(struct mistakes *m, struct definitions *set, struct defini
         check_vhost(m, d);
         break;
     case KIND_EXCHANGE:
-        check_exchange(m, d);
+        check_exchange(m, set, d);
         break;
     case KIND_QUEUE:
-        check_queue(m, d);
+        check_queue(m, set, d);
         break;
     case KIND_BINDING:
         check_binding(m, set, d);

@@ -1,6 +1,7 @@
 /* Turns the steps of a plan into calls of other operations, which check the rights and write the audit log.
  * Steps that cannot depend on each other run concurrently, so the controller gets them in batches. */
 #include "node/api/definitions/job.h"
+#include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/gather.h"
@@ -179,7 +180,7 @@ static bool add_changes(json_t *arguments, const struct step *step)
     json_t *settings = json_object();
     for (const struct change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++) {
         bool is_replicas = strcmp(c->name, "replicas") == 0;
-        if (is_replicas && step->action == STEP_CHANGE)
+        if ((is_replicas && step->action == STEP_CHANGE) || managed_is_property(c->name))
             continue;
         if (is_topic && (is_replicas || strcmp(c->name, "partitions") == 0))
             row_set_integer(arguments, c->name, definition_number(step->definition, c->name));
@@ -191,7 +192,8 @@ static bool add_changes(json_t *arguments, const struct step *step)
     if (has_settings)
         json_object_set(arguments, "settings", settings);
     json_decref(settings);
-    return has_settings || json_object_get(arguments, "partitions") != NULL;
+    return managed_add_arguments(arguments, step) || has_settings ||
+           json_object_get(arguments, "partitions") != NULL;
 }
 
 /* This starts the moves, which the cluster completes in the background. */
@@ -244,19 +246,19 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
         return;
     }
     const struct step *step = step_of(task);
-    json_t *labels = json_object();
+    json_t *settings = json_object();
     for (const struct change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++)
-        if (label_key(c->name) != NULL)
-            json_object_set_new(labels, c->name,
+        if (exchange_setting_exists(c->name))
+            json_object_set_new(settings, c->name,
                                 c->new_value != NULL ? json_string(c->new_value) : json_null());
-    apply_task_call(task, "putExchange",
-                    json_pack("{so ss ss ss ss* sb sb ss* ss*}", "labels", labels, "exchange", d->name,
-                              "vhost", d->vhost, "type", type != NULL ? type : "direct", "alternate",
-                              alternate != NULL && alternate[0] != 0 ? alternate : NULL, "internal",
-                              is_true(d, "internal"), "auto_delete", is_true(d, "auto-delete"), "hash_header",
-                              definition_get(d, "hash-header"), "hash_property",
-                              definition_get(d, "hash-property")),
-                    on_step_done);
+    json_t *arguments =
+        json_pack("{so ss ss ss ss* sb sb ss* ss*}", "settings", settings, "exchange", d->name, "vhost",
+                  d->vhost, "type", type != NULL ? type : "direct", "alternate",
+                  alternate != NULL && alternate[0] != 0 ? alternate : NULL, "internal",
+                  is_true(d, "internal"), "auto_delete", is_true(d, "auto-delete"), "hash_header",
+                  definition_get(d, "hash-header"), "hash_property", definition_get(d, "hash-property"));
+    (void)managed_add_arguments(arguments, step);
+    apply_task_call(task, "putExchange", arguments, on_step_done);
 }
 
 static void change_binding(struct apply_task *task, const struct definition *d)

@@ -86,8 +86,11 @@ static void add_property(struct file_reader *r, struct definition *d, struct pro
 static void read_property(struct file_reader *r, struct definition *d, const struct document_entry *e)
 {
     bool is_bare_condition = d->kind == KIND_BINDING && document_is_null(e->value);
-    /* The policies of SQS and SNS are longer than other values. The operations check their limits. */
-    if (d->kind == KIND_BINDING || label_key(e->key) != NULL)
+    /* Labels, attributes and policy documents are longer than other values. The operations check their
+     * limits. */
+    if (d->kind == KIND_BINDING ||
+        ((d->kind == KIND_TOPIC || d->kind == KIND_QUEUE || d->kind == KIND_EXCHANGE) &&
+         !takes_variables(d, e->key)))
         r->file.text_bytes_max = LABELS_BYTES_MAX;
     const char *value = is_bare_condition ? NULL : document_value(&r->file, e);
     r->file.text_bytes_max = TEXT_BYTES_MAX;

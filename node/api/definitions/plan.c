@@ -2,6 +2,7 @@
 #include "node/api/definitions/plan.h"
 
 #include "node/api/definitions/check.h"
+#include "node/api/definitions/managed.h"
 #include "node/api/definitions/schemas.h"
 #include "node/config/webhook_hosts.h"
 #include "node/selector/selector.h"
@@ -111,7 +112,7 @@ static void compare_topic(struct planner *p)
     }
     for (size_t i = 0; i < p->old->property_count; i++) {
         const char *name = p->old->properties[i].name;
-        if (!is_count(name) && !label_is_reserved(name) && definition_get(d, name) == NULL)
+        if (!is_count(name) && definition_get(d, name) == NULL)
             add_change(p, name);
     }
 }
@@ -130,20 +131,26 @@ bool apply_topics_agree(const struct definition *wanted, const struct definition
     return step.change_count == 0 && mistakes.count == 0;
 }
 
-static void compare_labels(struct planner *p)
+/* Compares the selected properties by their text. */
+static void compare_texts(struct planner *p, bool (*selects)(const char *name))
 {
     const struct definition *d = p->step->definition;
     for (size_t i = 0; i < d->property_count; i++) {
-        const struct property *label = &d->properties[i];
-        const char *old = definition_get(p->old, label->name);
-        if (label_key(label->name) != NULL && (old == NULL || strcmp(old, label->value) != 0))
-            add_change(p, label->name);
+        const struct property *wanted = &d->properties[i];
+        const char *old = definition_get(p->old, wanted->name);
+        if (selects(wanted->name) && (old == NULL || strcmp(old, wanted->value) != 0))
+            add_change(p, wanted->name);
     }
     for (size_t i = 0; i < p->old->property_count; i++) {
         const char *name = p->old->properties[i].name;
-        if (label_key(name) != NULL && !label_is_reserved(name) && definition_get(d, name) == NULL)
+        if (selects(name) && definition_get(d, name) == NULL)
             add_change(p, name);
     }
+}
+
+static bool is_free_text(const char *name)
+{
+    return label_key(name) != NULL || managed_is_property(name);
 }
 
 /* Returns true if both definitions have declarations, which then decide alone, as for an AMQP client. */
@@ -190,7 +197,7 @@ static void compare_queue(struct planner *p)
             add_change(p, key->name); /* Otherwise only its default follows another setting. */
     }
     if (d->amqp.json == NULL)
-        compare_labels(p);
+        compare_texts(p, is_free_text);
 }
 
 static bool must_exist(const struct definition *d)
@@ -210,7 +217,8 @@ static void compare_exchange(struct planner *p)
         if (strcmp(value_or(p->step->definition, keys[i].name, keys[i].default_value),
                    value_or(p->old, keys[i].name, keys[i].default_value)) != 0)
             reject_fixed(p, keys[i].name, keys[i].default_value);
-    compare_labels(p);
+    compare_texts(p, exchange_setting_exists);
+    compare_texts(p, managed_is_property);
 }
 
 static void compare_policy(struct planner *p)
@@ -364,6 +372,8 @@ static void make_step(struct planner *p, struct step *step)
         compare_schema(p);
     else if (d->kind == KIND_USER)
         compare_user(p);
+    if (apply_step_changes(step, PROPERTY_MANAGER) && definition_get(p->old, PROPERTY_MANAGER) != NULL)
+        reject_fixed(p, PROPERTY_MANAGER, "");
     step->action = step->change_count > 0 ? STEP_CHANGE : STEP_UNCHANGED;
 }
 
@@ -371,6 +381,8 @@ void apply_plan_make(struct plan *plan, struct definitions *wanted, struct defin
                      struct mistakes *mistakes)
 {
     struct planner p = {.wanted = wanted, .current = current, .mistakes = mistakes};
+    for (size_t i = 0; i < wanted->count; i++)
+        managed_inherit(wanted, wanted->items[i], definitions_find(current, wanted->items[i]));
     *plan = (struct plan){0};
     /* The schemas come first, each after those to which it refers. */
     for (unsigned depth = 0; depth <= SCHEMA_DEPTH_LIMIT; depth++) {

@@ -3,6 +3,7 @@
 #include "node/api/definitions/plan.h"
 #include "node/api/definitions/schemas.h"
 
+#include "node/api/definitions/managed.h"
 #include "proto/queue/message.h"
 #include "proto/queue/settings.h"
 #include "proto/util/memory.h"
@@ -68,7 +69,8 @@ static void keep_contract(struct pruner *p, const struct definition *d)
 {
     for (size_t i = 0; i < d->property_count; i++) {
         const struct property *setting = &d->properties[i];
-        if (strstr(setting->name, "schema") == NULL)
+        if (strstr(setting->name, "schema") == NULL || label_key(setting->name) != NULL ||
+            managed_is_property(setting->name))
             continue;
         keep_named(p, KIND_SCHEMA, setting->value, d);
         keep_named(p, KIND_SCHEMA,
@@ -114,18 +116,12 @@ static void keep_dependencies(struct pruner *p, const struct definition *d)
 }
 
 /* Returns the reason for which a definition stays that only a protocol can manage, or NULL. */
-static const char *protocol_reason(const struct definition *d)
+static const char *protocol_reason(const struct pruner *p, const struct definition *d)
 {
-    const char *topic = d->kind == KIND_QUEUE ? definition_get(d, "topic") : NULL,
-               *at = strrchr(d->name, '@');
-    if (d->is_inexact)
-        return "it has binary text or a repeated condition";
-    if (topic != NULL && at != NULL && strcmp(at + 1, topic) == 0)
-        return "it belongs to a share group";
-    for (size_t i = 0; d->kind != KIND_BINDING && i < d->property_count; i++)
-        if (strncmp(d->properties[i].name, LABEL_PREFIX "nats.", strlen(LABEL_PREFIX "nats.")) == 0)
-            return "it belongs to JetStream";
-    return NULL;
+    const char *manager = managed_by(p->current, d);
+    if (manager != NULL)
+        return definitions_format(p->current, "it is managed by %s", manager);
+    return d->is_inexact ? "it has binary text or a repeated condition" : NULL;
 }
 
 static void mark(struct pruner *p, const struct definitions *hidden)
@@ -139,7 +135,7 @@ static void mark(struct pruner *p, const struct definitions *hidden)
     for (size_t i = 0; i < p->current->count; i++) {
         struct definition *d = p->current->items[i];
         if (d->kept_because == NULL)
-            d->kept_because = protocol_reason(d);
+            d->kept_because = protocol_reason(p, d);
         if (definitions_find(p->wanted, d) == NULL && (d->kept_because != NULL || !is_candidate(p, d)))
             keep_dependencies(p, d);
     }

@@ -1,6 +1,7 @@
 /* Reads the definitions of the cluster from this node's metadata. Each virtual host is read in one piece, so
  * that pruning sees a consistent state of it. */
 #include "node/api/definitions/job.h"
+#include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
 #include "node/api/operations/access/access.h"
 #include "node/api/operations/queues.h"
@@ -93,11 +94,11 @@ static struct definition *add_topic(const struct apply_job *job, struct definiti
     struct definition *d = definitions_add(set, KIND_TOPIC, DEFAULT_VHOST, topic->name, 0);
     add_number(set, d, "partitions", topic->partition_count);
     add_replicas(job, set, d, topic);
+    managed_add_properties(set, d, &topic->management);
     /* A migration's state is no definition, so a document neither exports nor ends it. */
     for (size_t i = 0; i < topic->settings.count; i++) {
         const char *name = topic->settings.names[i];
-        if (strcmp(name, MIGRATION_SETTING) != 0 &&
-            strncmp(name, MIGRATION_LABELS, strlen(MIGRATION_LABELS)) != 0)
+        if (strncmp(name, MIGRATION_PREFIX, strlen(MIGRATION_PREFIX)) != 0)
             add_text(set, d, name, topic->settings.values[i]);
     }
     return d;
@@ -301,6 +302,7 @@ static void read_queue(void *data, const struct queue_meta *q)
     d->amqp.declaration = definitions_copy_bytes(set, q->declaration.data, q->declaration.size);
     d->is_temporary = q->storage == QUEUE_TRANSIENT || definition_name_is_reserved(q->name);
     d->has_default_replicas = true;
+    managed_add_properties(set, d, &q->management);
     for (size_t i = 0; i < q->set_count; i++)
         read_setting(v, set, d, q, &q->set[i]);
     /* The setting holds only the initial number of replicas. */
@@ -329,8 +331,9 @@ static void read_exchange(void *data, const struct exchange_meta *e)
         add_text(set, d, "hash-header", e->hash_header);
     if (e->hash_property != NULL)
         add_text(set, d, "hash-property", e->hash_property);
-    for (size_t i = 0; i < e->label_count; i++)
-        add_text(set, d, e->labels[i].name, e->labels[i].value);
+    for (size_t i = 0; i < e->set_count; i++)
+        add_text(set, d, e->set[i].name, e->set[i].value);
+    managed_add_properties(set, d, &e->management);
     if (e->is_internal)
         add_text(set, d, "internal", "true");
     if (e->auto_delete)

@@ -1,7 +1,7 @@
 /* The operations on exchanges and their bindings. */
+#include "node/api/management.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/definitions/policies.h"
 #include "proto/amqp/json.h"
 #include <string.h>
@@ -20,9 +20,10 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
                   "For x-consistent-hash: the header to hash instead of the routing key."),                  \
         STRING("hash_property", OPTIONAL,                                                                    \
                "Or the property to hash: correlation_id, message_id or timestamp."),                         \
-        MAP("labels", OPTIONAL,                                                                              \
-            "For x-sns: values by label.KEY. A PUT also changes those of an existing exchange; null "        \
-            "removes one.")
+        MAP("settings", OPTIONAL,                                                                            \
+            "For x-sns: access-policy, delivery-policy and label.KEY. A PUT also changes those of an "       \
+            "existing exchange; null removes one."),                                                         \
+        MANAGEMENT_FIELDS
 
 #define POLICY_FIELDS                                                                                        \
     STRING("policy", OPTIONAL, "The policy that selects it."),                                               \
@@ -56,11 +57,8 @@ static json_t *summarize(const struct exchange_meta *e)
         json_object_set_new(item, "hash_header", value_of_text(e->hash_header));
     if (e->hash_property != NULL)
         json_object_set_new(item, "hash_property", value_of_text(e->hash_property));
-    if (e->label_count > 0)
-        json_object_set_new(item, "labels", json_object());
-    for (size_t i = 0; i < e->label_count; i++)
-        json_object_set_new(json_object_get(item, "labels"), e->labels[i].name,
-                            value_of_text(e->labels[i].value));
+    api_set_setting_list(item, "settings", e->set, e->set_count);
+    api_set_management(item, &e->management);
     api_note_inexact(item, e->name);
     api_note_inexact(item, e->hash_header);
     api_note_inexact(item, e->alternate);
@@ -157,27 +155,14 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
     return is_valid;
 }
 
-static const struct queue_setting *decode_labels(struct api_call *call, size_t *count)
-{
-    json_t *map = json_object_get(call->arguments, "labels"), *value;
-    struct queue_setting *labels = api_allocate(call, json_object_size(map) * sizeof(*labels) + 1);
-    const char *name;
-    *count = 0;
-    json_object_foreach (map, name, value)
-        labels[(*count)++] = (struct queue_setting){name, json_string_value(value)};
-    return labels;
-}
-
 static void on_exchange_declared(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    size_t count;
-    const struct queue_setting *labels = decode_labels(call, &count);
-    if (status != 0 || req->created || count == 0)
+    const struct exchange_meta *e = call->state;
+    if (status != 0 || req->created || (e->set_count == 0 && management_is_empty(&e->management)))
         api_finish_creation(req, status);
     else
-        sns_topic_alter(call->session, req, api_vhost(call), api_string(call, "exchange", NULL), labels,
-                        count, api_finish_creation);
+        exchange_alter(call->session, req, e, api_finish_creation);
 }
 
 static void put_exchange(struct api_call *call)
@@ -191,7 +176,10 @@ static void put_exchange(struct api_call *call)
                                 .alternate = api_string(call, "alternate", NULL),
                                 .hash_header = api_string(call, "hash_header", NULL),
                                 .hash_property = api_string(call, "hash_property", NULL)};
-    e->labels = decode_labels(call, &e->label_count);
+    e->set = api_setting_list(call, "settings", &e->set_count);
+    call->state = e;
+    if (!api_management(call, &e->management))
+        return;
     if (e->type == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "type must be " EXCHANGE_TYPE_NAMES);
     else if (api_string(call, "amqp", NULL) == NULL || declare_like_amqp(call, e))

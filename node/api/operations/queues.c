@@ -1,4 +1,5 @@
 /* The operations on virtual hosts and queues. */
+#include "node/api/management.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/policies.h"
 #include "node/api/operations/queues.h"
@@ -175,7 +176,7 @@ static void delete_vhost(struct api_call *call)
                 "True for a stream. Its figures are `leader`, `ready` and `published`."),                    \
         STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
         STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives."),            \
-        QUEUE_POLICY_FIELDS, INEXACT_FIELD
+        MANAGEMENT_FIELDS, QUEUE_POLICY_FIELDS, INEXACT_FIELD
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS, {0}};
 static const struct field position_fields[] = {
@@ -239,6 +240,7 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
         api_note_inexact(result, q->set[i].value);
     set_partitions(session, result, q);
     api_set_queue_policies(result, q);
+    api_set_management(result, &q->management);
     if (q->user != NULL && strcmp(q->user, SESSION_ANONYMOUS) != 0)
         json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
@@ -385,21 +387,16 @@ static const struct field settings_body[] = {
     MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
     {0}};
 
-static const struct field creation_body[] = {
-    MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
-    AMQP_FIELD("durable, auto_delete and arguments"),
+static const struct field change_body[] = {
+    MAP("settings", OPTIONAL, "The settings to change. A null value selects the default."),
+    MANAGEMENT_FIELDS,
     {0}};
 
-static const struct queue_setting *decode_settings(struct api_call *call, size_t *count)
-{
-    json_t *map = json_object_get(call->arguments, "settings"), *value;
-    struct queue_setting *settings = api_allocate(call, json_object_size(map) * sizeof(*settings));
-    const char *name;
-    *count = 0;
-    json_object_foreach (map, name, value)
-        settings[(*count)++] = (struct queue_setting){name, json_string_value(value)};
-    return settings;
-}
+static const struct field creation_body[] = {
+    MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
+    MANAGEMENT_FIELDS,
+    AMQP_FIELD("durable, auto_delete and arguments"),
+    {0}};
 
 /* A declaration has no notation for a default, other than leaving the setting out. */
 static void remove_defaults(json_t *map)
@@ -479,10 +476,13 @@ static void put_queue(struct api_call *call)
     remove_defaults(json_object_get(call->arguments, "settings"));
     d->vhost = api_vhost(call);
     d->name = api_string(call, "queue", NULL);
-    d->settings = decode_settings(call, &d->setting_count);
+    d->settings = api_setting_list(call, "settings", &d->setting_count);
     d->compared_count = d->setting_count;
     if (api_string(call, "amqp", NULL) != NULL && !declare_like_amqp(call, d))
         return;
+    if (!api_management(call, &d->management))
+        return;
+    d->compared_attribute_count = d->management.attribute_count;
     struct creation *c = api_allocate(call, sizeof(*c));
     *c = (struct creation){{.data = call}, {.data = call, .timeout_ms = call->timeout_ms}};
     call->state = &c->ready;
@@ -492,9 +492,12 @@ static void put_queue(struct api_call *call)
 static void alter_queue(struct api_call *call)
 {
     size_t count;
-    const struct queue_setting *settings = decode_settings(call, &count);
-    queue_alter(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
-                settings, count, api_finish_definition);
+    const struct queue_setting *settings = api_setting_list(call, "settings", &count);
+    struct management management;
+    if (api_management(call, &management))
+        queue_alter_managed(call->session, api_definition_req(call), api_vhost(call),
+                            api_string(call, "queue", NULL), settings, count, &management,
+                            api_finish_definition);
 }
 
 static const struct field comparison_fields[] = {
@@ -604,7 +607,7 @@ const struct api_operation queue_operations[] = {
      "Create a queue, unless it exists with these settings, and wait for its leaders", "create on the queue",
      .parameters = queue_parameters, .body = creation_body, .result = creation_fields, .run = put_queue},
     {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
-     "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
+     "alter on the queue", .parameters = queue_parameters, .body = change_body, .run = alter_queue},
     {"checkQueueSecrets", "POST", "/v1/queues/{queue}/secrets/check",
      "Test whether a queue has these secrets", "describe on the queue", .parameters = queue_parameters,
      .body = settings_body, .result = comparison_fields, .is_read = true, .run = check_secrets},

@@ -1,4 +1,5 @@
 /* The operations that list, describe, create, change and delete topics. */
+#include "node/api/management.h"
 #include "node/api/operations/admin.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/browse/readers.h"
@@ -75,7 +76,7 @@ static const struct field migration_fields[] = {
 #define SUMMARY_FIELDS                                                                                       \
     STRING("name", REQUIRED, "The topic's name."),                                                           \
         STRING("id", REQUIRED, "32 hexadecimal digits. A later topic with the same name has another id."),   \
-        BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."),                         \
+        BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."), MANAGEMENT_FIELDS,      \
         STRING("owner", OPTIONAL, "The user whose storage quota applies, unless it is anonymous."),          \
         OBJECT("migration", OPTIONAL, migration_fields, "Set if flotilla migrate has created the topic."),   \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
@@ -148,6 +149,8 @@ static json_t *summarize(const struct topic_meta *topic)
 {
     json_t *summary = create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
                                      partition_target(&topic->partitions[0]).count);
+    /* The rest needs the same right as the settings. */
+    api_set_management(summary, &(struct management){.manager = topic->management.manager});
     if (topic->owner != NULL && strcmp(topic->owner, SESSION_ANONYMOUS) != 0)
         json_object_set_new(summary, "owner", value_of_text(topic->owner));
     add_migration(summary, topic);
@@ -210,6 +213,7 @@ static void add_settings(json_t *result, const struct service *s, const struct t
     json_object_set_new(result, "overridden", overridden);
     json_object_set_new(result, "inherited", inherited);
     json_object_set_new(result, "unused", unused);
+    api_set_management(result, &topic->management);
 }
 
 /* Lists the hosts of the replicas in `changing`, except those on which the replica only changes its core. */
@@ -335,12 +339,14 @@ static const struct field create_fields[] = {
     OBJECT("assignment", OPTIONAL | LIST, assignment_fields,
            "Pins each partition to nodes. It replaces partitions and replicas."),
     MAP("settings", OPTIONAL, "Settings with Kafka's names, such as retention.ms."),
+    MANAGEMENT_FIELDS,
     {0},
 };
 
 static const struct field alter_fields[] = {
     INTEGER_IN("partitions", OPTIONAL, 1, INT32_MAX, "The new, larger number of partitions."),
     MAP("settings", OPTIONAL, "The settings to change. A null value restores the default."),
+    MANAGEMENT_FIELDS,
     {0},
 };
 
@@ -385,14 +391,15 @@ static void create_topic(struct api_call *call)
     if (spec.assignment_count > 0 && (spec.partitions != 0 || spec.replicas != 0))
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "assignment determines partitions and replicas; leave those out");
-    else
+    else if (api_management(call, &spec.management))
         admin_create_topic(call->session, api_admin_req(call), &spec, on_created);
 }
 
 static void alter_topic(struct api_call *call)
 {
-    const struct topic_spec spec = decode_spec(call, api_string(call, "topic", NULL));
-    admin_alter_topic(call->session, api_admin_req(call), &spec, api_finish_admin);
+    struct topic_spec spec = decode_spec(call, api_string(call, "topic", NULL));
+    if (api_management(call, &spec.management))
+        admin_alter_topic(call->session, api_admin_req(call), &spec, api_finish_admin);
 }
 
 static void delete_topic(struct api_call *call)

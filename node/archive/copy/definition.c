@@ -58,6 +58,22 @@ static Flotilla__QueueSettingRecord **queue_records(struct definition *d, struct
     return list;
 }
 
+static Flotilla__Management *define_management(struct definition *d, const struct management *source)
+{
+    const struct management copy = management_of_copy(source);
+    struct settings attributes = {0};
+    if (management_is_empty(&copy))
+        return NULL;
+    for (size_t i = 0; i < copy.attribute_count; i++)
+        settings_set(&attributes, copy.attributes[i].name, copy.attributes[i].value);
+    Flotilla__Management *record = allocate(d, sizeof *record);
+    flotilla__management__init(record);
+    record->manager = copy_text(d, copy.manager);
+    record->rules = copy.rules;
+    record->attributes = queue_records(d, &attributes, &record->n_attributes);
+    return record;
+}
+
 /* The default subject of a contract derives from the name, which changes. */
 static int keep_subject(struct settings *s, const char *setting, const char *source, const char *part)
 {
@@ -103,9 +119,9 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
             rc |= settings_put(&kept, key->name, value); /* The defaults have changed. */
         }
     }
-    if (topic_setting(source, LABEL_SUBJECTS) != NULL)
-        rc |= settings_put(&omitted, LABEL_SUBJECTS, topic_setting(source, LABEL_SUBJECTS));
-    settings_remove(&kept, LABEL_SUBJECTS);
+    if (topic_setting(source, TOPIC_SUBJECTS) != NULL)
+        rc |= settings_put(&omitted, TOPIC_SUBJECTS, topic_setting(source, TOPIC_SUBJECTS));
+    settings_remove(&kept, TOPIC_SUBJECTS);
     if (config->retention_policy != TOPIC_RETAIN_LIMITS)
         rc |= settings_put(&omitted, "retention.policy", topic_setting(source, "retention.policy"));
     settings_remove(&kept, "retention.policy");
@@ -129,8 +145,7 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
     return rc;
 }
 
-/* Leased messages become ready, so even a length limit could drop some. The labels of a JetStream consumer
- * name the subject to which it delivers. */
+/* Leased messages become ready, so even a length limit could drop some. */
 static bool is_omitted(const struct queue_setting *s)
 {
     static const char *const prefixes[] = {"ttl",
@@ -145,7 +160,8 @@ static bool is_omitted(const struct queue_setting *s)
                                            "webhook-url",
                                            "webhook-secret",
                                            "callback-secret",
-                                           LABEL_PREFIX "nats."};
+                                           "deliver-subject",
+                                           "subscription-of"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (strncmp(s->name, prefixes[i], strlen(prefixes[i])) == 0)
             return true;
@@ -159,7 +175,7 @@ static int define_queue_settings(struct definition *d, const struct queue_meta *
     for (const struct queue_setting *s = source->set; s < source->set + source->set_count; s++) {
         bool is_secret = queue_setting_is_encrypted(s->name, s->value) ||
                          queue_setting_needs_encryption(s->name, s->value);
-        rc |= settings_put(is_omitted(s) ? &omitted : &kept, s->name, is_secret ? "..." : s->value);
+        settings_set(is_omitted(s) ? &omitted : &kept, s->name, is_secret ? "..." : s->value);
     }
     if (source->storage == QUEUE_ATTACHED)
         rc |= settings_put(&kept, "topic", d->query->name);
@@ -206,6 +222,7 @@ static int define_topic(struct definition *d, const struct topic_meta *source)
         return 0;
     job->topic->name = copy_text(d, d->query->name);
     job->topic->owner = copy_text(d, source->owner);
+    job->topic->management = define_management(d, &source->management);
     return define_topic_settings(d, source);
 }
 
@@ -215,6 +232,7 @@ static int define_queue(struct definition *d, const struct queue_meta *source, i
     flotilla__queue_record__init(queue);
     queue->vhost = copy_text(d, source->vhost);
     queue->name = copy_text(d, d->query->name);
+    queue->management = define_management(d, &source->management);
     queue->user = copy_text(d, source->user);
     queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->moment_ms + 1);
     d->job->source_queue_id = source->id;

@@ -3,6 +3,7 @@
  * succeeds. A change of definitions also waits until no other node can miss it (peer_wait.h). Creating or
  * altering a topic then waits for its partition leaders, and draining waits until the node leads nothing. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/schema_changes.h"
@@ -493,6 +494,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     if (op->owner != NULL) {
         plan.owner = (char *)op->owner;
     }
+    plan.management = management_encode(&op->management);
     plan.assignment = encode_assignment(op);
     plan.n_assignment = op->assignment_count;
     plan.only_check = op->only_check;
@@ -503,6 +505,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     request.create_topic = &plan;
     begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
     free(plan.assignment);
+    free(plan.management);
     changes_free(&settings);
 }
 
@@ -546,6 +549,7 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     changes_fill(&settings, config, config_count);
     plan.name = (char *)name;
     plan.partitions = partitions;
+    plan.management = management_encode(&op->management);
     plan.assignment = encode_assignment(op);
     plan.n_assignment = op->assignment_count;
     plan.only_check = op->only_check;
@@ -557,6 +561,7 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     request.alter_topic = &plan;
     begin(c, op, OPERATION_ALTER, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
     free(plan.assignment);
+    free(plan.management);
     changes_free(&settings);
 }
 

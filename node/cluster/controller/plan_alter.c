@@ -1,7 +1,6 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
 #include "proto/error.h"
-#include "proto/label.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -41,7 +40,7 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         planned->record.name = asked->name;
         planned->record.value = planned->value;
         plan->setting_list[i] = &planned->record;
-        if (label_key(asked->name) != NULL && asked->operation == TOPIC_CONFIG_SET) {
+        if (asked->operation == TOPIC_CONFIG_SET) {
             planned->record.value = asked->value;
             continue;
         }
@@ -66,8 +65,8 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
     planned.config = config;
     planned.partition_count = request->partitions != 0 ? request->partitions : topic->partition_count;
     return rc != 0 ? rc
-                   : plan_check_labels(r, &planned, plan->setting_list, request->n_set, request->reset,
-                                       request->n_reset);
+                   : plan_check_topic(r, &planned, &topic->management, request->management,
+                                      plan->setting_list, request->n_set, request->reset, request->n_reset);
 }
 
 static int check_alter(struct controller_request *r, const struct topic_meta *topic)
@@ -114,17 +113,19 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                                          request->n_assignment > 0 ? request->assignment : NULL,
                                          false,
                                          topic};
-    bool needs_space = added.count > 0 || (request->n_set > 0 && r->request->requester[0] != '\0');
+    bool sets = request->n_set > 0 || request->management != NULL;
+    bool needs_space = added.count > 0 || (sets && r->request->requester[0] != '\0');
     if (needs_space && plan_place_requested(r, plan, &added, topic->owner) != 0) {
         return PLAN_RESPOND;
     }
     plan_fill_reply(r, topic->id, after, added.replicas);
-    if (request->only_check || (after == before && request->n_set == 0 && request->n_reset == 0)) {
+    if (request->only_check || (after == before && !sets && request->n_reset == 0)) {
         return PLAN_RESPOND;
     }
     flotilla__alter_topic__init(&plan->alter);
     memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);
     plan->alter.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan->topic_id};
+    plan->alter.management = request->management;
     plan->alter.n_set = request->n_set;
     plan->alter.set = plan->setting_list;
     plan->alter.n_reset = request->n_reset;

@@ -1,12 +1,15 @@
 /* Validates the settings, the labels and the size of a new or altered topic. */
 #include "node/cluster/controller/plan_internal.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <inttypes.h>
+#include <string.h>
 
-/* Limit on the labels of all topics, which every snapshot of the metadata contains. */
+/* Limit on the labels, attributes and subjects of all topics, which every snapshot of the metadata contains.
+ */
 enum { TOPIC_LABELS_BYTES_MAX = 4 << 20 };
 
 static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
@@ -22,12 +25,17 @@ static int measure_labels(const struct settings *s, struct label_usage *usage, c
     return rc;
 }
 
-static size_t stored_label_bytes(const struct settings *s)
+static size_t stored_label_bytes(const struct settings *s, const struct management *management)
 {
     enum { OVERHEAD_BYTES = 16 }; /* The prefix and the framing. */
     struct label_usage usage;
     (void)measure_labels(s, &usage, NULL, 0);
-    return usage.bytes + usage.count * OVERHEAD_BYTES;
+    for (size_t i = 0; i < s->count; i++) {
+        usage.bytes +=
+            strncmp(s->names[i], TOPIC_SUBJECTS, strlen(TOPIC_SUBJECTS)) == 0 ? strlen(s->values[i]) : 0;
+    }
+    return usage.bytes + management_bytes(management) +
+           (usage.count + management->attribute_count) * OVERHEAD_BYTES;
 }
 
 struct label_sum {
@@ -39,11 +47,11 @@ static void add_label_bytes(void *data, const struct topic_meta *topic)
 {
     struct label_sum *sum = data;
     *(plan_is_same_owner(topic->owner, sum->owner) ? &sum->own : &sum->others) +=
-        stored_label_bytes(&topic->settings);
+        stored_label_bytes(&topic->settings, &topic->management);
 }
 
-static int check_label_space(struct controller_request *r, const char *owner, const struct settings *before,
-                             const struct settings *after)
+static int check_label_space(struct controller_request *r, const struct topic_meta *before,
+                             const struct settings *after, const struct management *management)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
     struct label_usage usage;
@@ -51,32 +59,31 @@ static int check_label_space(struct controller_request *r, const char *owner, co
     if (measure_labels(after, &usage, reason, sizeof reason) != 0) {
         return controller_reject(r, ERR_INVALID_CONFIG, "%s", reason);
     }
-    size_t bytes = stored_label_bytes(after), replaced = stored_label_bytes(before);
+    size_t bytes = stored_label_bytes(after, management),
+           replaced = stored_label_bytes(&before->settings, &before->management);
     if (bytes <= replaced) {
         return 0;
     }
-    struct label_sum sum = {owner, bytes - replaced, 0};
+    struct label_sum sum = {before->owner, bytes - replaced, 0};
     metadata_each_topic(m, add_label_bytes, &sum);
     if (r->request->requester[0] != '\0' && sum.own > plan_owner_share(TOPIC_LABELS_BYTES_MAX, sum.others)) {
         return controller_reject(r, ERR_INVALID_CONFIG,
                                  "the user has its share of the space for labels; remove some first");
     }
     if (sum.own + sum.others > TOPIC_LABELS_BYTES_MAX) {
-        return controller_reject(r, ERR_INVALID_CONFIG,
-                                 "the labels of all topics would exceed %d bytes; remove some first",
-                                 TOPIC_LABELS_BYTES_MAX);
+        return controller_reject(
+            r, ERR_INVALID_CONFIG,
+            "the labels, attributes and subjects of all topics would exceed %d bytes; remove some first",
+            TOPIC_LABELS_BYTES_MAX);
     }
     return 0;
 }
 
 /* Checks the settings that a topic has after a change against its stream and its remote storage. */
 static int check_change(struct controller_request *r, const struct topic_meta *planned,
-                        struct settings *after, Flotilla__TopicConfigRecord *const *set, size_t set_count)
+                        const struct settings *after)
 {
     char reason[256];
-    for (size_t i = 0; i < set_count; i++) {
-        (void)settings_put(after, set[i]->name, set[i]->value);
-    }
     const struct metadata *m = r->cluster->metadata_log.metadata;
     int rc = metadata_streams_permit(m, planned, planned->partition_count, after, reason, sizeof reason);
     if (rc == 0) {
@@ -86,30 +93,35 @@ static int check_change(struct controller_request *r, const struct topic_meta *p
     return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
 }
 
-int plan_check_labels(struct controller_request *r, const struct topic_meta *planned,
-                      Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
-                      size_t reset_count)
+int plan_check_topic(struct controller_request *r, const struct topic_meta *planned,
+                     const struct management *stored, const Flotilla__Management *change,
+                     Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
+                     size_t reset_count)
 {
-    const struct settings *before = &planned->settings;
-    struct settings after = settings_copy(before);
+    struct merged_management management;
+    char fault[256];
+    if (management_merge_record(&management, stored, change, RULES_OF_TOPICS, fault, sizeof fault) != 0) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s", fault);
+    }
+    struct settings after = settings_copy(&planned->settings);
     bool fits = true;
     for (size_t i = 0; i < reset_count; i++) {
         settings_remove(&after, reset[i]);
     }
     for (size_t i = 0; i < set_count && fits; i++) {
-        fits = label_key(set[i]->name) == NULL || settings_put(&after, set[i]->name, set[i]->value) == 0;
+        fits = settings_put(&after, set[i]->name, set[i]->value) == 0;
     }
-    int rc = fits ? check_label_space(r, planned->owner, before, &after)
+    int rc = fits ? check_label_space(r, planned, &after, &management.value)
                   : controller_reject(r, ERR_INVALID_CONFIG,
                                       "too many labels; allowed: %d; remove some first", LABELS_MAX);
-    const char *subjects = settings_get(&after, LABEL_SUBJECTS);
+    const char *subjects = settings_get_text(&after, TOPIC_SUBJECTS);
     if (rc == 0 && subjects != NULL) {
         const char *reason;
         rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects,
-                                  settings_get(&after, LABEL_REPUBLISH), &reason);
-        rc = rc != 0 ? controller_reject(r, rc, LABEL_SUBJECTS ": %s", reason) : 0;
+                                  settings_get_text(&after, TOPIC_REPUBLISH), &reason);
+        rc = rc != 0 ? controller_reject(r, rc, TOPIC_SUBJECTS ": %s", reason) : 0;
     }
-    rc = rc != 0 ? rc : check_change(r, planned, &after, set, set_count);
+    rc = rc != 0 ? rc : check_change(r, planned, &after);
     settings_clear(&after);
     return rc;
 }

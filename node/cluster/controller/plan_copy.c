@@ -32,6 +32,7 @@ static int check_copy(struct controller_request *r, const Flotilla__CopyJob *job
     topic.config = job->topic->config;
     topic.n_config = job->topic->n_config;
     topic.partitions = (uint32_t)job->topic->n_partitions;
+    topic.management = job->topic->management;
     topic.owner = job->topic->owner;
     rc = topic.name[0] != '\0' || job->queue == NULL ? plan_check_create(r, &topic) : 0;
     return rc != 0 ? rc : plan_check_partition_count(r, topic.partitions, (uint32_t)job->n_source_groups);

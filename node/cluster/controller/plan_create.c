@@ -94,7 +94,9 @@ int plan_check_create(struct controller_request *r, const Flotilla__CreateTopicP
     }
     strcpy(planned.name, request->name);
     planned.owner = request->owner;
-    return rc != 0 ? rc : plan_check_labels(r, &planned, request->config, request->n_config, NULL, 0);
+    return rc != 0 ? rc
+                   : plan_check_topic(r, &planned, NULL, request->management, request->config,
+                                      request->n_config, NULL, 0);
 }
 
 static void fill_create(struct plan *plan, const char *name, const uint8_t id[TOPIC_ID_SIZE],
@@ -203,6 +205,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     }
     fill_create(plan, request->name, request->id.data, added.count, command);
     plan->topic.wanted_replicas = still_wanted(factor, plan);
+    plan->topic.management = request->management;
     plan->topic.owner = request->owner;
     plan->topic.n_config = request->n_config;
     plan->topic.config = request->config;

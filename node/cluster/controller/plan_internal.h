@@ -58,11 +58,12 @@ int plan_place_requested(struct controller_request *r, struct plan *plan, const 
 /* Applies the settings to `config` and checks the result. */
 int plan_check_settings(struct controller_request *r, struct topic_config *config,
                         Flotilla__TopicConfigRecord *const *settings, size_t count);
-/* Checks the labels that a topic has after a change, its stream and its remote storage. Each label by itself
- * must be valid. `planned` has the new configuration and number of partitions, but the previous settings. */
-int plan_check_labels(struct controller_request *r, const struct topic_meta *planned,
-                      Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
-                      size_t reset_count);
+/* Checks the labels, the subjects and the management that a topic has after a change, its stream and its
+ * remote storage. Each setting by itself must be valid. `stored` is NULL for a new topic. */
+int plan_check_topic(struct controller_request *r, const struct topic_meta *planned,
+                     const struct management *stored, const Flotilla__Management *change,
+                     Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
+                     size_t reset_count);
 /* Checks a topic that has `partitions` once the cluster has gained `added` ones. */
 int plan_check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added);
 

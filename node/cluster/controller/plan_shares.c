@@ -26,6 +26,7 @@ static void add_holdings(void *data, const struct topic_meta *topic)
     }
     h->partitions += topic->partition_count;
     h->bytes += strlen(topic->name) + RECORD_BYTES * (1 + (size_t)topic->partition_count);
+    h->bytes += management_bytes(&topic->management);
     for (size_t i = 0; i < topic->settings.count; i++) {
         h->bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
     }

@@ -1,6 +1,7 @@
 /* Limits the size of controller requests, because their contents are sent to peers and stored in the metadata
  * log and in every snapshot. The limits do not apply to commands that are already committed. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/moves/partition_change.h"
 #include "proto/error.h"
@@ -31,6 +32,7 @@ static int check_setting(const char *name, const char *value, char *reason, size
     }
     const struct topic_config_key *key = topic_config_key(name);
     size_t limit = key != NULL && key->type == TOPIC_CONFIG_LIST ? TOPIC_CONFIG_VALUE_MAX : SETTING_VALUE_MAX;
+    limit = key != NULL && key->text_max > 0 ? key->text_max : limit;
     if (strlen(value) > limit) {
         (void)snprintf(reason, reason_size, "%.64s=%.*s...: too long, allowed: at most %zu bytes", name,
                        SETTING_VALUE_MAX, value, limit);
@@ -79,9 +81,16 @@ static int check_listed_partitions(size_t count, int error, char *reason, size_t
     return error;
 }
 
+static int check_management(const Flotilla__Management *change, char *reason, size_t reason_size)
+{
+    struct merged_management merged;
+    return management_merge_record(&merged, NULL, change, RULES_OF_TOPICS, reason, reason_size);
+}
+
 static int check_create(const Flotilla__CreateTopicPlan *plan, char *reason, size_t reason_size)
 {
     int rc = check_topic_name(plan->name, ERR_INVALID_TOPIC, reason, reason_size);
+    rc = rc != 0 ? rc : check_management(plan->management, reason, reason_size);
     rc = rc != 0 ? rc
                  : check_listed_partitions(plan->n_assignment, ERR_INVALID_PARTITIONS, reason, reason_size);
     return rc != 0 ? rc : check_settings(plan->config, plan->n_config, NULL, 0, reason, reason_size);
@@ -90,6 +99,7 @@ static int check_create(const Flotilla__CreateTopicPlan *plan, char *reason, siz
 static int check_alter(const Flotilla__AlterTopicPlan *plan, char *reason, size_t reason_size)
 {
     int rc = check_topic_name(plan->name, ERR_UNKNOWN_TOPIC, reason, reason_size);
+    rc = rc != 0 ? rc : check_management(plan->management, reason, reason_size);
     rc = rc != 0 ? rc
                  : check_listed_partitions(plan->n_assignment, ERR_INVALID_PARTITIONS, reason, reason_size);
     return rc != 0 ? rc

@@ -31,7 +31,8 @@ static enum space_demand demand_of_alter_topic(const struct metadata *m,
     (void)m;
     if (command->alter_topic->n_add_partitions > 0)
         return SPACE_ADDITION;
-    return command->alter_topic->n_set > 0 ? SPACE_ADJUSTMENT : SPACE_EXEMPT;
+    return command->alter_topic->n_set > 0 || command->alter_topic->management != NULL ? SPACE_ADJUSTMENT
+                                                                                       : SPACE_EXEMPT;
 }
 
 static enum space_demand demand_of_change_copy(const struct metadata *m,

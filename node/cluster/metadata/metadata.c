@@ -182,6 +182,7 @@ static void topic_destroy(void *item)
     struct topic_entry *topic = item;
     sorted_set_clear(&topic->queues, NULL);
     settings_clear(&topic->meta.settings);
+    tables_set_management(topic, &(struct management){0});
     for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
         free(topic->meta.partitions[i].move);
     }
@@ -370,11 +371,14 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     topic->meta.wanted_replicas = record->wanted_replicas;
     topic->meta.lifted_fence = record->lifted_fence;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
-    rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);
+    struct merged_management management;
+    rc = management_merge_record(&management, NULL, record->management, RULES_OF_TOPICS, NULL, 0);
+    rc = rc != 0 ? rc : tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {
         topic_destroy(topic);
         return rc;
     }
+    tables_set_management(topic, &management.value);
     topic->meta.config = topic_effective_config(&topic->meta, &topic->meta.settings, &m->defaults);
     if (record->queue_id == 0) {
         index_name(m, topic);

@@ -13,6 +13,7 @@
 #include "node/config/listener.h"
 #include "node/security/secret_keys.h"
 #include "proto/bytes.h"
+#include "proto/management.h"
 #include "proto/node_id.h"
 #include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>
@@ -118,6 +119,7 @@ struct topic_meta {
     uint64_t lifted_fence; /* See queues/removals.h. */
     struct topic_config config;
     struct settings settings; /* The settings that were set for this topic, and its labels. */
+    struct management management;
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;

@@ -128,7 +128,10 @@ static int alter_settings(const struct metadata *m, struct topic_meta *topic,
     for (size_t i = 0; i < command->n_reset; i++) {
         settings_remove(&settings, command->reset[i]);
     }
-    int rc = tables_put_settings(&settings, command->set, command->n_set);
+    struct merged_management management;
+    int rc = management_merge_record(&management, &topic->management, command->management, RULES_OF_TOPICS,
+                                     NULL, 0);
+    rc = rc != 0 ? rc : tables_put_settings(&settings, command->set, command->n_set);
     if (rc == 0) {
         rc = metadata_streams_permit(m, topic, topic->partition_count + command->n_add_partitions, &settings,
                                      NULL, 0);
@@ -139,6 +142,7 @@ static int alter_settings(const struct metadata *m, struct topic_meta *topic,
     }
     settings_clear(&topic->settings);
     topic->settings = settings;
+    tables_set_management((struct topic_entry *)topic, &management.value);
     topic->config = topic_effective_config(topic, &settings, &m->defaults);
     return 0;
 }

@@ -74,6 +74,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     }
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
+    pack->record.management = ((struct topic_entry *)topic)->management;
     pack->record.n_config = topic->settings.count;
     pack->record.config = settings_records(&topic->settings);
 }

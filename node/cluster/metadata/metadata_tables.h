@@ -8,6 +8,7 @@
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/metadata_secrets.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
@@ -21,8 +22,9 @@ enum {
 
 struct topic_entry {
     struct topic_meta meta;
-    uint64_t change_number;   /* The position in the order of all changes of topics. */
-    struct sorted_set queues; /* The queues that read the topic, by id. */
+    Flotilla__Management *management; /* Holds the strings of meta.management. May be NULL. */
+    uint64_t change_number;           /* The position in the order of all changes of topics. */
+    struct sorted_set queues;         /* The queues that read the topic, by id. */
     UT_hash_handle by_id;
 };
 
@@ -112,6 +114,8 @@ struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id,
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 /* Works like tables_add_topic, and also checks and claims the Raft group ids. */
 int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record);
+/* Stores a copy. `management` may point into the present one. */
+void tables_set_management(struct topic_entry *topic, const struct management *management);
 /* Returns the inherited_producer_ids of a new topic with this name. */
 int64_t tables_inherited_producer_ids(const struct metadata *m, const char *name);
 /* Deletes a public topic that has no queues. */

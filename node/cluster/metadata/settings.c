@@ -1,6 +1,6 @@
 /* Implements the sorted list of settings. */
-#include "node/cluster/metadata/settings.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/settings.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include "proto/util/memory.h"
@@ -23,6 +23,12 @@ const char *settings_get(const struct settings *s, const char *name)
     bool found;
     size_t at = position(s, name, &found);
     return found ? s->values[at] : NULL;
+}
+
+const char *settings_get_text(const struct settings *s, const char *name)
+{
+    const char *value = settings_get(s, name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
 static void insert(struct settings *s, size_t at, const char *name, const char *value)
@@ -58,22 +64,25 @@ static bool has_capacity(const struct settings *s, const char *name)
     return count < limits[wanted];
 }
 
-int settings_put(struct settings *s, const char *name, const char *value)
+void settings_set(struct settings *s, const char *name, const char *value)
 {
     bool found;
-    size_t at = position(s, name, &found), name_size = strlen(name);
-    bool is_label = label_key(name) != NULL;
-    if (name_size == 0 || name_size > TOPIC_NAME_MAX ||
-        strlen(value) > (is_label ? label_value_max(name) : TOPIC_CONFIG_VALUE_MAX) ||
-        (!found && !has_capacity(s, name))) {
-        return ERR_INVALID_CONFIG;
-    }
+    size_t at = position(s, name, &found);
     if (found) {
         free(s->values[at]);
         s->values[at] = memory_strdup(value);
     } else {
         insert(s, at, name, value);
     }
+}
+
+int settings_put(struct settings *s, const char *name, const char *value)
+{
+    if (name[0] == '\0' || strlen(name) > TOPIC_NAME_MAX || strlen(value) > topic_config_value_max(name) ||
+        (settings_get(s, name) == NULL && !has_capacity(s, name))) {
+        return ERR_INVALID_CONFIG;
+    }
+    settings_set(s, name, value);
     return 0;
 }
 

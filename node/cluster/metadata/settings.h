@@ -14,7 +14,11 @@ struct settings {
 
 /* Returns the value, or NULL if it is not set. */
 const char *settings_get(const struct settings *s, const char *name);
-/* Adds or replaces a setting. Returns 0, or ERR_INVALID_CONFIG if it exceeds a limit of topic_config.h. */
+/* Also returns NULL for an empty value. */
+const char *settings_get_text(const struct settings *s, const char *name);
+/* Adds or replaces a setting. */
+void settings_set(struct settings *s, const char *name, const char *value);
+/* Works likewise. Returns 0, or ERR_INVALID_CONFIG if it exceeds a limit of topic_config.h. */
 int settings_put(struct settings *s, const char *name, const char *value);
 void settings_remove(struct settings *s, const char *name);
 struct settings settings_copy(const struct settings *s);

@@ -1,6 +1,6 @@
 /* The table of topic settings, with their parsers and list operations. */
-#include "node/cluster/metadata/topic_config.h"
 #include "node/cluster/metadata/schemas/schemas.h"
+#include "node/cluster/metadata/topic_config.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
@@ -202,6 +202,13 @@ static const char *parse_subject(const char *text, int64_t *value)
                : "allowed: up to 255 bytes without control characters";
 }
 
+static const char *parse_text(const char *text, int64_t *value)
+{
+    (void)text;
+    *value = 0;
+    return NULL;
+}
+
 static bool is_partition_and_broker(struct token item)
 {
     static const char digits[] = "0123456789";
@@ -241,6 +248,7 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define PARSED(kind, text, parser)                                                                           \
     .type = TOPIC_CONFIG_##kind, .default_value = (text), .parse = (parser), .min = INT64_MIN,               \
     .max = INT64_MAX
+#define TEXT(bytes) PARSED(STRING, "", parse_text), .text_max = (bytes)
 #define FIELD(member)                                                                                        \
     .field_offset = offsetof(struct topic_config, member),                                                   \
     .field_size = sizeof(((struct topic_config *)0)->member)
@@ -319,8 +327,12 @@ static const struct topic_config_key keys[] = {
      PARSED(STRING, "CreateTime", parse_timestamp_type),
      SUPPORTED(log_append_time,
                "Source of record timestamps: CreateTime (producer) or LogAppendTime (leader)")},
+    {MIGRATION_END, NULL, LONG("-1", -1),
+     OWN("Set by `flotilla migrate`: the sum of the end offsets at the cutover")},
     {MIGRATION_SETTING, NULL, BOOLEAN("false"), FIELD(is_migrating),
      OWN("true: only `flotilla migrate` appends, and retention and compaction wait")},
+    {MIGRATION_SOURCE, NULL, TEXT(TOPIC_CONFIG_VALUE_MAX),
+     OWN("Set by `flotilla migrate`: the id of the source cluster")},
     {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", PARSED(RATIO, "0.5", parse_ratio),
      SUPPORTED(min_dirty_ratio, "Share of a partition that must be uncompacted before a compaction starts")},
     {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", LONG("0", 0),
@@ -356,6 +368,10 @@ static const struct topic_config_key keys[] = {
      OWN("true: the header Nats-Rollup deletes the earlier messages of its subject or partition")},
     {"retention.subject.messages", NULL, LONG("-1", -1), FIELD(retention_subject_messages),
      OWN("Messages that a partition keeps of each subject (routing key); -1: no limit")},
+    {"saved.retention.bytes", NULL, LONG("-1", -1),
+     OWN("The retention.bytes that returns when no policy limits the topic's stream; -1: none")},
+    {"saved.retention.ms", NULL, LONG("-1", -1),
+     OWN("The retention.ms that returns when no policy limits the topic's stream; -1: none")},
     {"segment.bytes", "log.segment.bytes", INT("268435456", 65536, INT32_MAX),
      SUPPORTED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
     {"segment.index.bytes", "log.index.size.max.bytes", INT("10485760", 4, INT32_MAX), NO_EFFECT(OWN_INDEX)},
@@ -363,6 +379,16 @@ static const struct topic_config_key keys[] = {
      NO_EFFECT("segments roll at exactly segment.ms")},
     {"segment.ms", "log.roll.ms", LONG("604800000", 1),
      SUPPORTED(segment_ms, "Age at which a new segment file is started")},
+    {TOPIC_SUBJECTS, NULL, TEXT(TOPIC_SUBJECTS_BYTES_MAX),
+     OWN("Patterns of the subjects whose messages the topic stores, separated by spaces")},
+    {"subjects.max.consumers", NULL, LONG("-1", -1), FIELD(max_consumers),
+     OWN("Attached queues with the rule claims-subjects; -1: no limit")},
+    {"subjects.max.message.bytes", NULL, LONG("-1", -1), FIELD(max_captured_bytes),
+     OWN("Largest message that the topic stores from its subjects; -1: no limit")},
+    {TOPIC_REPUBLISH, NULL, TEXT(4096),
+     OWN("SOURCE DESTINATION: stored messages that match the first are published to the second")},
+    {"subjects.sealed", NULL, BOOLEAN("false"), FIELD(is_sealed),
+     OWN("true: the topic stores no more messages from its subjects")},
     {"unclean.leader.election.enable", "unclean.leader.election.enable", BOOLEAN("false"),
      FIELD(wants_unclean_election),
      NO_EFFECT("a replica that lacks acknowledged records never becomes leader")},
@@ -373,6 +399,8 @@ static const struct topic_config_key keys[] = {
 };
 
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
+_Static_assert(sizeof keys / sizeof keys[0] <= TOPIC_CONFIG_ENTRIES_MAX,
+               "a topic must be able to set every setting");
 
 const struct topic_config_key *topic_config_keys(size_t *count)
 {
@@ -388,6 +416,15 @@ const struct topic_config_key *topic_config_key(const char *name)
         }
     }
     return NULL;
+}
+
+size_t topic_config_value_max(const char *name)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    if (key != NULL && key->text_max > 0) {
+        return key->text_max;
+    }
+    return label_key(name) != NULL ? LABEL_VALUE_MAX : TOPIC_CONFIG_VALUE_MAX;
 }
 
 /* ---- setting values ---- */

@@ -12,8 +12,9 @@
 #include <stdint.h>
 
 enum {
-    TOPIC_CONFIG_ENTRIES_MAX = 64, /* Limit on settings per topic and per request, without labels. */
-    TOPIC_CONFIG_VALUE_MAX = 1024, /* Limit on the length of a value, in bytes. */
+    TOPIC_CONFIG_ENTRIES_MAX = 64,       /* Limit on settings per topic and per request, without labels. */
+    TOPIC_CONFIG_VALUE_MAX = 1024,       /* Limit on the length of a value, in bytes. */
+    TOPIC_SUBJECTS_BYTES_MAX = 16 << 10, /* Replaces it for TOPIC_SUBJECTS. */
     TOPIC_COMPRESSION_PRODUCER = -1,
     TOPIC_RATIO_ONE = 1000000, /* A ratio is stored in millionths. */
 };
@@ -52,10 +53,13 @@ struct topic_config {
     int64_t dedup_window_ms;  /* 0 if publishers' duplicates are stored. */
     bool is_migrating;        /* Only `flotilla migrate` may append (proto/kafka/migration.h). */
     /* These need the index by subject (topic_config_is_indexed). A negative limit means none. */
-    bool captures_subjects; /* Derived from LABEL_SUBJECTS. */
-    bool counts_as_memory;  /* Derived from LABEL_STORAGE; see stream_record_size. */
-    bool republishes;       /* Derived from LABEL_REPUBLISH. */
+    bool captures_subjects; /* Derived from TOPIC_SUBJECTS. */
+    bool counts_as_memory;  /* From RULE_COUNTS_MEMORY_SIZE; see stream_record_size. */
+    bool republishes;       /* Derived from TOPIC_REPUBLISH. */
     bool allows_rollup;
+    bool is_sealed;
+    int64_t max_captured_bytes; /* Of one message. This limit and the next apply only if they are positive. */
+    int64_t max_consumers;
     enum topic_discard discard;
     int64_t retention_messages;
     int64_t retention_subject_messages;
@@ -120,6 +124,7 @@ struct topic_config_key {
     const char *default_value;
     enum topic_config_support support;
     const char *help; /* A one-line description. */
+    size_t text_max;  /* The limit in bytes if the value is free text, or 0. */
     /* The remaining fields are private. `min` and `max` give the range of a number or boolean. */
     int64_t min;
     int64_t max;
@@ -132,6 +137,8 @@ struct topic_config_key {
 };
 
 #define TOPIC_CONFIG_DEDUP_WINDOW "dedup.window.ms"
+#define TOPIC_SUBJECTS            "subjects" /* For these two, see topic_subjects.h. */
+#define TOPIC_REPUBLISH           "subjects.republish"
 
 /* Returns true if Kafka describes the setting also for a topic that does not set it. */
 static inline bool topic_config_is_listed(const struct topic_config_key *key)
@@ -143,6 +150,9 @@ static inline bool topic_config_is_listed(const struct topic_config_key *key)
 const struct topic_config_key *topic_config_keys(size_t *count);
 /* Returns the key with this name, or NULL if it is unknown. */
 const struct topic_config_key *topic_config_key(const char *name);
+
+/* Returns the limit on the value of a setting or a label, in bytes. */
+size_t topic_config_value_max(const char *name);
 
 void topic_config_defaults(struct topic_config *config);
 /* Parses and validates a value. Returns 0, or ERR_INVALID_CONFIG with a reason. */

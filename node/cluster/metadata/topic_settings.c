@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
+#include <stdlib.h>
 #include <string.h>
 
 const char *topic_setting(const struct topic_meta *topic, const char *name)
@@ -53,10 +54,9 @@ struct topic_config topic_effective_config(const struct topic_meta *topic, const
         /* This fails only for keys from a newer version, which this binary ignores. */
         (void)topic_config_set(&config, settings->names[i], settings->values[i], reason, sizeof reason);
     }
-    config.captures_subjects = settings_get(settings, LABEL_SUBJECTS) != NULL;
-    const char *storage = settings_get(settings, LABEL_STORAGE);
-    config.counts_as_memory = storage != NULL && strcmp(storage, "memory") == 0;
-    config.republishes = config.captures_subjects && settings_get(settings, LABEL_REPUBLISH) != NULL;
+    config.captures_subjects = settings_get_text(settings, TOPIC_SUBJECTS) != NULL;
+    config.counts_as_memory = (topic->management.rules & RULE_COUNTS_MEMORY_SIZE) != 0;
+    config.republishes = config.captures_subjects && settings_get_text(settings, TOPIC_REPUBLISH) != NULL;
     if (topic->queue_id != 0) {
         configure_private(&config);
     }
@@ -76,6 +76,16 @@ int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *
         }
     }
     return rc;
+}
+
+void tables_set_management(struct topic_entry *topic, const struct management *management)
+{
+    Flotilla__Management *former = topic->management, *record = management_encode(management);
+    topic->management = record != NULL ? definition_copy(&record->base) : NULL;
+    free(record);
+    management_release(&topic->meta.management);
+    topic->meta.management = management_decode(topic->management);
+    flotilla__management__free_unpacked(former, NULL);
 }
 
 const struct defaults *metadata_defaults(const struct metadata *m)

@@ -5,12 +5,12 @@
 #include "proto/nats/advisory.h"
 #include "proto/subject.h"
 
-bool subject_list_parse(struct subject_list *list, const char *label)
+bool subject_list_parse(struct subject_list *list, const char *setting)
 {
     list->count = 0;
-    if (strlen(label) >= sizeof list->text)
+    if (strlen(setting) >= sizeof list->text)
         return false;
-    for (char *rest = strcpy(list->text, label); rest != NULL;) {
+    for (char *rest = strcpy(list->text, setting); rest != NULL;) {
         const char *pattern = strsep(&rest, " ");
         if (list->count == TOPIC_SUBJECTS_MAX || !subject_pattern_is_valid(pattern))
             return false;
@@ -42,18 +42,18 @@ static bool can_capture(const struct topic_meta *topic)
 
 bool topic_captures(const struct topic_meta *topic)
 {
-    return topic != NULL && can_capture(topic) && topic_setting(topic, LABEL_SUBJECTS) != NULL;
+    return topic != NULL && can_capture(topic) && topic->config.captures_subjects;
 }
 
 bool topic_has_subjects(const struct topic_meta *topic)
 {
-    return topic_captures(topic) || topic_setting(topic, LABEL_REPUBLISH) != NULL;
+    return topic_captures(topic) || settings_get_text(&topic->settings, TOPIC_REPUBLISH) != NULL;
 }
 
-const char *republish_transform(const char *label)
+const char *republish_transform(const char *setting)
 {
     size_t size = strlen(REPUBLISH_HEADERS_ONLY);
-    return strncmp(label, REPUBLISH_HEADERS_ONLY, size) == 0 ? label + size : label;
+    return strncmp(setting, REPUBLISH_HEADERS_ONLY, size) == 0 ? setting + size : setting;
 }
 
 /* Returns true for a token of a destination that a function such as "$1" or "{{wildcard(1)}}" replaces. */
@@ -64,9 +64,9 @@ static bool is_function(struct subject_token token)
            (token.size > 4 && strncmp(token.text, "{{", 2) == 0);
 }
 
-bool republish_pattern(const char *label, char pattern[SUBJECT_MAX + 1])
+bool republish_pattern(const char *setting, char pattern[SUBJECT_MAX + 1])
 {
-    const char *space = strchr(republish_transform(label), ' ');
+    const char *space = strchr(republish_transform(setting), ' ');
     if (space == NULL || strlen(space + 1) > SUBJECT_MAX)
         return false;
     char *end = pattern;
@@ -97,11 +97,11 @@ struct overlap_search {
 static void search_topic(void *data, const struct topic_meta *other)
 {
     struct overlap_search *search = data;
-    const char *label = topic_setting(other, LABEL_SUBJECTS);
-    if (label == NULL || strcmp(other->name, search->topic->name) == 0)
+    const char *setting = topic_setting(other, TOPIC_SUBJECTS);
+    if (setting == NULL || strcmp(other->name, search->topic->name) == 0)
         return;
     struct subject_list taken;
-    subject_list_parse(&taken, label);
+    subject_list_parse(&taken, setting);
     for (size_t i = 0; i < taken.count && !search->is_found; i++)
         search->is_found = subject_list_overlaps(&search->wanted, taken.patterns[i]);
     /* Every cycle has two such neighbors, or a stream that blocks itself. */
@@ -109,29 +109,29 @@ static void search_topic(void *data, const struct topic_meta *other)
         search->would_chain |= can_block(other, &taken, search->topic->name) ||
                                can_block(search->topic, &search->wanted, other->name);
     char republished[SUBJECT_MAX + 1];
-    const char *republish = topic_setting(other, LABEL_REPUBLISH);
+    const char *republish = topic_setting(other, TOPIC_REPUBLISH);
     search->would_copy |=
         (search->republished[0] != '\0' && subject_list_overlaps(&taken, search->republished)) ||
         (republish != NULL && republish_pattern(republish, republished) &&
          subject_list_overlaps(&search->wanted, republished));
 }
 
-static const char *check_republish(const char *label, struct overlap_search *search)
+static const char *check_republish(const char *setting, struct overlap_search *search)
 {
-    if (!republish_pattern(label, search->republished))
+    if (!republish_pattern(setting, search->republished))
         return "the destination of republish is invalid";
     if (subject_list_overlaps(&search->wanted, search->republished))
         return "the destination of republish forms a cycle with the stream's subjects";
     return NULL;
 }
 
-/* Parses the label into `list`. Returns NULL, or the problem. */
-static const char *check_alone(const struct topic_meta *topic, const char *label, struct subject_list *list)
+/* Parses the setting into `list`. Returns NULL, or the problem. */
+static const char *check_alone(const struct topic_meta *topic, const char *setting, struct subject_list *list)
 {
     if (!can_capture(topic))
         return "a stream's topic must have one partition, no compaction and no dot in its name, and cannot "
                "be internal";
-    if (!subject_list_parse(list, label))
+    if (!subject_list_parse(list, setting))
         return "expected 1 to 256 valid subjects, separated by single spaces";
     for (size_t i = 1; i < list->count; i++)
         if (any_overlaps(list->patterns, i, list->patterns[i]))
@@ -139,11 +139,11 @@ static const char *check_alone(const struct topic_meta *topic, const char *label
     return NULL;
 }
 
-int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
+int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *setting,
                          const char *republish, const char **reason)
 {
     struct overlap_search search = {.topic = topic};
-    *reason = check_alone(topic, label, &search.wanted);
+    *reason = check_alone(topic, setting, &search.wanted);
     if (*reason == NULL && republish != NULL)
         *reason = check_republish(republish, &search);
     if (*reason != NULL)

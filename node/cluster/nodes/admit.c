@@ -63,7 +63,7 @@ static int check_encryption(struct controller_request *r, const Flotilla__JoinRe
         return 0;
     return controller_reject(
         r, ERR_INVALID_CONFIG,
-        "queue '%.80s' has SqsManagedSseEnabled: encrypt this node's disks, and set disks-encrypted", queue);
+        "queue '%.80s' has require-encryption: encrypt this node's disks, and set disks-encrypted", queue);
 }
 
 static int check_lost(struct controller_request *r, uint32_t id, const char *advice)

@@ -3,7 +3,7 @@
 static void visit(void *data, const struct queue_meta *q)
 {
     const char **name = data;
-    if (*name == NULL && queue_setting_value(q->set, q->set_count, LABEL_ENCRYPTED) != NULL)
+    if (*name == NULL && q->settings.requires_encryption)
         *name = q->name;
 }
 

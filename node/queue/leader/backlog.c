@@ -98,7 +98,7 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
     struct message_facts facts;
     message_facts_of(record, &facts);
-    if (q->ignores_delays)
+    if (served_queue_has(q, RULE_IGNORES_DELAYS))
         facts.due_ms = 0;
     if (!awaits_take_up(q, record->offset, &facts))
         return (struct message_fate){.kind = MESSAGE_FATE_SETTLED};

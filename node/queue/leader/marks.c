@@ -5,7 +5,8 @@ void marks_note_lease(struct served_queue *q, const struct range *lease)
 {
     struct queue_marks marks = q->state->marks;
     q->acknowledged_end = min_i64(q->acknowledged_end, lease->first);
-    if ((q->settings.is_jetstream || marks.subjects_hash != 0) && lease->end > marks.delivered_end) {
+    if ((served_queue_has(q, RULE_NUMBERS_DELIVERIES) || marks.subjects_hash != 0) &&
+        lease->end > marks.delivered_end) {
         marks.delivered_end = lease->end;
         PLAN(q, OPERATION_MARK, .marks = marks);
     }

@@ -1,7 +1,7 @@
-#include "node/queue/leader/removals.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/removals.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/totals.h"
 
@@ -74,12 +74,12 @@ void removals_count_missed(struct served_queue *q)
 
 /* ---- new removals ---- */
 
-/* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one, unless
+/* Under RULE_REJECTS_REMOVED, a message that awaits its acknowledgement ends like a rejected one, unless
  * it is purged. */
 static void settle(struct served_queue *q, const struct range *r, int64_t first, int64_t end, bool is_purge)
 {
     struct range part = range_in_state(r, first, end, MESSAGE_READY);
-    if (q->advises_removals && !is_purge && r->deliveries > 0)
+    if (served_queue_has(q, RULE_REJECTS_REMOVED) && !is_purge && r->deliveries > 0)
         leases_dead_letter(q, &part, DEATH_REJECTED, "Unacknowledged message was deleted");
     else
         totals_remove(q, first, end, QUEUE_RULE_DELETED);

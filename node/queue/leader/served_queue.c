@@ -23,7 +23,6 @@
 #include "node/queue/leader/unused.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
-#include "proto/queue/subscription_label.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -49,7 +48,8 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     int64_t offset = find_start(l, &meta->settings);
     if (offset < 0)
         return NULL;
-    if (meta->settings.is_jetstream && l->log->has_removals) /* Its clients see the start as a sequence. */
+    /* Clients see the start as a sequence. */
+    if ((meta->management.rules & RULE_NUMBERS_DELIVERIES) != 0 && l->log->has_removals)
         offset = max_i64(offset, l->log->ops->skip_removed(l->log, 0));
     offset = leader_limit_offset(l, &meta->settings, offset);
     plan_add(&l->plan,
@@ -61,9 +61,7 @@ static const struct queue_state *create_state(struct leader *l, const struct que
 static void apply_settings(struct served_queue *q, const struct queue_meta *meta)
 {
     q->changed = meta->changed;
-    q->is_subscription = queue_setting_value(meta->set, meta->set_count, SUBSCRIPTION_LABEL) != NULL;
-    q->ignores_delays =
-        meta->storage == QUEUE_ATTACHED && subscription_ignores_delays(meta->set, meta->set_count);
+    q->rules = meta->management.rules;
     q->created_ms = meta->created_ms;
     q->pace.owner = turn_owner_of(meta->user);
     if (q->leader->log->turn_owner == 0)
@@ -72,10 +70,8 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.topic = q->settings.filter = q->settings.start_offsets = q->settings.dead_letter_queue = NULL;
     q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
-    q->settings.subjects = NULL;
-    const char *ack_policy = queue_setting_value(meta->set, meta->set_count, LABEL_PREFIX "nats.ack_policy");
-    q->advises_removals =
-        q->settings.is_jetstream && (ack_policy == NULL || strcmp(ack_policy, "\"none\"") != 0);
+    q->settings.subjects = q->settings.deliver_subject = q->settings.subscription_of = NULL;
+    q->settings.access_policy = q->settings.redrive_allow_policy = NULL;
     q->records = leader_records_for(q->leader, &q->settings);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
@@ -354,7 +350,7 @@ static enum read_result pay(struct served_queue *q, const struct cached_record *
 static enum read_result read_message(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
     enum read_result result = read_record(q, offset, record);
-    if (result == READ_DONE && q->ignores_delays)
+    if (result == READ_DONE && served_queue_has(q, RULE_IGNORES_DELAYS))
         record->facts.due_ms = 0;
     return result;
 }

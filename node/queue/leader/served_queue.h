@@ -85,9 +85,8 @@ struct served_queue {
     int64_t created_ms;             /* Likewise. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
-    bool is_subscription, ignores_delays; /* See proto/queue/subscription_label.h. */
-    bool advises_removals;                /* True for a JetStream consumer whose client acknowledges. */
-    struct record_cache *records;         /* One of the leader's. */
+    uint32_t rules;               /* Bits of enum rule. */
+    struct record_cache *records; /* One of the leader's. */
     /* The highest cursor when the settings were applied. It can be beyond the stable offset if the queue has
      * read uncommitted records, or if retention has deleted the start of an open transaction. */
     int64_t min_end;
@@ -143,6 +142,11 @@ struct served_queue {
         struct head ready, cursor;
     } heads[]; /* For each level. */
 };
+
+static inline bool served_queue_has(const struct served_queue *q, enum rule rule)
+{
+    return (q->rules & (uint32_t)rule) != 0;
+}
 
 /* Returns the offset after the queue's last record. */
 static inline int64_t served_queue_end(const struct served_queue *q)

@@ -1,4 +1,4 @@
-/* The advisories of JetStream consumers. A stream that captures one is a further target of the move, and its
+/* The advisories of RULE_ADVISES_DEATHS. A stream that captures one is a further target of the move, and its
  * letter is the advisory instead of the message. It needs no record, which the source may have removed. */
 #include "node/queue/move/mover_internal.h"
 
@@ -26,7 +26,7 @@ bool departure_advisory(const struct departure *d, const struct queue_meta *q, s
                         char subject[ADVISORY_SUBJECT_SIZE])
 {
     *advisory = advisory_of(d, q);
-    return queue_advises_dead(&q->settings, d->reason) && strcmp(q->vhost, VHOST_DEFAULT) == 0 &&
+    return queue_advises_dead(q->management.rules, d->reason) && strcmp(q->vhost, VHOST_DEFAULT) == 0 &&
            advisory_subject(advisory, subject);
 }
 
@@ -34,17 +34,15 @@ static void search_topic(void *data, const struct topic_meta *topic)
 {
     struct mover *m = data;
     m->unpaid_cost += TOPIC_COST;
-    const char *sealed = topic_setting(topic, LABEL_PREFIX "nats.sealed");
-    if (!topic_captures(topic) || (sealed != NULL && strcmp(sealed, "true") == 0))
+    if (!topic_captures(topic) || topic->config.is_sealed)
         return;
     struct subject_list list;
     m->unpaid_cost += CAPTURING_TOPIC_COST;
-    subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
+    subject_list_parse(&list, topic_setting(topic, TOPIC_SUBJECTS));
     if (!subject_list_overlaps(&list, m->advised.subject))
         return;
-    const char *limit = topic_setting(topic, LABEL_PREFIX "nats.max_msg_size");
     m->advised.log_id = topic->partitions[0].raft_group_id;
-    m->advised.max_bytes = limit != NULL ? strtoll(limit, NULL, 10) : 0;
+    m->advised.max_bytes = topic->config.max_captured_bytes;
 }
 
 static bool fits_stream(struct mover *m, const struct advisory *advisory)

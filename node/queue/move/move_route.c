@@ -182,8 +182,7 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
 static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
                    const char *topic)
 {
-    const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name,
-                                         queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
+    const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy};
     if (policy.text == NULL)
         return false;
     m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
@@ -211,9 +210,9 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
     char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
     if (r->departure->reason == 0)
         return false;
-    const char *sources = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
+    const char *sources = q->settings.redrive_allow_policy;
     m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
-    const char *topic = queue_setting_value(r->source->set, r->source->set_count, SNS_LABEL("Topic"));
+    const char *topic = r->source->settings.subscription_of;
     bool is_from_topic =
         topic != NULL && r->envelope.size == 0 &&
         metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;

@@ -38,9 +38,9 @@ struct departure {
 /* Returns true if the settings drop the messages that end for this reason. */
 bool queue_drops_dead(const struct queue_settings *s, enum death_reason reason);
 /* Returns true if such a message causes an advisory, which makes it a departure even if it is dropped. */
-static inline bool queue_advises_dead(const struct queue_settings *s, enum death_reason reason)
+static inline bool queue_advises_dead(uint32_t rules, enum death_reason reason)
 {
-    return s->is_jetstream && (reason == DEATH_DELIVERY_LIMIT || reason == DEATH_REJECTED);
+    return (rules & RULE_ADVISES_DEATHS) != 0 && (reason == DEATH_DELIVERY_LIMIT || reason == DEATH_REJECTED);
 }
 /* Returns false if the departure from this queue has no advisory. The result points into both. */
 bool departure_advisory(const struct departure *d, const struct queue_meta *q, struct advisory *advisory,

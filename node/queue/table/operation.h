@@ -38,7 +38,7 @@ struct renumbering {
 };
 
 /* How far the consumers of a queue have come. A cursor does not show that, because it passes the excluded
- * records without them. Only JetStream consumers and queues with `subjects` have the first three. */
+ * records without them. Only queues with RULE_NUMBERS_DELIVERIES or `subjects` have the first three. */
 struct queue_marks {
     int64_t delivered_end;  /* The offset after the highest message that was ever leased. */
     int64_t polled_end;     /* The last end of the log at which a take has found no further message. */

@@ -28,8 +28,8 @@ struct range {
     bool is_visibility;
     bool is_acknowledged; /* Moving: a consumer has settled the message after its last attempt had ended. */
     uint32_t deliveries, failures;
-    /* Only JetStream consumers record it. Adding a message's offset, modulo 2^64, gives the queue's total of
-     * deliveries after its first one. Moving: after the one that the consumer has rejected. */
+    /* Only RULE_NUMBERS_DELIVERIES records it. Adding a message's offset, modulo 2^64, gives the queue's
+     * total of deliveries after its first one. Moving: after the one that the consumer has rejected. */
     uint64_t sequence_base;
     /* After a carry, the records are this many offsets later in the log. The messages keep their offsets. */
     int64_t carried_by;
@@ -38,7 +38,8 @@ struct range {
     uint64_t affinity_hash; /* The key hash of messages that were last leased under key affinity. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
      * time of a delayed message that has not been delivered yet, or with `is_visibility`, the time at which a
-     * message without further attempts departs. In a JetStream consumer, the rank of a returned message. */
+     * message without further attempts departs. Under RULE_REDELIVERS_IN_ORDER, the rank of a returned
+     * message. */
     int64_t time_ms;
     /* The original length of the lease or the back-off. Moving: the wait that remained at the departure. */
     int64_t duration_ms;

@@ -119,9 +119,10 @@ static bool require_subjects(const struct session *session, struct admin_req *re
     char message[sizeof(req->op.text)];
     int status = 0;
     for (size_t i = 0; i < spec->config_count && status == 0; i++)
-        if (strcmp(spec->config[i].name, LABEL_SUBJECTS) == 0 && spec->config[i].value != NULL)
+        if (strcmp(spec->config[i].name, TOPIC_SUBJECTS) == 0 && spec->config[i].value != NULL)
             status = captures_authorize(session, spec->config[i].value, message, sizeof(message));
-        else if (strcmp(spec->config[i].name, LABEL_REPUBLISH) == 0 && spec->config[i].value != NULL)
+        else if (strcmp(spec->config[i].name, TOPIC_REPUBLISH) == 0 && spec->config[i].value != NULL &&
+                 spec->config[i].value[0] != '\0')
             status = captures_authorize_republish(session, spec->name, spec->config[i].value, message,
                                                   sizeof(message));
     if (status != 0)
@@ -154,6 +155,7 @@ static void audit_spec(const struct session *session, struct admin_req *req, con
     }
     if (used > 0 && used < sizeof(detail))
         detail[used - 1] = '\0';
+    management_describe(&spec->management, detail, sizeof(detail));
     audit_change(session, req, operation, resource, spec->name, detail);
 }
 
@@ -180,6 +182,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     audit_spec(session, req, "create-topic", "topic", spec);
     req->op.requester = creators_requester(session);
     req->op.owner = session->is_internal ? NULL : session->user;
+    req->op.management = spec->management;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
@@ -227,7 +230,8 @@ static void add_resets(struct admin_req *req, struct topic_spec *spec, const str
         entries[count] = spec->config[count];
     for (size_t i = 0; i < topic->settings.count; i++) {
         const struct topic_config_key *key = topic_config_key(topic->settings.names[i]);
-        if (key != NULL && !spec_has_setting(spec, key->name))
+        if (key != NULL && !spec_has_setting(spec, key->name) &&
+            !management_keeps_setting(topic->management.manager, key->name))
             entries[count++] = (struct topic_config_entry){.name = key->name};
     }
     spec->config = req->scratch = entries;
@@ -238,7 +242,8 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
                        admin_cb cb)
 {
     struct service *s = session->service;
-    bool grows = spec->partitions > 0, configures = spec->config_count > 0 || spec->reset_other_settings;
+    bool grows = spec->partitions > 0, configures = spec->config_count > 0 || spec->reset_other_settings ||
+                                                    !management_is_empty(&spec->management);
     if (!begin(session, req, grows ? ACL_ALTER : ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name, cb))
         return;
     if (grows && configures && !require(session, req, ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name))
@@ -252,6 +257,7 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
     change.reset_other_settings = false; /* The change names each of them. */
     audit_spec(session, req, "alter-topic", "topic", &change);
     req->op.requester = creators_requester(session);
+    req->op.management = spec->management;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,

@@ -72,8 +72,9 @@ struct topic_spec {
     size_t assignment_count;
     const struct topic_config_entry *config;
     size_t config_count;
-    /* If true, altering resets the settings that `config` omits to their defaults. */
+    /* If true, altering resets the settings that `config` omits, except those of management_keeps_setting. */
     bool reset_other_settings;
+    struct management management;
 };
 
 /* Creates a topic, and completes once every partition has a leader. `spec` itself is not referenced after the

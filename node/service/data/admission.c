@@ -113,7 +113,7 @@ static int authorize_rollup_of_all(const struct session *session, const struct t
     int status = 0;
     if (!topic_captures(topic) || !topic->config.allows_rollup)
         return 0;
-    subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
+    subject_list_parse(&list, topic_setting(topic, TOPIC_SUBJECTS));
     for (size_t i = 0; i < list.count && status == 0; i++)
         status = subject_authorize_all(session, ACL_WRITE, list.patterns[i]);
     if (status != 0)

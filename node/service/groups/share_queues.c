@@ -109,8 +109,11 @@ static int create_queue(struct definition_op *op, const char *group, const char 
 {
     struct share_queue_settings settings;
     share_settings_for_queue(op->service, group, topic, &settings);
-    op->queue = (struct queue_declaration){
-        .vhost = op->vhost, .name = op->name, .settings = settings.items, .setting_count = settings.count};
+    op->queue = (struct queue_declaration){.vhost = op->vhost,
+                                           .name = op->name,
+                                           .settings = settings.items,
+                                           .setting_count = settings.count,
+                                           .management = {.manager = "share-group"}};
     return op_create_queue(op);
 }
 

@@ -252,7 +252,7 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
     struct retry_rule retry = {0};
     struct delivery_policy policy;
     const struct metadata *m = cluster_metadata(h->owner->service->cluster);
-    const char *sns_topic = queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC);
+    const char *sns_topic = q->settings.subscription_of;
     message.subscription = sns_topic != NULL ? metadata_subscription(m, q->vhost, sns_topic, q->name) : NULL;
     if (message.subscription != NULL) {
         policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, sns_topic), message.subscription);

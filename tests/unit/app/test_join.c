@@ -418,7 +418,7 @@ static void on_declared(struct definition_req *req, int status)
 
 static int declare_encrypted_queue(struct world *w)
 {
-    static const struct queue_setting setting = {LABEL_ENCRYPTED, "true"};
+    static const struct queue_setting setting = {SETTING_ENCRYPTION, "true"};
     static const struct queue_declaration queue = {VHOST_DEFAULT, "q", &setting, .setting_count = 1};
     struct session session;
     int status = PENDING;

@@ -72,7 +72,7 @@ static void test_topic_that_must_stay_local_is_rejected_in_both_directions(void 
     struct fixture *f = with_archive(state);
     static const char *const obstacles[][3] = {
         {"compacted", "cleanup.policy=compact,delete", "cleanup.policy=compact"},
-        {"stream", "label.nats.subjects=a.*", "index by subject"},
+        {"stream", "subjects=a.*", "index by subject"},
         {"counted", "retention.messages=5", "index by subject"},
         {"work", "retention.policy=workqueue", "retention.policy"},
     };

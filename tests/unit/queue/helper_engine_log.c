@@ -473,7 +473,10 @@ void rig_define(struct rig *r, uint64_t queue_id, const char *settings)
     for (char *item = strtok_r(q->text, ";", &rest); item != NULL; item = strtok_r(NULL, ";", &rest)) {
         char *value = strchr(item, '=');
         *value = '\0';
-        set[count++] = (struct queue_setting){item, value + 1};
+        if (strcmp(item, "rules") == 0)
+            assert_true(rules_parse(value + 1, &q->meta.management.rules));
+        else
+            set[count++] = (struct queue_setting){item, value + 1};
     }
     if (queue_settings_parse(&q->meta.settings, set, count, reason, sizeof(reason)) != 0)
         fail_msg("%s", reason);

@@ -49,7 +49,8 @@ static void define(struct model *m)
     char settings[256];
     m->filter = 1 + (unsigned)draw(m, 3);
     snprintf(settings, sizeof settings,
-             "topic=t;start=earliest;label.nats.durable_name=c;count-backlog=true;max-attempts=none;dead-"
+             "topic=t;start=earliest;rules=numbers-deliveries redelivers-in-order limits-unsettled "
+             "rechecks-attempts advises-deaths rejects-removed;count-backlog=true;max-attempts=none;dead-"
              "letter=drop;backoff-min=0ms;max-in-flight=%d%s",
              PENDING_MAX, subjects[m->filter]);
     rig_define(m->rig, 1, settings);

@@ -1,7 +1,6 @@
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "proto/error.h"
 #include "proto/queue/subjects.h"
-#include <stdlib.h>
 
 enum { COMPARED_BYTES_MAX = 16 << 20 };
 
@@ -16,7 +15,7 @@ struct comparison {
 static void compare(void *data, const struct queue_meta *other)
 {
     struct comparison *c = data;
-    if (other == c->self || !other->settings.is_jetstream)
+    if (other == c->self || (other->management.rules & RULE_CLAIMS_SUBJECTS) == 0)
         return;
     c->consumers++;
     if (!c->needs_own_subjects || c->overlaps || c->compared_bytes > COMPARED_BYTES_MAX)
@@ -28,17 +27,17 @@ static void compare(void *data, const struct queue_meta *other)
 }
 
 int consumer_rules_check(const struct metadata *m, const struct topic_meta *topic, const struct queue_meta *q,
-                         const struct queue_settings *settings)
+                         const struct queue_settings *settings, uint32_t rules)
 {
-    bool is_new = q == NULL || !q->settings.is_jetstream;
-    if (!settings->is_jetstream || (!is_new && queue_settings_agree(&q->settings, settings, "subjects")))
+    bool is_new = q == NULL || (q->management.rules & RULE_CLAIMS_SUBJECTS) == 0;
+    if ((rules & RULE_CLAIMS_SUBJECTS) == 0 ||
+        (!is_new && queue_settings_agree(&q->settings, settings, "subjects")))
         return 0;
     struct comparison c = {.self = q,
                            .needs_own_subjects = topic->config.retention_policy == TOPIC_RETAIN_WORK_QUEUE};
     queue_subjects_parse(&c.subjects, settings->subjects);
     metadata_each_queue_of_topic(m, topic->id, compare, &c);
-    const char *label = topic_setting(topic, LABEL_PREFIX "nats.max_consumers");
-    int64_t limit = label != NULL ? strtoll(label, NULL, 10) : 0;
+    int64_t limit = topic->config.max_consumers;
     if ((is_new && limit > 0 && c.consumers >= limit) || c.compared_bytes > COMPARED_BYTES_MAX)
         return ERR_TOO_LARGE;
     return c.overlaps ? ERR_IN_USE : 0;

@@ -81,6 +81,7 @@ struct queue_meta {
     struct queue_settings settings;
     const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
     size_t set_count;
+    struct management management;
     struct declaration declaration;
     uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
                       /* The cluster's time at the creation and at the last change of a setting or a label. */
@@ -169,8 +170,10 @@ struct exchange_meta {
     const char *hash_header;
     const char *hash_property;   /* correlation_id, message_id or timestamp. */
     const struct policy *policy; /* May be NULL. Its alternate exchange applies if `alternate` is NULL. */
-    const struct queue_setting *labels; /* In name order. Only an x-sns exchange has any. */
-    size_t label_count;
+    /* The settings (exchange_setting_check) and the labels, in name order. */
+    const struct queue_setting *set;
+    size_t set_count;
+    struct management management;
 };
 /* Returns the reason why `hash_header` or `hash_property` is invalid, or NULL. */
 const char *exchange_check_hash(const struct exchange_meta *e);

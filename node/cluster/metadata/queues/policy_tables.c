@@ -132,7 +132,8 @@ struct policy_subject queue_policy_subject(const struct queue_meta *q)
                                    q->declaration.data,
                                    q->declaration.size,
                                    q->storage == QUEUE_STREAM &&
-                                       ((const struct queue_entry *)q)->is_only_compacted};
+                                       ((const struct queue_entry *)q)->is_only_compacted,
+                                   q->management.rules};
 }
 
 void metadata_resolve_policies(const struct metadata *m, const char *vhost, const struct policy_subject *q,

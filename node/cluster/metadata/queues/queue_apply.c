@@ -48,7 +48,22 @@ static bool merge_settings(struct setting_list *list, Flotilla__QueueSettingReco
     return true;
 }
 
+/* Returns 0 and the record of the result, which the caller frees, or ERR_INVALID_CONFIG and NULL. */
+static int merge_management(const struct management *stored, const Flotilla__Management *change,
+                            uint32_t allowed, Flotilla__Management **result)
+{
+    struct merged_management merged;
+    int rc = management_merge_record(&merged, stored, change, allowed, NULL, 0);
+    *result = rc == 0 ? management_encode(&merged.value) : NULL;
+    return rc;
+}
+
 /* ---- queues ---- */
+
+static uint32_t rules_of(const Flotilla__QueueRecord *record)
+{
+    return record->management != NULL ? record->management->rules : 0;
+}
 
 static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t queue_id)
 {
@@ -106,7 +121,7 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change)
             return topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_INVALID_TOPIC;
         if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >= TOPIC_QUEUES_MAX)
             return ERR_TOO_LARGE;
-        if ((rc = consumer_rules_check(m, topic, NULL, &settings)) != 0)
+        if ((rc = consumer_rules_check(m, topic, NULL, &settings, rules_of(&record))) != 0)
             return rc;
         record.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     } else if (settings.is_stream) {
@@ -116,7 +131,10 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change)
             return rc;
         record.topic_id = change->topic->id;
     }
-    return tables_add_queue(m, &record);
+    rc = merge_management(NULL, change->queue->management, RULES_OF_QUEUES, &record.management);
+    rc = rc != 0 ? rc : tables_add_queue(m, &record);
+    free(record.management);
+    return rc;
 }
 
 int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -126,14 +144,14 @@ int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *co
 }
 
 static int check_consumer_change(const struct metadata *m, const struct queue_meta *q,
-                                 const struct setting_list *set)
+                                 const struct setting_list *set, uint32_t rules)
 {
     struct queue_setting plain[QUEUE_SETTINGS_MAX];
     struct queue_settings settings;
     for (size_t i = 0; i < set->count; i++)
         plain[i] = (struct queue_setting){set->items[i]->name, set->items[i]->value};
     int rc = queue_settings_parse(&settings, plain, set->count, NULL, 0);
-    return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings);
+    return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings, rules);
 }
 
 int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -144,31 +162,33 @@ int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *com
     struct setting_list set = {.count = 0};
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
-    bool sets_label = false;
+    bool adds_text = change->management != NULL;
     for (size_t i = 0; i < change->n_settings; i++) {
         const struct queue_setting_key *key = queue_setting_find(change->settings[i]->name);
-        if (label_key(change->settings[i]->name) != NULL)
-            sets_label |= !change->settings[i]->is_reset;
-        else if (key == NULL || key->is_fixed)
+        if (key != NULL ? key->is_fixed : label_key(change->settings[i]->name) == NULL)
             return ERR_INVALID_CONFIG;
+        adds_text |= key != NULL ? strlen(change->settings[i]->value) > QUEUE_SETTING_VALUE_MAX
+                                 : !change->settings[i]->is_reset;
     }
     if (!merge_settings(&set, q->record->settings, q->record->n_settings) ||
         !merge_settings(&set, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;
-    int rc = q->meta.storage == QUEUE_ATTACHED ? check_consumer_change(m, &q->meta, &set) : 0;
-    if (rc != 0)
-        return rc;
     Flotilla__QueueRecord record = *q->record;
+    int rc = merge_management(&q->meta.management, change->management, RULES_OF_QUEUES, &record.management);
+    if (rc == 0 && q->meta.storage == QUEUE_ATTACHED)
+        rc = check_consumer_change(m, &q->meta, &set, rules_of(&record));
     record.settings = set.items;
     record.n_settings = set.count;
     record.changed_ms = change->time_ms;
     record.lifted_fence++; /* A pending deletion has checked its condition under the former settings. */
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
-    size_t extra = sets_label ? 0 : DEFINITIONS_BYTES_MAX / 16;
-    if (t->bytes + definition_size(&record.base) >
-        DEFINITIONS_BYTES_MAX + extra + definition_size(&q->record->base))
-        return ERR_TOO_LARGE;
-    return tables_update_queue(m, q, &record);
+    size_t extra = adds_text ? 0 : DEFINITIONS_BYTES_MAX / 16;
+    if (rc == 0 && t->bytes + definition_size(&record.base) >
+                       DEFINITIONS_BYTES_MAX + extra + definition_size(&q->record->base))
+        rc = ERR_TOO_LARGE;
+    rc = rc != 0 ? rc : tables_update_queue(m, q, &record);
+    free(record.management);
+    return rc;
 }
 
 int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -249,13 +269,16 @@ int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand 
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
         return ERR_TOO_LARGE;
-    struct setting_list labels = {.count = 0};
-    if (!merge_settings(&labels, record->labels, record->n_labels))
+    struct setting_list settings = {.count = 0};
+    if (!merge_settings(&settings, record->settings, record->n_settings))
         return ERR_INVALID_CONFIG;
     Flotilla__ExchangeRecord sorted = *record;
-    sorted.labels = labels.items;
-    sorted.n_labels = labels.count;
-    return tables_add_exchange(t, &sorted);
+    sorted.settings = settings.items;
+    sorted.n_settings = settings.count;
+    int rc = merge_management(NULL, record->management, RULES_OF_EXCHANGES, &sorted.management);
+    rc = rc != 0 ? rc : tables_add_exchange(t, &sorted);
+    free(sorted.management);
+    return rc;
 }
 
 int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -263,18 +286,23 @@ int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *
     const Flotilla__ExchangeRecord *change = command->alter_exchange;
     struct queue_tables *t = &m->queues;
     struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
-    struct setting_list labels = {.count = 0};
+    struct setting_list settings = {.count = 0};
     if (e == NULL || e->record == NULL)
         return ERR_UNKNOWN_EXCHANGE;
-    if (!merge_settings(&labels, e->record->labels, e->record->n_labels) ||
-        !merge_settings(&labels, change->labels, change->n_labels))
+    if (!merge_settings(&settings, e->record->settings, e->record->n_settings) ||
+        !merge_settings(&settings, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;
     Flotilla__ExchangeRecord record = *e->record;
-    record.labels = labels.items;
-    record.n_labels = labels.count;
-    if (t->bytes + definition_size(&record.base) > DEFINITIONS_BYTES_MAX + definition_size(&e->record->base))
-        return ERR_TOO_LARGE;
-    return tables_update_exchange(t, e, &record);
+    record.settings = settings.items;
+    record.n_settings = settings.count;
+    int rc =
+        merge_management(&e->meta.management, change->management, RULES_OF_EXCHANGES, &record.management);
+    if (rc == 0 &&
+        t->bytes + definition_size(&record.base) > DEFINITIONS_BYTES_MAX + definition_size(&e->record->base))
+        rc = ERR_TOO_LARGE;
+    rc = rc != 0 ? rc : tables_update_exchange(t, e, &record);
+    free(record.management);
+    return rc;
 }
 
 int command_renew_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -302,14 +330,13 @@ int command_delete_exchange(struct metadata *m, const Flotilla__MetadataCommand 
 
 static bool meets_conditions(const struct queue_meta *q, const Flotilla__BindingRecord *record)
 {
-    static const char prefix[] = BINDING_CONDITION_PREFIX LABEL_PREFIX;
     const size_t skipped = strlen(BINDING_CONDITION_PREFIX);
     for (size_t i = 0; i < record->n_arguments; i++) {
         const Flotilla__BindingArgument *a = record->arguments[i];
-        if (a->name.len < strlen(prefix) || memcmp(a->name.data, prefix, strlen(prefix)) != 0)
+        if (a->name.len < skipped || memcmp(a->name.data, BINDING_CONDITION_PREFIX, skipped) != 0)
             continue;
         char *name = memory_checked(strndup((const char *)a->name.data + skipped, a->name.len - skipped));
-        const char *value = queue_setting_value(q->set, q->set_count, name);
+        const char *value = management_attribute(&q->management, name);
         free(name);
         size_t size = value != NULL ? strlen(value) : 0;
         if (size != a->value.len || (size > 0 && memcmp(value, a->value.data, size) != 0))

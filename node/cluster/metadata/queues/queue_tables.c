@@ -294,20 +294,20 @@ static void exchange_destroy(void *item)
     struct exchange_entry *e = item;
     sorted_set_clear(&e->bindings, binding_destroy);
     flotilla__exchange_record__free_unpacked(e->record, NULL);
-    free((void *)e->meta.labels);
+    free((void *)e->meta.set);
+    management_release(&e->meta.management);
     free(e);
 }
 
-static bool has_valid_labels(const Flotilla__ExchangeRecord *record)
+static bool has_valid_settings(const Flotilla__ExchangeRecord *record)
 {
     struct label_usage usage = {0};
-    for (size_t i = 0; i < record->n_labels; i++) {
-        const Flotilla__QueueSettingRecord *label = record->labels[i];
-        if (record->type != EXCHANGE_SNS || label_key(label->name) == NULL ||
-            label_usage_add(&usage, label->name, label->value, NULL, 0) != 0)
+    struct merged_management management;
+    for (size_t i = 0; i < record->n_settings; i++)
+        if (exchange_setting_check(&usage, record->settings[i]->name, record->settings[i]->value, NULL, 0) !=
+            0)
             return false;
-    }
-    return true;
+    return management_merge_record(&management, NULL, record->management, RULES_OF_EXCHANGES, NULL, 0) == 0;
 }
 
 /* Points the exchange's public struct to a copy of the record. */
@@ -315,9 +315,9 @@ static void adopt_exchange_record(struct queue_tables *t, struct exchange_entry 
                                   const Flotilla__ExchangeRecord *record)
 {
     Flotilla__ExchangeRecord *copy = e->record = retain(t, &record->base);
-    struct queue_setting *labels = memory_alloc(copy->n_labels * sizeof *labels + 1);
-    for (size_t i = 0; i < copy->n_labels; i++)
-        labels[i] = (struct queue_setting){copy->labels[i]->name, copy->labels[i]->value};
+    struct queue_setting *settings = memory_alloc(copy->n_settings * sizeof *settings + 1);
+    for (size_t i = 0; i < copy->n_settings; i++)
+        settings[i] = (struct queue_setting){copy->settings[i]->name, copy->settings[i]->value};
     e->meta.name = copy->name;
     e->meta.is_internal = copy->is_internal;
     e->meta.auto_delete = copy->auto_delete;
@@ -325,8 +325,9 @@ static void adopt_exchange_record(struct queue_tables *t, struct exchange_entry 
     e->meta.hash_header = copy->hash_header[0] != '\0' ? copy->hash_header : NULL;
     e->meta.hash_property = copy->hash_property[0] != '\0' ? copy->hash_property : NULL;
     e->meta.declaration = (struct declaration){copy->declaration.data, copy->declaration.len};
-    e->meta.labels = labels;
-    e->meta.label_count = copy->n_labels;
+    e->meta.management = management_decode(copy->management);
+    e->meta.set = settings;
+    e->meta.set_count = copy->n_settings;
     tables_match_exchange(e);
 }
 
@@ -334,10 +335,11 @@ int tables_update_exchange(struct queue_tables *t, struct exchange_entry *e,
                            const Flotilla__ExchangeRecord *record)
 {
     Flotilla__ExchangeRecord *former = e->record; /* `record` may point into it. */
-    if (!has_valid_labels(record))
+    if (!has_valid_settings(record))
         return ERR_INVALID_CONFIG;
     release(t, &former->base);
-    free((void *)e->meta.labels);
+    free((void *)e->meta.set);
+    management_release(&e->meta.management);
     tables_unmatch_exchange(e);
     e->generation = 0;
     adopt_exchange_record(t, e, record);
@@ -351,7 +353,7 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
     if (vhost == NULL)
         return ERR_UNKNOWN_VHOST;
     if (!is_name(record->name) || exchange_type_name(record->type) == NULL ||
-        strlen(record->alternate) > QUEUE_NAME_MAX || !has_valid_labels(record) ||
+        strlen(record->alternate) > QUEUE_NAME_MAX || !has_valid_settings(record) ||
         (record->type == EXCHANGE_SNS && !sns_topic_name_is_valid(record->name)))
         return ERR_INVALID_ARGUMENT;
     if (tables_exchange(vhost, record->name) != NULL)
@@ -425,7 +427,11 @@ static int parse_settings(const Flotilla__QueueRecord *record, struct queue_sett
         return ERR_INVALID_CONFIG;
     for (size_t i = 0; i < record->n_settings; i++)
         set[i] = (struct queue_setting){record->settings[i]->name, record->settings[i]->value};
-    return queue_settings_parse(settings, set, record->n_settings, NULL, 0);
+    struct merged_management management;
+    int rc = queue_settings_parse(settings, set, record->n_settings, NULL, 0);
+    if (rc == 0)
+        rc = management_merge_record(&management, NULL, record->management, RULES_OF_QUEUES, NULL, 0);
+    return rc == 0 && rules_conflict(management.value.rules, settings) != NULL ? ERR_INVALID_CONFIG : rc;
 }
 
 int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *record,
@@ -454,6 +460,7 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     ASSERT(rc == 0);
     q->meta.name = q->record->name;
     q->meta.user = q->record->user[0] != '\0' ? q->record->user : NULL;
+    q->meta.management = management_decode(q->record->management);
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};
@@ -548,6 +555,7 @@ int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flo
     Flotilla__QueueRecord *former = queue->record; /* `record` may point into it. */
     release(t, &former->base);
     free((void *)queue->meta.set);
+    management_release(&queue->meta.management);
     adopt_record(t, queue, record);
     link_inbox(m, queue);
     tables_sync_stream(m, queue);
@@ -560,6 +568,7 @@ static void queue_destroy(void *item)
     struct queue_entry *q = item;
     flotilla__queue_record__free_unpacked(q->record, NULL);
     free((void *)q->meta.set);
+    management_release(&q->meta.management);
     free(q->stream_limits);
     free(q);
 }

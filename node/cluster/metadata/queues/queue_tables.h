@@ -143,7 +143,7 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
 /* Sets the two fields of a declared exchange's record. Routing does not depend on them. */
 void tables_renew_exchange(struct queue_tables *t, struct exchange_entry *exchange, uint64_t version,
                            int64_t time_ms);
-/* Replaces the exchange's record with one that differs only in its labels. */
+/* Replaces the exchange's record with one that differs only in its settings and its management. */
 int tables_update_exchange(struct queue_tables *t, struct exchange_entry *exchange,
                            const Flotilla__ExchangeRecord *record);
 void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange);

@@ -15,9 +15,10 @@
 
 /* As in RabbitMQ, a stream keeps its messages by default, and accepts those of the largest size. */
 static const struct topic_config_entry initial_settings[STREAM_TOPIC_SETTINGS] = {
-    {"cleanup.policy", "delete", TOPIC_CONFIG_SET}, {"max.message.bytes", "18087936", TOPIC_CONFIG_SET},
-    {"retention.bytes", "-1", TOPIC_CONFIG_SET},    {"retention.ms", "-1", TOPIC_CONFIG_SET},
-    {LABEL_STREAM_TOPIC, "true", TOPIC_CONFIG_SET},
+    {"cleanup.policy", "delete", TOPIC_CONFIG_SET},
+    {"max.message.bytes", "18087936", TOPIC_CONFIG_SET},
+    {"retention.bytes", "-1", TOPIC_CONFIG_SET},
+    {"retention.ms", "-1", TOPIC_CONFIG_SET},
 };
 
 const struct topic_config_entry *stream_topic_settings(void)
@@ -78,16 +79,16 @@ const struct queue_meta *metadata_stream_of_topic(const struct metadata *m,
 
 struct limit {
     const char *stream_name, *topic_name;
-    const char *unlimited; /* The topic's value once the limit is removed, or NULL for its default. */
-    int64_t value;         /* May be QUEUE_NO_LIMIT. */
-    const char *label;     /* Keeps the topic's own value while a policy hides it. May be NULL. */
+    const char *unlimited;  /* The topic's value once the limit is removed, or NULL for its default. */
+    int64_t value;          /* May be QUEUE_NO_LIMIT. */
+    const char *saved_name; /* Keeps the topic's own value while a policy hides it. May be NULL. */
     char text[24];
 };
 
-/* Returns the value that the limit's label keeps, or QUEUE_NO_LIMIT. Users can write labels too. */
+/* Returns the topic's saved value, or QUEUE_NO_LIMIT. */
 static int64_t hidden_value(const struct limit *l, const struct settings *settings)
 {
-    const char *text = l->label != NULL ? settings_get(settings, l->label) : NULL;
+    const char *text = l->saved_name != NULL ? settings_get(settings, l->saved_name) : NULL;
     char *end;
     int64_t value = text != NULL ? strtoll(text, &end, 10) : -1;
     return value >= 0 && end != text && *end == '\0' ? value : QUEUE_NO_LIMIT;
@@ -106,10 +107,9 @@ static void limits_of(const struct queue_meta *q, const struct settings *setting
     int64_t segment_bytes = s->segment_bytes != QUEUE_NO_LIMIT
                                 ? MIN(MAX(s->segment_bytes, SEGMENT_BYTES_MIN), INT32_MAX)
                                 : QUEUE_NO_LIMIT;
-    limits[0] =
-        (struct limit){"max-age", "retention.ms", "-1", .value = s->max_age_ms, "label.amqp.retention.ms"};
-    limits[1] = (struct limit){"max-bytes", "retention.bytes", "-1", .value = s->max_bytes,
-                               "label.amqp.retention.bytes"};
+    limits[0] = (struct limit){"max-age", "retention.ms", "-1", .value = s->max_age_ms, "saved.retention.ms"};
+    limits[1] =
+        (struct limit){"max-bytes", "retention.bytes", "-1", .value = s->max_bytes, "saved.retention.bytes"};
     limits[2] = (struct limit){"segment-bytes", "segment.bytes", NULL, .value = segment_bytes};
     for (struct limit *l = limits; l < limits + STREAM_LIMITS; l++) {
         int64_t hidden = hidden_value(l, settings);
@@ -127,7 +127,7 @@ static bool has_setting(const struct settings *settings, const char *name, const
     return present == NULL || value == NULL ? present == value : strcmp(present, value) == 0;
 }
 
-/* Saves the retention of a topic before a policy replaces it. Returns true if it has added a label. */
+/* Saves the retention of a topic before a policy replaces it. Returns true if it has saved any. */
 static bool save_own_retention(const struct queue_entry *queue, struct topic_meta *topic)
 {
     const int64_t own[] = {topic->config.retention_ms, topic->config.retention_bytes};
@@ -141,10 +141,10 @@ static bool save_own_retention(const struct queue_entry *queue, struct topic_met
         bool is_given = queue->stream_limits != NULL ? queue->stream_limits[i] != QUEUE_NO_LIMIT
                                                      : has_setting(&topic->settings, l->topic_name, l->text);
         if (is_given || own[i] < 0 || l->value == QUEUE_NO_LIMIT || is_own(&queue->meta, l) ||
-            settings_get(&topic->settings, l->label) != NULL)
+            settings_get(&topic->settings, l->saved_name) != NULL)
             continue;
         snprintf(text, sizeof text, "%" PRId64, own[i]);
-        (void)settings_put(&topic->settings, l->label, text);
+        (void)settings_put(&topic->settings, l->saved_name, text);
         has_saved = true;
     }
     return has_saved;
@@ -173,7 +173,7 @@ void tables_sync_stream(struct metadata *m, struct queue_entry *queue)
         queue->stream_limits[i] = l->value;
         if (is_new && l->value == QUEUE_NO_LIMIT && hidden_value(l, settings) != QUEUE_NO_LIMIT) {
             snprintf(l->text, sizeof l->text, "%" PRId64, hidden_value(l, settings));
-            settings_remove(settings, l->label);
+            settings_remove(settings, l->saved_name);
             text = l->text;
             has_changed = true;
         }
@@ -245,13 +245,14 @@ bool topic_is_implied_by_stream(const struct metadata *m, const struct topic_met
 {
     const struct queue_meta *q = metadata_stream_of_topic(m, topic->id);
     struct limit limits[STREAM_LIMITS];
-    if (q == NULL || tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count > 1)
+    if (q == NULL || topic->management.manager != NULL || topic->management.attribute_count > 0 ||
+        tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count > 1)
         return false;
     limits_of(q, &topic->settings, limits);
     for (size_t i = 0; i < topic->settings.count; i++)
         if (!is_implied(limits, topic->settings.names[i], topic->settings.values[i]))
             return false;
-    for (size_t i = 0; i + 1 < STREAM_TOPIC_SETTINGS; i++)
+    for (size_t i = 0; i < STREAM_TOPIC_SETTINGS; i++)
         if (settings_get(&topic->settings, initial_settings[i].name) == NULL)
             return false;
     return true;

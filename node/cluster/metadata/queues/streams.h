@@ -6,11 +6,10 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 
 #define STREAM_TOPIC_PREFIX "amq.stream." /* Begins every derived name. */
-/* Marks a topic with a derived name, which the stream's creator may then own without a right on topics. */
-#define LABEL_STREAM_TOPIC "label.amqp.stream"
 
-/* The settings with which a stream's topic is created. Only a derived name needs the last one. */
-enum { STREAM_TOPIC_SETTINGS = 5 };
+/* The settings with which a stream's topic is created. With a derived name, it also gets
+ * RULE_CREATED_FOR_STREAM, so that the stream's creator may own it without a right on topics. */
+enum { STREAM_TOPIC_SETTINGS = 4 };
 const struct topic_config_entry *stream_topic_settings(void);
 /* Writes the name for the topic of a stream that cannot give it its own name. */
 void stream_topic_derive_name(const char *vhost, const char *stream, char name[TOPIC_NAME_MAX + 1]);

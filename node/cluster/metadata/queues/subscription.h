@@ -7,14 +7,9 @@
 
 #include "node/cluster/metadata/queues/metadata_queues.h"
 
-#define SNS_LABEL(name) LABEL_PREFIX "sns." name
 /* A message with this header is only for the subscriptions of that protocol. It is not stored. */
 #define HEADER_SNS_PROTOCOL "flotilla-sns-protocol"
 #define HEADER_SNS_TYPE     "flotilla-sns-type" /* The body is a document of this type. */
-
-#define SNS_LABEL_TOPIC           SNS_LABEL("Topic")
-#define SNS_LABEL_POLICY          SNS_LABEL("Policy")
-#define SNS_LABEL_DELIVERY_POLICY SNS_LABEL("DeliveryPolicy")
 
 enum { SUBSCRIPTION_ID_SIZE = 37 };
 

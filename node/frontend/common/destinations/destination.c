@@ -1,8 +1,8 @@
 /* Runs the calls of destination.h as sequences of the calls of definitions.h, which check the rights.
  *
- * A named subscription's queue has the definition in its labels, and every consumer repeats the binding. A
- * crash between the two steps thus leaves a subscription that was never confirmed, and that its next consumer
- * completes. */
+ * A named subscription's queue has the definition in its attributes, and every consumer repeats the binding.
+ * A crash between the two steps thus leaves a subscription that was never confirmed, and that its next
+ * consumer completes. */
 #include "node/frontend/common/destinations/address.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"
@@ -15,10 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define CLIENT_ID_PREFIX  "amq.flotilla.client-id:"
-#define LABEL_DESTINATION LABEL_PREFIX "jms.destination"
-#define LABEL_SELECTOR    LABEL_PREFIX "jms.selector"
-#define LABEL_NO_LOCAL    LABEL_PREFIX "jms.no-local"
+#define CLIENT_ID_PREFIX      "amq.flotilla.client-id:"
+#define MANAGER               "jms"
+#define ATTRIBUTE_DESTINATION MANAGER ".destination"
+#define ATTRIBUTE_SELECTOR    MANAGER ".selector"
+#define ATTRIBUTE_NO_LOCAL    MANAGER ".no-local"
 
 enum {
     OPS_MAX = 4096,         /* Limit on the pending calls of one connection, including canceled ones. */
@@ -78,7 +79,7 @@ struct destination_op {
     /* The arguments of the pending step. */
     char address[DESTINATION_TEXT_SIZE], key[QUEUE_NAME_MAX + 1], origin[2 * ORIGIN_PART_SIZE + 1];
     char vhost[QUEUE_NAME_MAX + 1];
-    struct queue_setting settings[10];
+    struct queue_setting settings[6], attributes[3];
     struct record_header arguments[5];
     struct binding_meta binding;
 };
@@ -226,10 +227,11 @@ static void declare_queue(struct destination_op *op, step_cb next)
     struct queue_declaration d = {op->vhost, op->queue, op->settings, .is_exclusive = op->queue[0] == '\0'};
     struct queue_setting *s = op->settings;
     if (op->is_named) {
-        *s++ = (struct queue_setting){LABEL_DESTINATION, op->address};
-        *s++ = (struct queue_setting){LABEL_SELECTOR, op->selector};
-        *s++ = (struct queue_setting){LABEL_NO_LOCAL, op->is_no_local ? "true" : "false"};
-        d.compared_count = 3;
+        op->attributes[0] = (struct queue_setting){ATTRIBUTE_DESTINATION, op->address};
+        op->attributes[1] = (struct queue_setting){ATTRIBUTE_SELECTOR, op->selector};
+        op->attributes[2] = (struct queue_setting){ATTRIBUTE_NO_LOCAL, op->is_no_local ? "true" : "false"};
+        d.management = (struct management){MANAGER, 0, op->attributes, 3};
+        d.compared_attribute_count = 3;
     }
     *s++ = (struct queue_setting){"priorities", "10"};
     *s++ = (struct queue_setting){"default-priority", "4"};
@@ -263,9 +265,9 @@ static void bind_queue(struct destination_op *op, step_cb next)
         add_argument(op, BINDING_NO_LOCAL, op->origin);
     }
     if (op->is_named) { /* Another client may replace the queue before the binding reaches it. */
-        add_argument(op, BINDING_CONDITION_PREFIX LABEL_DESTINATION, op->address);
-        add_argument(op, BINDING_CONDITION_PREFIX LABEL_SELECTOR, op->selector);
-        add_argument(op, BINDING_CONDITION_PREFIX LABEL_NO_LOCAL, op->is_no_local ? "true" : "false");
+        add_argument(op, BINDING_CONDITION_PREFIX ATTRIBUTE_DESTINATION, op->address);
+        add_argument(op, BINDING_CONDITION_PREFIX ATTRIBUTE_SELECTOR, op->selector);
+        add_argument(op, BINDING_CONDITION_PREFIX ATTRIBUTE_NO_LOCAL, op->is_no_local ? "true" : "false");
     }
     op->next = next;
     binding_add(op->all->session, &op->definition, op->vhost, &op->binding, on_defined);
@@ -513,25 +515,25 @@ void destination_delete_temporary(struct destinations *all, const struct destina
 
 /* ---- subscriptions with a name ---- */
 
-static const char *label_of(const struct queue_meta *q, const char *name)
+static const char *attribute_of(const struct queue_meta *q, const char *name)
 {
-    const char *value = queue_setting_value(q->set, q->set_count, name);
+    const char *value = management_attribute(&q->management, name);
     return value != NULL ? value : "";
 }
 
 static bool has_same_definition(const struct destination_op *op, const struct queue_meta *q)
 {
-    return strcmp(label_of(q, LABEL_DESTINATION), op->address) == 0 &&
-           strcmp(label_of(q, LABEL_SELECTOR), op->selector) == 0 &&
-           (strcmp(label_of(q, LABEL_NO_LOCAL), "true") == 0) == op->is_no_local;
+    return strcmp(attribute_of(q, ATTRIBUTE_DESTINATION), op->address) == 0 &&
+           strcmp(attribute_of(q, ATTRIBUTE_SELECTOR), op->selector) == 0 &&
+           (strcmp(attribute_of(q, ATTRIBUTE_NO_LOCAL), "true") == 0) == op->is_no_local;
 }
 
 /* Returns false if the queue is not a subscription. */
 static bool adopt_definition(struct destination_op *op, const struct queue_meta *q)
 {
-    snprintf(op->address, sizeof op->address, "%s", label_of(q, LABEL_DESTINATION));
-    snprintf(op->selector, sizeof op->selector, "%s", label_of(q, LABEL_SELECTOR));
-    op->is_no_local = strcmp(label_of(q, LABEL_NO_LOCAL), "true") == 0;
+    snprintf(op->address, sizeof op->address, "%s", attribute_of(q, ATTRIBUTE_DESTINATION));
+    snprintf(op->selector, sizeof op->selector, "%s", attribute_of(q, ATTRIBUTE_SELECTOR));
+    op->is_no_local = strcmp(attribute_of(q, ATTRIBUTE_NO_LOCAL), "true") == 0;
     return destination_parse(op->address, strlen(op->address), DESTINATION_TOPIC, &op->destination, NULL,
                              0) == 0;
 }
@@ -599,7 +601,7 @@ static void on_subscription_found(struct destination_op *op, int status)
         declare_queue(op, on_subscription_declared);
     else if (status != 0 || q == NULL)
         find_subscription(op, status);
-    else if (label_of(q, LABEL_DESTINATION)[0] == '\0' || (!op->has_destination && !adopt_definition(op, q)))
+    else if (!management_is_by(&q->management, MANAGER) || (!op->has_destination && !adopt_definition(op, q)))
         fail(op, ERR_DEFINITION_DIFFERS, "queue '%s' is not a subscription; delete it, or use another name",
              op->queue);
     else if (!has_same_definition(op, q) && op->never_replaces)

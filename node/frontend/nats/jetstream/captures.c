@@ -22,26 +22,25 @@ struct captures {
     struct subject_trie trie;
 };
 
-bool topic_has_flag(const struct topic_meta *topic, const char *label)
+bool topic_has_flag(const struct topic_meta *topic, const char *attribute)
 {
-    const char *value = topic_setting(topic, label);
+    const char *value = management_attribute(&topic->management, attribute);
     return value != NULL && strcmp(value, "true") == 0;
 }
 
 static void add_topic(struct captures *c, const struct topic_meta *topic)
 {
     struct subject_list list;
-    subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
-    const char *limit = topic_setting(topic, LABEL_MAX_MESSAGE_BYTES);
-    int64_t limit_bytes = limit != NULL ? strtoll(limit, NULL, 10) : 0;
+    subject_list_parse(&list, topic_setting(topic, TOPIC_SUBJECTS));
+    int64_t limit_bytes = topic->config.max_captured_bytes;
 
     struct indexed_topic *t = memory_zalloc(sizeof *t + list.count * sizeof *t->patterns);
     strcpy(t->capture.topic, topic->name);
     t->capture.max_message_bytes = limit_bytes > 0 ? (size_t)limit_bytes : SIZE_MAX;
-    t->capture.acknowledges = !topic_has_flag(topic, LABEL_NO_ACK);
-    t->capture.is_sealed = topic_has_flag(topic, LABEL_SEALED);
+    t->capture.acknowledges = !topic_has_flag(topic, ATTRIBUTE_NO_ACK);
+    t->capture.is_sealed = topic->config.is_sealed;
     t->capture.allows_rollup = topic->config.allows_rollup;
-    const char *transform = topic_setting(topic, LABEL_TRANSFORM);
+    const char *transform = management_attribute(&topic->management, ATTRIBUTE_TRANSFORM);
     t->capture.transform = transform != NULL ? memory_strdup(transform) : NULL;
     t->pattern_count = list.count;
     for (size_t i = 0; i < list.count; i++) {

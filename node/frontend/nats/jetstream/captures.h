@@ -3,19 +3,18 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CAPTURES_H
 #define FRONTEND_NATS_JETSTREAM_CAPTURES_H
 
+#include "node/frontend/nats/jetstream/fields.h"
 #include "node/service/service.h"
 #include "node/service/subject_access.h"
 
-#define LABEL_NO_ACK            "label.nats.no_ack"
-#define LABEL_MAX_MESSAGE_BYTES "label.nats.max_msg_size"
-#define LABEL_SEALED            "label.nats.sealed"
-#define LABEL_TRANSFORM         "label.nats.subject_transform"
+#define ATTRIBUTE_NO_ACK    JS_ATTRIBUTE("no_ack")
+#define ATTRIBUTE_TRANSFORM JS_ATTRIBUTE("subject_transform")
 
 /* The properties of a topic that every captured message needs. */
 struct capture {
     char topic[TOPIC_NAME_MAX + 1];
     size_t max_message_bytes; /* SIZE_MAX if there is no limit. */
-    char *transform;          /* The value of LABEL_TRANSFORM, or NULL. */
+    char *transform;          /* The value of ATTRIBUTE_TRANSFORM, or NULL. */
     bool acknowledges, is_sealed, allows_rollup;
 };
 
@@ -24,7 +23,7 @@ void captures_destroy(struct captures *c);
 /* Returns NULL if no topic captures the subject. The result is valid until the next call. */
 const struct capture *captures_find(struct captures *c, const char *subject);
 
-/* Returns true if the topic's label has the value "true". */
-bool topic_has_flag(const struct topic_meta *topic, const char *label);
+/* Returns true if the topic's attribute has the value "true". */
+bool topic_has_flag(const struct topic_meta *topic, const char *attribute);
 
 #endif

@@ -5,6 +5,10 @@
 #include "node/frontend/nats/jetstream/errors.h"
 #include <stdint.h>
 
+/* The manager of streams and consumers, and the attribute that stores one of their fields. */
+#define JS_MANAGER          "nats"
+#define JS_ATTRIBUTE(field) JS_MANAGER "." field
+
 enum js_field_type {
     JS_UNSUPPORTED, /* Only an empty value or `accepted` is allowed. */
     JS_BOOLEAN,

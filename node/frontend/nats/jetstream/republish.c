@@ -40,16 +40,16 @@ bool js_republish(void *data, const struct stored_message *stored)
     struct session session;
     session_init_internal(&session, &s->sessions);
     const struct topic_meta *topic = view_visible_topic(&session, stored->topic, strlen(stored->topic));
-    const char *label = topic != NULL ? topic_setting(topic, LABEL_REPUBLISH) : NULL;
-    if (label == NULL)
+    const char *stored_text = topic != NULL ? topic_setting(topic, TOPIC_REPUBLISH) : NULL;
+    if (stored_text == NULL)
         return false;
     char destination[SUBJECT_MAX + 1];
     struct bytes buffer = {0};
     const struct subject_message m = js_message_from_record(stored->record, stored->topic, &buffer);
-    const char *transform = republish_transform(label);
+    const char *transform = republish_transform(stored_text);
     bool is_match = js_transform_apply(transform, m.subject, destination) == destination;
     if (is_match)
-        send_copy(s, destination, stored, &m, transform != label);
+        send_copy(s, destination, stored, &m, transform != stored_text);
     bytes_close(&buffer);
     return is_match;
 }

@@ -90,7 +90,7 @@ void js_stream_query(struct js_request *r, struct partition_query *query, struct
 json_t *js_stream_info(const struct session *session, const struct topic_meta *stream)
 {
     struct service *s = session->service;
-    const char *created = topic_setting(stream, LABEL_CREATED);
+    const char *created = management_attribute(&stream->management, ATTRIBUTE_CREATED);
     json_t *info = json_pack("{s:o,s:o,s:{s:i},s:o,s:o}", "config", stream_config_to_json(s, stream),
                              "created", js_time(created != NULL ? strtoll(created, NULL, 10) : 0), "state",
                              "consumer_count", js_stream_consumer_count(session, stream), "cluster",

@@ -54,8 +54,7 @@ static void submit_change(struct js_request *r, struct change *change, const str
         return;
     }
     stream_config_complete(config, topic, service_time_ms(r->session.service));
-    change->spec =
-        (struct topic_spec){.name = r->stream, .config = config->settings, .config_count = config->count};
+    change->spec = stream_config_spec(config, r->stream);
     if (topic != NULL) {
         admin_alter_topic(&r->session, &change->req, &change->spec, on_changed);
         return;
@@ -109,7 +108,7 @@ void js_handle_stream_delete(struct js_request *r)
 
 /* ---- removing messages ---- */
 
-/* Returns false after it has ended the request. `denial` is the label that forbids it. */
+/* Returns false after it has ended the request. `denial` is the attribute that forbids it. */
 static bool may_remove(struct js_request *r, const char *denial, enum js_error_code code, const char *text)
 {
     const struct topic_meta *stream = js_stream_require(r, ACL_DELETE);
@@ -119,7 +118,7 @@ static bool may_remove(struct js_request *r, const char *denial, enum js_error_c
         js_request_fail(r, JS_INVALID_JSON, "invalid JSON: a number is negative");
     else if (js_integer(r->body, "seq") > 0 && js_integer(r->body, "keep") > 0)
         js_request_fail(r, JS_BAD_REQUEST, "bad request: a purge may have either seq or keep");
-    else if (topic_has_flag(stream, LABEL_SEALED))
+    else if (stream->config.is_sealed)
         js_request_fail(r, JS_STREAM_SEALED, "invalid operation on sealed stream");
     else if (topic_has_flag(stream, denial))
         js_request_fail(r, code, "%s", text);
@@ -140,7 +139,7 @@ static void on_purged(struct partition_query *query, int status)
 
 void js_handle_stream_purge(struct js_request *r)
 {
-    if (!may_remove(r, LABEL_DENY_PURGE, JS_PURGE_FAILED, "stream purge not permitted"))
+    if (!may_remove(r, ATTRIBUTE_DENY_PURGE, JS_PURGE_FAILED, "stream purge not permitted"))
         return;
     const char *filter = js_string(r->body, "filter");
     struct stream_request request = stream_request_of(STREAM_PURGE, filter);
@@ -180,7 +179,7 @@ void js_handle_message_delete(struct js_request *r)
 {
     if (json_object_size(r->body) == 0) {
         js_request_fail(r, JS_BAD_REQUEST, "bad request: no seq");
-    } else if (may_remove(r, LABEL_DENY_DELETE, JS_DELETE_FAILED, "message delete not permitted")) {
+    } else if (may_remove(r, ATTRIBUTE_DENY_DELETE, JS_DELETE_FAILED, "message delete not permitted")) {
         struct stream_request request = stream_request_of(STREAM_DELETE, NULL);
         request.offset = js_integer(r->body, "seq") - 1;
         request.erases = !js_boolean(r->body, "no_erase");

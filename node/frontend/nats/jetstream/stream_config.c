@@ -11,8 +11,8 @@
 
 static const int64_t ns_per_ms = 1000000;
 
-#define NO_COPIES         "a stream cannot copy another one; let a consumer or `flotilla pipe` do that"
-#define LABEL_COMPRESSION "label.nats.compression"
+#define NO_COPIES             "a stream cannot copy another one; let a consumer or `flotilla pipe` do that"
+#define ATTRIBUTE_COMPRESSION JS_ATTRIBUTE("compression")
 
 static const struct js_field fields[] = {
     {"name", .type = JS_STRING},
@@ -81,7 +81,7 @@ enum {
     COMPRESSION
 };
 static const struct mapping {
-    const char *field, *setting;
+    const char *field, *setting; /* A topic setting, an attribute, or NULL for a rule. */
     enum form form;
     bool is_final; /* An update cannot clear the flag. */
     const char *choices[3];
@@ -92,24 +92,24 @@ static const struct mapping {
     [MAX_PER_SUBJECT] = {"max_msgs_per_subject", "retention.subject.messages", .form = FORM_LIMIT},
     [RETENTION] = {"retention", "retention.policy", FORM_CHOICE,
                    .choices = {"limits", "interest", "workqueue"}},
-    [STORAGE] = {"storage", LABEL_STORAGE, FORM_CHOICE, .choices = {"file", "memory"}},
-    [MAX_CONSUMERS] = {"max_consumers", LABEL_MAX_CONSUMERS, .form = FORM_LIMIT},
-    [CONSUMER_LIMITS] = {"consumer_limits", LABEL_CONSUMER_LIMITS, .form = FORM_CONSUMER_LIMITS},
-    [COMPRESSION] = {"compression", LABEL_COMPRESSION, FORM_CHOICE, .choices = {"none", "s2"}},
+    [STORAGE] = {"storage", NULL, FORM_CHOICE, .choices = {"file", "memory"}},
+    [MAX_CONSUMERS] = {"max_consumers", "subjects.max.consumers", .form = FORM_LIMIT},
+    [CONSUMER_LIMITS] = {"consumer_limits", ATTRIBUTE_CONSUMER_LIMITS, .form = FORM_CONSUMER_LIMITS},
+    [COMPRESSION] = {"compression", ATTRIBUTE_COMPRESSION, FORM_CHOICE, .choices = {"none", "s2"}},
     {"discard", "retention.discard", FORM_DISCARD, .choices = {"old", "new"}},
     {"allow_rollup_hdrs", "retention.rollup", .form = FORM_FLAG},
     {"duplicate_window", TOPIC_CONFIG_DEDUP_WINDOW, .form = FORM_DURATION},
-    {"subjects", LABEL_SUBJECTS, .form = FORM_SUBJECTS},
-    {"subject_transform", LABEL_TRANSFORM, .form = FORM_TRANSFORM},
-    {"republish", LABEL_REPUBLISH, .form = FORM_TRANSFORM},
-    {"max_msg_size", LABEL_MAX_MESSAGE_BYTES, .form = FORM_LIMIT},
-    {"no_ack", LABEL_NO_ACK, .form = FORM_RARE_FLAG},
-    {"allow_direct", LABEL_ALLOW_DIRECT, .form = FORM_FLAG},
-    {"sealed", LABEL_SEALED, FORM_FLAG, .is_final = true},
-    {"deny_delete", LABEL_DENY_DELETE, FORM_FLAG, .is_final = true},
-    {"deny_purge", LABEL_DENY_PURGE, FORM_FLAG, .is_final = true},
-    {"description", "label.nats.description", .form = FORM_TEXT},
-    {"metadata", "label.nats.metadata", .form = FORM_JSON},
+    {"subjects", TOPIC_SUBJECTS, .form = FORM_SUBJECTS},
+    {"subject_transform", ATTRIBUTE_TRANSFORM, .form = FORM_TRANSFORM},
+    {"republish", TOPIC_REPUBLISH, .form = FORM_TRANSFORM},
+    {"max_msg_size", "subjects.max.message.bytes", .form = FORM_LIMIT},
+    {"no_ack", ATTRIBUTE_NO_ACK, .form = FORM_RARE_FLAG},
+    {"allow_direct", ATTRIBUTE_ALLOW_DIRECT, .form = FORM_FLAG},
+    {"sealed", "subjects.sealed", FORM_FLAG, .is_final = true},
+    {"deny_delete", ATTRIBUTE_DENY_DELETE, FORM_FLAG, .is_final = true},
+    {"deny_purge", ATTRIBUTE_DENY_PURGE, FORM_FLAG, .is_final = true},
+    {"description", JS_ATTRIBUTE("description"), .form = FORM_TEXT},
+    {"metadata", JS_ATTRIBUTE("metadata"), .form = FORM_JSON},
 };
 enum { MAPPINGS = sizeof mappings / sizeof *mappings };
 
@@ -155,7 +155,7 @@ static json_t *decode_subjects(const char *text)
     return subjects;
 }
 
-/* Another protocol can set the label to any text, so this keeps only strings. */
+/* An attribute can have any value, so this keeps only strings. */
 static json_t *decode_map(const char *text)
 {
     json_t *stored = json_loads(text, 0, NULL), *map = json_object();
@@ -391,13 +391,31 @@ void stream_config_complete(struct stream_config *config, const struct topic_met
         add_setting(config, "segment.bytes", segment_limit(bytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX));
     /* S2 is an extension of Snappy. */
     bool compresses = config->settings[COMPRESSION].value != NULL;
-    if (compresses != (topic != NULL && topic_setting(topic, LABEL_COMPRESSION) != NULL))
+    if (compresses !=
+        (topic != NULL && management_attribute(&topic->management, ATTRIBUTE_COMPRESSION) != NULL))
         add_setting(config, "compression.type", compresses ? memory_strdup("snappy") : NULL);
     if (topic_captures(topic))
         return;
-    add_setting(config, LABEL_CREATED, encode_number(now_ms));
+    add_setting(config, ATTRIBUTE_CREATED, encode_number(now_ms));
     if (topic == NULL || topic->config.max_message_bytes < BATCH_BYTES)
         add_setting(config, "max.message.bytes", encode_number(BATCH_BYTES));
+}
+
+struct topic_spec stream_config_spec(struct stream_config *config, const char *name)
+{
+    struct topic_spec spec = {.name = name,
+                              .config = config->of_topic,
+                              .management = {JS_MANAGER, .attributes = config->attributes}};
+    for (size_t i = 0; i < config->count; i++) {
+        const struct topic_config_entry *e = &config->settings[i];
+        if (i == STORAGE)
+            spec.management.rules = e->value != NULL ? RULE_COUNTS_MEMORY_SIZE : 0;
+        else if (topic_config_key(e->name) != NULL)
+            config->of_topic[spec.config_count++] = *e;
+        else
+            config->attributes[spec.management.attribute_count++] = (struct queue_setting){e->name, e->value};
+    }
+    return spec;
 }
 
 /* ---- existing topics ---- */
@@ -407,15 +425,24 @@ static uint32_t replicas_of(const struct topic_meta *topic)
     return partition_target(&topic->partitions[0]).count;
 }
 
+static const char *current_text(const struct service *s, const struct topic_meta *topic,
+                                const struct mapping *m)
+{
+    if (m == &mappings[STORAGE])
+        return m->choices[topic->config.counts_as_memory];
+    const struct topic_config_key *key = topic_config_key(m->setting);
+    if (key == NULL)
+        return management_attribute(&topic->management, m->setting);
+    const struct setting_view view = view_setting(s, topic, key);
+    return setting_view_value(&view);
+}
+
 /* Returns a new object with the fields that the topic's settings store. */
 static json_t *current_fields(const struct service *s, const struct topic_meta *topic)
 {
     json_t *config = json_object();
-    for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++) {
-        const struct topic_config_key *key = topic_config_key(m->setting);
-        struct setting_view view = key != NULL ? view_setting(s, topic, key) : (struct setting_view){0};
-        set_field(config, m, key != NULL ? setting_view_value(&view) : topic_setting(topic, m->setting));
-    }
+    for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++)
+        set_field(config, m, current_text(s, topic, m));
     return config;
 }
 

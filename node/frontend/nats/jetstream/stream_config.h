@@ -1,18 +1,17 @@
-/* Translates between a stream's configuration and the settings of its topic. The topic is the only copy, so a
- * stream also reports what another protocol has changed. */
+/* Translates between a stream's configuration and the settings and attributes of its topic. The topic is the
+ * only copy, so a stream also reports what another protocol has changed. */
 #ifndef FRONTEND_NATS_JETSTREAM_STREAM_CONFIG_H
 #define FRONTEND_NATS_JETSTREAM_STREAM_CONFIG_H
 
 #include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
-#include "proto/label.h"
 
-#define LABEL_CREATED         "label.nats.created" /* In ms since the epoch. */
-#define LABEL_DENY_PURGE      "label.nats.deny_purge"
-#define LABEL_DENY_DELETE     "label.nats.deny_delete"
-#define LABEL_MAX_CONSUMERS   "label.nats.max_consumers"
-#define LABEL_CONSUMER_LIMITS "label.nats.consumer_limits" /* The field's JSON object. */
-#define LABEL_ALLOW_DIRECT    "label.nats.allow_direct"
+#define ATTRIBUTE_CREATED         JS_ATTRIBUTE("created") /* In ms since the epoch. */
+#define ATTRIBUTE_DENY_PURGE      JS_ATTRIBUTE("deny_purge")
+#define ATTRIBUTE_DENY_DELETE     JS_ATTRIBUTE("deny_delete")
+#define ATTRIBUTE_CONSUMER_LIMITS JS_ATTRIBUTE("consumer_limits") /* The field's JSON object. */
+#define ATTRIBUTE_ALLOW_DIRECT    JS_ATTRIBUTE("allow_direct")
 
 enum { STREAM_SETTINGS_MAX = 32 };
 
@@ -21,6 +20,9 @@ struct stream_config {
     struct topic_config_entry settings[STREAM_SETTINGS_MAX];
     size_t count;
     uint32_t replicas; /* 0 leaves the number to the cluster. */
+    /* The settings above by their destination, for stream_config_spec. */
+    struct topic_config_entry of_topic[STREAM_SETTINGS_MAX];
+    struct queue_setting attributes[STREAM_SETTINGS_MAX];
 };
 
 /* Checks the configuration in `body`, and writes its defaults into `body`. */
@@ -34,6 +36,8 @@ bool stream_config_check_change(const struct stream_config *config, const struct
                                 const struct topic_meta *topic, struct js_error *error);
 /* Adds the settings that have no field, but that a stream depends on. `topic` is NULL for a new one. */
 void stream_config_complete(struct stream_config *config, const struct topic_meta *topic, int64_t now_ms);
+/* Returns the request for the topic. It points into `config`. */
+struct topic_spec stream_config_spec(struct stream_config *config, const char *name);
 
 json_t *stream_config_to_json(const struct service *s, const struct topic_meta *stream);
 

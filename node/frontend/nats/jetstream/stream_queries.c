@@ -33,7 +33,7 @@ static void add_usage(void *data, const struct topic_meta *topic)
     usage->streams++;
     usage->consumers += js_stream_consumer_count(usage->session, topic);
     if (view_local_replica(usage->session->service, &topic->partitions[0], &replica))
-        usage->local_bytes[topic_setting(topic, LABEL_STORAGE) != NULL] += (json_int_t)replica.size_bytes;
+        usage->local_bytes[topic->config.counts_as_memory] += (json_int_t)replica.size_bytes;
 }
 
 void js_handle_account_info(struct js_request *r)
@@ -219,7 +219,7 @@ static void add_to_page(void *data, const struct topic_meta *topic)
     struct subject_list subjects;
     if (!topic_captures(topic))
         return;
-    subject_list_parse(&subjects, topic_setting(topic, LABEL_SUBJECTS));
+    subject_list_parse(&subjects, topic_setting(topic, TOPIC_SUBJECTS));
     if (filter[0] != '\0' && !subject_list_overlaps(&subjects, filter))
         return;
     if (page->total++ < page->offset || json_array_size(page->streams) == page->limit)
@@ -372,7 +372,7 @@ void js_handle_direct_get(struct js_request *r)
     if (stream == NULL)
         return;
     snprintf(subject, sizeof subject, "%s%s%s", r->consumer, r->filter[0] != '\0' ? "." : "", r->filter);
-    if (!topic_has_flag(stream, LABEL_ALLOW_DIRECT))
+    if (!topic_has_flag(stream, ATTRIBUTE_ALLOW_DIRECT))
         js_request_fail(r, JS_UNAVAILABLE, "the stream does not have allow_direct");
     else if (subject[0] != '\0' && json_object_size(r->body) > 0)
         js_request_fail(r, JS_BAD_REQUEST, "Bad Request");

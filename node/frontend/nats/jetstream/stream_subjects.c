@@ -21,13 +21,14 @@ char *stream_transform_encode(const json_t *transform)
     return text;
 }
 
-json_t *stream_transform_decode(const char *label)
+json_t *stream_transform_decode(const char *stored_text)
 {
-    const char *text = label != NULL ? republish_transform(label) : "", *space = strchr(text, ' ');
+    const char *text = stored_text != NULL ? republish_transform(stored_text) : "",
+               *space = strchr(text, ' ');
     if (space == NULL)
         return NULL;
     return json_pack("{s:s%,s:s,s:o*}", "src", text, (size_t)(space - text), "dest", space + 1,
-                     "headers_only", text != label ? json_true() : NULL);
+                     "headers_only", text != stored_text ? json_true() : NULL);
 }
 
 /* Returns true if a stream would acknowledge requests that are meant for a server. */

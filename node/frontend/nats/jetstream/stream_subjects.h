@@ -8,9 +8,9 @@
 bool stream_check_subjects(const char *name, json_t *body, struct js_error *error);
 bool stream_check_transforms(json_t *body, bool is_update, struct js_error *error);
 
-/* These convert between subject_transform or republish and its label. NULL stands for a missing one. The
+/* These convert between subject_transform or republish and its text. NULL stands for a missing one. The
  * caller frees the result. */
 char *stream_transform_encode(const json_t *transform);
-json_t *stream_transform_decode(const char *label);
+json_t *stream_transform_decode(const char *text);
 
 #endif

@@ -11,8 +11,6 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-#define LABEL_HEARTBEAT LABEL_PREFIX "nats.idle_heartbeat"
-
 struct audience {
     struct list node, changed_node;
     struct subject_trie_entry entry;
@@ -68,7 +66,7 @@ static struct audience *add_audience(struct audiences *all, const struct queue_m
     a->group = strcpy(end, group);
     a->queue = strcpy(end + strlen(group) + 1, queue);
     a->queue_id = q->id;
-    a->has_heartbeats = queue_setting_value(q->set, q->set_count, LABEL_HEARTBEAT) != NULL;
+    a->has_heartbeats = management_attribute(&q->management, "nats.idle_heartbeat") != NULL;
     a->generation = ++all->generations;
     list_init(&a->changed_node);
     list_push(&all->all, &a->node);
@@ -80,11 +78,12 @@ static struct audience *add_audience(struct audiences *all, const struct queue_m
 static void index_queue(void *data, const struct queue_meta *q)
 {
     struct audiences *all = data;
-    char subject[SUBJECT_MAX + 1], group[SUBJECT_MAX + 1];
     if (q->changed < all->version || q->storage != QUEUE_ATTACHED)
         return;
-    audience_label_parse(queue_setting_value(q->set, q->set_count, LABEL_DELIVER_SUBJECT), subject);
-    audience_label_parse(queue_setting_value(q->set, q->set_count, LABEL_DELIVER_GROUP), group);
+    const char *subject = q->settings.deliver_subject != NULL ? q->settings.deliver_subject : "";
+    const char *group = management_attribute(&q->management, "nats.deliver_group");
+    if (group == NULL || strlen(group) > SUBJECT_MAX)
+        group = "";
     struct audience *a = id_map_find(&all->by_queue, q->id);
     if (a != NULL && (strcmp(a->subject, subject) != 0 || strcmp(a->group, group) != 0)) {
         remove_audience(all, a);

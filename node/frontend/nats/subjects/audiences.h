@@ -1,4 +1,4 @@
-/* The subscribers of push consumers (decision 146). A queue with the label LABEL_DELIVER_SUBJECT has an
+/* The subscribers of push consumers (decision 146). A queue with the setting deliver-subject has an
  * *audience*: the subscriptions, on any node, that name exactly this subject and the queue's deliver group,
  * and whose user may read the queue. Every node knows every audience, and the lowest node with a member
  * delivers.
@@ -8,7 +8,6 @@
 #define FRONTEND_NATS_SUBJECTS_AUDIENCES_H
 
 #include "node/frontend/nats/subjects/subjects.h"
-#include "proto/label.h"
 
 /* Sets the node's only observer, without which no audience has members. NULL removes it. `changed` runs after
  * a change of the queue or of its audience_state, and never from inside another function of this folder,

@@ -6,7 +6,6 @@
 #include "node/session/authorize.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "proto/queue/subscription_label.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
@@ -35,7 +34,7 @@ struct creation {
     struct env_task rejection;
     int status;
     char topic[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
-    struct queue_setting settings[5];
+    struct queue_setting settings[4];
     void (*cb)(void *data, int status, const char *message);
     void *data;
     uint64_t *queue_id; /* May be NULL. */
@@ -70,10 +69,11 @@ static void create(const struct creation *arguments, const struct topic_consumer
     const struct queue_setting settings[] = {{"topic", n->topic},
                                              {"start", o->start == STREAM_START_NEXT ? "latest" : "earliest"},
                                              {"max-attempts", "none"},
-                                             {"backoff-on", "none"},
-                                             {SUBSCRIPTION_LABEL, topic_sharing_is_ordered(o->sharing)
-                                                                      ? SUBSCRIPTION_ORDERED
-                                                                      : SUBSCRIPTION_SHARED}};
+                                             {"backoff-on", "none"}};
+    /* A client has only prefetched most of its messages, so its loss is no failure. A cumulative
+     * acknowledgement needs the deliveries in offset order. */
+    const uint32_t rules = RULE_FORGIVES_DISCONNECTS | RULE_DELAYS_UNSENT |
+                           (topic_sharing_is_ordered(o->sharing) ? RULE_IGNORES_DELAYS : 0);
     _Static_assert(sizeof settings == sizeof n->settings, "the declaration takes all of them");
     memcpy(n->settings, settings, sizeof settings);
     n->req.message = n->req.text; /* For a rejection. */
@@ -93,7 +93,8 @@ static void create(const struct creation *arguments, const struct topic_consumer
     else
         queue_declare(&n->session, &n->req,
                       &(struct queue_declaration){VHOST_DEFAULT, n->name, n->settings,
-                                                  .setting_count = sizeof settings / sizeof settings[0]},
+                                                  .setting_count = sizeof settings / sizeof settings[0],
+                                                  .management = {"pulsar", .rules = rules}},
                       on_declared);
 }
 
@@ -255,7 +256,7 @@ static void open_receiver(struct topic_consumer *c)
 {
     const struct topic_consumer_options *o = &c->options;
     const struct queue_meta *q = view_opened_queue(c->session.service, c->queue_id);
-    c->ignores_delays = q != NULL && subscription_ignores_delays(q->set, q->set_count);
+    c->ignores_delays = q != NULL && (q->management.rules & RULE_IGNORES_DELAYS) != 0;
     const struct receiver_options options = {
         .queue_id = c->queue_id,
         .has_partition = true,

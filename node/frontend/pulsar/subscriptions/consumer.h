@@ -33,7 +33,7 @@ struct topic_consumer {
     uint64_t queue_id;
     struct inspect_req resubscription;
     struct receiver *receiver;
-    bool ignores_delays;      /* See proto/queue/subscription_label.h. */
+    bool ignores_delays;      /* The queue has RULE_IGNORES_DELAYS. */
     bool has_undelivered_ack; /* Since the last flush. */
 
     struct stream_reader *reader;

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *label_of(const struct queue_meta *q, const char *name)
+static const char *attribute_of(const struct queue_meta *q, const char *name)
 {
-    const char *value = queue_setting_value(q->set, q->set_count, name);
+    const char *value = management_attribute(&q->management, name);
     return value != NULL ? value : "";
 }
 
@@ -28,20 +28,21 @@ bool sqs_queue_is_fifo(const struct queue_meta *q)
 
 bool sqs_queue_deduplicates_by_content(const struct queue_meta *q)
 {
-    return strcmp(label_of(q, SQS_LABEL_CONTENT_DEDUPLICATION), "true") == 0;
+    return strcmp(attribute_of(q, SQS_ATTRIBUTE_CONTENT_DEDUPLICATION), "true") == 0;
 }
 
 bool sqs_queue_deduplicates_per_group(const struct queue_meta *q)
 {
-    return strcmp(label_of(q, SQS_LABEL_DEDUPLICATION_SCOPE), "messageGroup") == 0 ||
+    return strcmp(attribute_of(q, SQS_ATTRIBUTE_DEDUPLICATION_SCOPE), "messageGroup") == 0 ||
            q->settings.partitions > 1;
 }
 
 int64_t sqs_queue_receive_wait_ms(const struct queue_meta *q)
 {
     int64_t wait_s;
-    return sqs_parse_number(label_of(q, SQS_LABEL_RECEIVE_WAIT), 0, SQS_WAIT_MAX_S, &wait_s) ? wait_s * 1000
-                                                                                             : 0;
+    return sqs_parse_number(attribute_of(q, SQS_ATTRIBUTE_RECEIVE_WAIT), 0, SQS_WAIT_MAX_S, &wait_s)
+               ? wait_s * 1000
+               : 0;
 }
 
 int64_t sqs_queue_visibility_timeout_ms(const struct queue_meta *q)

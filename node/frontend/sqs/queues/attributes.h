@@ -1,13 +1,14 @@
-/* The SQS attributes of a queue that affect its messages. Any protocol may have created the queue, so a label
- * that is missing or invalid has its default. All functions are pure. Internal to the frontend. */
+/* The SQS attributes of a queue that affect its messages. Any protocol may have created the queue, so an
+ * attribute that is missing or invalid has its default. All functions are pure. Internal to the frontend. */
 #ifndef FRONTEND_SQS_QUEUES_ATTRIBUTES_H
 #define FRONTEND_SQS_QUEUES_ATTRIBUTES_H
 
 #include "node/service/queues/definitions/definitions.h"
 
-#define SQS_LABEL_CONTENT_DEDUPLICATION LABEL_PREFIX "sqs.ContentBasedDeduplication"
-#define SQS_LABEL_DEDUPLICATION_SCOPE   LABEL_PREFIX "sqs.DeduplicationScope"
-#define SQS_LABEL_RECEIVE_WAIT          LABEL_PREFIX "sqs.ReceiveMessageWaitTimeSeconds"
+#define SQS_MANAGER                         "sqs"
+#define SQS_ATTRIBUTE_CONTENT_DEDUPLICATION SQS_MANAGER ".ContentBasedDeduplication"
+#define SQS_ATTRIBUTE_DEDUPLICATION_SCOPE   SQS_MANAGER ".DeduplicationScope"
+#define SQS_ATTRIBUTE_RECEIVE_WAIT          SQS_MANAGER ".ReceiveMessageWaitTimeSeconds"
 
 enum {
     SQS_WAIT_MAX_S = 20,

@@ -36,8 +36,7 @@ static void visit(void *data, const struct queue_meta *q)
 {
     struct page *p = data;
     /* Other connections cannot use an exclusive queue, and that of an HTTP subscription belongs to SNS. */
-    bool is_hidden =
-        q->owner.session_id != 0 || queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC) != NULL;
+    bool is_hidden = q->owner.session_id != 0 || q->settings.subscription_of != NULL;
     if (p->has_more || is_hidden || strcmp(q->name, p->after) <= 0 || !p->selects(p->call, q))
         return;
     p->has_more = json_array_size(p->urls) == p->limit;

@@ -106,8 +106,14 @@ static void create_queue(struct sqs_call *call)
         return;
     }
     sqs_settings_add_defaults(&s->settings, call->session, name);
-    const struct queue_declaration declaration = {VHOST_DEFAULT, name, s->settings.items, s->settings.count,
-                                                  .compared_count = s->settings.compared_count};
+    const struct queue_declaration declaration = {
+        VHOST_DEFAULT,
+        name,
+        s->settings.items,
+        s->settings.count,
+        .compared_count = s->settings.compared_count,
+        .management = {SQS_MANAGER, 0, s->settings.attributes, s->settings.attribute_count},
+        .compared_attribute_count = s->settings.compared_attribute_count};
     queue_declare(call->session, &s->definition, &declaration, on_found);
 }
 
@@ -169,8 +175,10 @@ static void alter_if_valid(struct sqs_call *call, bool is_valid)
 {
     struct state *s = call->state;
     if (is_valid)
-        queue_alter(call->session, &s->definition, VHOST_DEFAULT, call->queue_name, s->settings.items,
-                    s->settings.count, on_changed);
+        queue_alter_managed(
+            call->session, &s->definition, VHOST_DEFAULT, call->queue_name, s->settings.items,
+            s->settings.count,
+            &(struct management){NULL, 0, s->settings.attributes, s->settings.attribute_count}, on_changed);
     else
         end(call, NULL);
 }

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define LABEL_THROUGHPUT_LIMIT LABEL_PREFIX "sqs.FifoThroughputLimit"
-#define LABEL_KEY_REUSE        LABEL_PREFIX "sqs.KmsDataKeyReusePeriodSeconds"
-#define TAG_PREFIX             LABEL_PREFIX "sqs.tag."
+#define ATTRIBUTE_THROUGHPUT_LIMIT SQS_MANAGER ".FifoThroughputLimit"
+#define ATTRIBUTE_KEY_REUSE        SQS_MANAGER ".KmsDataKeyReusePeriodSeconds"
+#define TAG_PREFIX                 SQS_MANAGER ".tag."
 
 enum {
     MESSAGE_BYTES_MAX = 1 << 20,
@@ -24,11 +24,12 @@ enum {
 
 /* ---- lists of settings ---- */
 
-/* An attribute occurs once and the tags are limited, so the list cannot overflow. */
+/* An attribute occurs once and the tags are limited, so neither list can overflow. */
 static void add(struct sqs_settings *s, const char *name, const char *value)
 {
-    s->items[s->count++] =
-        (struct queue_setting){memory_strdup(name), value != NULL ? memory_strdup(value) : NULL};
+    struct queue_setting *entry =
+        queue_setting_find(name) != NULL ? &s->items[s->count++] : &s->attributes[s->attribute_count++];
+    *entry = (struct queue_setting){memory_strdup(name), value != NULL ? memory_strdup(value) : NULL};
 }
 
 static void add_number(struct sqs_settings *s, const char *name, int64_t number, const char *unit)
@@ -55,17 +56,23 @@ void sqs_settings_add_defaults(struct sqs_settings *s, const struct session *ses
         add_default(s, "dedup-window", "5m");
 }
 
+static void free_texts(struct queue_setting *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        free((void *)list[i].name);
+        free((void *)list[i].value);
+    }
+}
+
 void sqs_settings_close(struct sqs_settings *s)
 {
-    for (size_t i = 0; i < s->count; i++) {
-        free((void *)s->items[i].name);
-        free((void *)s->items[i].value);
-    }
+    free_texts(s->items, s->count);
+    free_texts(s->attributes, s->attribute_count);
 }
 
 /* ---- setting attributes ----
  *
- * A label with its default value is not stored, so that CreateQueue finds an existing queue equivalent
+ * An attribute with its default value is not stored, so that CreateQueue finds an existing queue equivalent
  * whether or not the default was spelled out. */
 
 struct translation {
@@ -140,7 +147,7 @@ static bool set_fifo_option(const struct translation *t, const struct attribute 
 {
     if (!t->is_fifo)
         return strcasecmp(value, a->standard) == 0 || reject_name(t->error, a->name);
-    if (t->is_partitioned && strcmp(a->setting, SQS_LABEL_DEDUPLICATION_SCOPE) == 0 &&
+    if (t->is_partitioned && strcmp(a->setting, SQS_ATTRIBUTE_DEDUPLICATION_SCOPE) == 0 &&
         strcasecmp(value, a->alternative) != 0)
         return reject_value(t, a, "Must be messageGroup, because the queue has several partitions");
     return set_option(t, a, value);
@@ -213,20 +220,20 @@ static const struct attribute attributes[] = {
     {"DelaySeconds", set_number, "delay", "s", .max = SQS_DELAY_MAX_S},
     {"MessageRetentionPeriod", set_number, "ttl", "s", .min = 1, .max = RETENTION_MAX_S},
     {"MaximumMessageSize", set_number, "max-message-bytes", "", .min = 1024, .max = MESSAGE_BYTES_MAX},
-    {"ReceiveMessageWaitTimeSeconds", set_number, SQS_LABEL_RECEIVE_WAIT, "", .max = SQS_WAIT_MAX_S},
+    {"ReceiveMessageWaitTimeSeconds", set_number, SQS_ATTRIBUTE_RECEIVE_WAIT, "", .max = SQS_WAIT_MAX_S},
     {"RedrivePolicy", .set = set_redrive_policy},
     {"FifoQueue", .set = set_fifo},
-    {"ContentBasedDeduplication", set_fifo_option, SQS_LABEL_CONTENT_DEDUPLICATION, .standard = "false",
+    {"ContentBasedDeduplication", set_fifo_option, SQS_ATTRIBUTE_CONTENT_DEDUPLICATION, .standard = "false",
      .alternative = "true"},
-    {"DeduplicationScope", set_fifo_option, SQS_LABEL_DEDUPLICATION_SCOPE, .standard = "queue",
+    {"DeduplicationScope", set_fifo_option, SQS_ATTRIBUTE_DEDUPLICATION_SCOPE, .standard = "queue",
      .alternative = "messageGroup"},
-    {"FifoThroughputLimit", set_fifo_option, LABEL_THROUGHPUT_LIMIT, .standard = "perQueue",
+    {"FifoThroughputLimit", set_fifo_option, ATTRIBUTE_THROUGHPUT_LIMIT, .standard = "perQueue",
      .alternative = "perMessageGroupId"},
-    {"RedriveAllowPolicy", set_document, .setting = LABEL_REDRIVE_ALLOW},
-    {"Policy", set_document, .setting = LABEL_POLICY},
-    {"SqsManagedSseEnabled", set_option, LABEL_ENCRYPTED, .standard = "false", .alternative = "true"},
+    {"RedriveAllowPolicy", set_document, .setting = SETTING_REDRIVE_ALLOW},
+    {"Policy", set_document, .setting = SETTING_ACCESS_POLICY},
+    {"SqsManagedSseEnabled", set_option, SETTING_ENCRYPTION, .standard = "false", .alternative = "true"},
     {"KmsMasterKeyId", .set = set_kms_key},
-    {"KmsDataKeyReusePeriodSeconds", set_key_reuse, LABEL_KEY_REUSE, "", .min = 60, .max = 86400,
+    {"KmsDataKeyReusePeriodSeconds", set_key_reuse, ATTRIBUTE_KEY_REUSE, "", .min = 60, .max = 86400,
      .is_hint = true},
     {.name = "QueueArn"},
     {.name = "CreatedTimestamp"},
@@ -274,12 +281,13 @@ bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct ses
                                   .error = error};
     bool is_valid = add_attributes(&t, values, false);
     settings->compared_count = settings->count;
+    settings->compared_attribute_count = settings->attribute_count;
     return is_valid && add_attributes(&t, values, true);
 }
 
 void sqs_settings_add_policy(struct sqs_settings *settings, const char *text)
 {
-    add(settings, LABEL_POLICY, text[0] != '\0' ? text : NULL);
+    add(settings, SETTING_ACCESS_POLICY, text[0] != '\0' ? text : NULL);
 }
 
 /* ---- reading attributes ---- */
@@ -321,7 +329,9 @@ static void put_verbatim_attributes(json_t *all, const struct queue_meta *q)
     for (const struct attribute *a = attributes; a->name != NULL; a++)
         if (a->set == set_document || a->is_hint)
             json_object_set_new(all, a->name,
-                                json_string(queue_setting_value(q->set, q->set_count, a->setting)));
+                                json_string(a->is_hint
+                                                ? management_attribute(&q->management, a->setting)
+                                                : queue_setting_value(q->set, q->set_count, a->setting)));
 }
 
 static void put_redrive_policy(json_t *all, const struct sqs_call *call, const struct queue_meta *q)
@@ -343,7 +353,7 @@ static void put_fifo_options(json_t *all, const struct queue_meta *q)
     for (const struct attribute *a = attributes; a->name != NULL; a++) {
         if (a->set != set_fifo_option)
             continue;
-        const char *value = queue_setting_value(q->set, q->set_count, a->setting);
+        const char *value = management_attribute(&q->management, a->setting);
         bool is_set = value != NULL && strcmp(value, a->alternative) == 0;
         json_object_set_new(all, a->name, json_string(is_set ? a->alternative : a->standard));
     }
@@ -399,9 +409,10 @@ json_t *sqs_queue_attributes(const struct sqs_call *call, const struct queue_met
 json_t *sqs_queue_tags(const struct queue_meta *q)
 {
     json_t *tags = json_object();
-    for (size_t i = 0; i < q->set_count; i++)
-        if (strncmp(q->set[i].name, TAG_PREFIX, strlen(TAG_PREFIX)) == 0)
-            json_object_set_new(tags, q->set[i].name + strlen(TAG_PREFIX), json_string(q->set[i].value));
+    const struct queue_setting *all = q->management.attributes;
+    for (size_t i = 0; i < q->management.attribute_count; i++)
+        if (strncmp(all[i].name, TAG_PREFIX, strlen(TAG_PREFIX)) == 0)
+            json_object_set_new(tags, all[i].name + strlen(TAG_PREFIX), json_string(all[i].value));
     return tags;
 }
 

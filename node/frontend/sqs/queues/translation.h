@@ -1,4 +1,4 @@
-/* Translates between the attributes and tags of SQS and the settings and labels of a queue
+/* Translates between the attributes and tags of SQS and the settings and attributes of a queue
  * (docs/reference/sqs.md). A function that returns false has filled `error`. Internal to the frontend. */
 #ifndef FRONTEND_SQS_QUEUES_TRANSLATION_H
 #define FRONTEND_SQS_QUEUES_TRANSLATION_H
@@ -11,6 +11,8 @@ struct sqs_settings {
     struct queue_setting items[QUEUE_SETTINGS_MAX];
     size_t count;
     size_t compared_count; /* An existing queue must agree with the first so many. */
+    struct queue_setting attributes[ATTRIBUTES_MAX];
+    size_t attribute_count, compared_attribute_count;
 };
 void sqs_settings_close(struct sqs_settings *settings);
 

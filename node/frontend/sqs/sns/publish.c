@@ -119,8 +119,9 @@ static bool decode_entry(const struct state *s, struct sqs_entry *entry,
 static bool decode_entries(struct state *s, const struct exchange_meta *topic, struct decoded_entry *decoded)
 {
     const struct sqs_call *call = s->batch.call;
-    const char *by_content = sns_topic_label(topic, SNS_LABEL_CONTENT_DEDUPLICATION);
-    const char *scope = sns_topic_label(topic, SNS_LABEL_THROUGHPUT_SCOPE);
+    const char *by_content =
+        management_attribute(&topic->management, SNS_ATTRIBUTE("ContentBasedDeduplication"));
+    const char *scope = management_attribute(&topic->management, SNS_ATTRIBUTE("FifoThroughputScope"));
     s->is_fifo = sqs_name_is_fifo(topic->name);
     s->deduplicates_content = s->is_fifo && by_content != NULL && strcmp(by_content, "true") == 0;
     const struct sqs_send_options options = {

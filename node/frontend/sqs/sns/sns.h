@@ -6,8 +6,8 @@
 #include "node/frontend/sqs/call.h"
 #include "node/service/queues/definitions/notifications.h"
 
-#define SNS_LABEL_CONTENT_DEDUPLICATION SNS_LABEL("ContentBasedDeduplication")
-#define SNS_LABEL_THROUGHPUT_SCOPE      SNS_LABEL("FifoThroughputScope")
+#define SNS_MANAGER         "sns"
+#define SNS_ATTRIBUTE(name) SNS_MANAGER "." name
 
 extern const struct sqs_action sns_create_topic, sns_delete_topic, sns_get_topic_attributes,
     sns_set_topic_attributes;

@@ -281,7 +281,8 @@ static void prepare_queue(struct sqs_call *call)
     if (s->is_http)
         queue_declare(call->session, &s->base.definition,
                       &(struct queue_declaration){VHOST_DEFAULT, s->queue, s->settings, s->setting_count,
-                                                  .compared_count = s->exists ? 0 : s->setting_count},
+                                                  .compared_count = s->exists ? 0 : s->setting_count,
+                                                  .management = {.manager = SNS_MANAGER}},
                       on_queue_prepared);
     else if (sqs_name_is_fifo(s->base.topic) && q != NULL &&
              (q->settings.dedup_window_ms == QUEUE_NO_LIMIT ||
@@ -326,7 +327,7 @@ static bool plan_subscription(struct sqs_call *call, const struct subscription *
     }
     if (s->is_http) {
         add_setting(s, "webhook-url", sns_text(call, "Endpoint"));
-        add_setting(s, SNS_LABEL_TOPIC, s->base.topic);
+        add_setting(s, "subscription-of", s->base.topic);
         add_setting(s, "max-attempts", "none");
     }
     return check_changes(call, s->exists ? existing : &(struct subscription){0}, "Attributes Reason: ");

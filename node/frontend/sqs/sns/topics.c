@@ -1,4 +1,5 @@
-/* The actions on one topic. Its attributes and tags are the labels of its exchange. */
+/* The actions on one topic. Its policies are settings of its exchange, and its other attributes and its tags
+ * are attributes of that. */
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/permissions.h"
 #include "node/frontend/sqs/queues/attributes.h"
@@ -8,23 +9,24 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TAG_PREFIX SNS_LABEL("tag.")
+#define TAG_PREFIX SNS_ATTRIBUTE("tag.")
 
 enum { TAGS_MAX = 50, TAG_KEY_MAX = 128, TAG_VALUE_MAX = 256, LIST_MAX = 64 };
 
 struct state {
     struct sns_state base;
-    struct queue_setting labels[2 * LABELS_MAX];
-    size_t count, attribute_count; /* The attributes precede the tags. */
+    struct queue_setting settings[2], attributes[2 * ATTRIBUTES_MAX];
+    size_t setting_count, count, first_tag; /* The last two refer to `attributes`. */
 };
 
 /* ---- attributes ---- */
 
 struct attribute {
     const char *name;
-    const char *fallback;   /* The value without a label, or NULL. */
+    const char *fallback;   /* The value if none is stored, or NULL. */
     const char *choices[3]; /* Any text is allowed if there are none. */
     bool is_for_fifo;
+    const char *setting; /* The exchange's setting that holds it, or NULL. */
     const char *
         rejection; /* If not NULL, only the choices and an empty value are accepted, and nothing is stored. */
 };
@@ -39,8 +41,8 @@ struct attribute {
 
 static const struct attribute attributes[] = {
     {"DisplayName", .fallback = ""},
-    {.name = "Policy"},
-    {.name = "DeliveryPolicy"},
+    {"Policy", .setting = SETTING_ACCESS_POLICY},
+    {"DeliveryPolicy", .setting = SETTING_DELIVERY_POLICY},
     {"ContentBasedDeduplication", "false", {"false", "true"}, .is_for_fifo = true},
     {"FifoThroughputScope", "Topic", {"Topic", "MessageGroup"}, .is_for_fifo = true},
     {"TracingConfig", .choices = {"PassThrough"},
@@ -57,16 +59,16 @@ static const struct attribute attributes[] = {
     {0},
 };
 
-static const char *label_of(struct sqs_call *call, const struct attribute *a)
+static const char *stored_name(struct sqs_call *call, const struct attribute *a)
 {
-    return sns_keep(call, json_sprintf(SNS_LABEL("%s"), a->name));
+    return sns_keep(call, json_sprintf(SNS_ATTRIBUTE("%s"), a->name));
 }
 
-static bool add_label(struct state *s, const char *name, const char *value)
+static bool store(struct state *s, const char *name, const char *value)
 {
-    if (s->count == sizeof s->labels / sizeof s->labels[0])
+    if (s->count == sizeof s->attributes / sizeof s->attributes[0])
         return sns_invalid(&s->base.error, "The request has too many attributes and tags.");
-    s->labels[s->count++] = (struct queue_setting){name, value};
+    s->attributes[s->count++] = (struct queue_setting){name, value};
     return true;
 }
 
@@ -91,13 +93,16 @@ static bool add_attribute(struct sqs_call *call, const char *name, const char *v
     bool is_default = value[0] == '\0' || (a->fallback != NULL && strcmp(value, a->fallback) == 0);
     if (a->is_for_fifo && !is_default && !sqs_name_is_fifo(s->base.topic))
         return sns_invalid(&s->base.error, "Attributes Reason: %s can only be set for FIFO topics", name);
-    return a->rejection != NULL || add_label(s, label_of(call, a), is_default ? NULL : value);
+    if (a->setting != NULL) /* A request names an attribute only once. */
+        s->settings[s->setting_count++] = (struct queue_setting){a->setting, is_default ? NULL : value};
+    return a->rejection != NULL || a->setting != NULL ||
+           store(s, stored_name(call, a), is_default ? NULL : value);
 }
 
 /* It grants nothing, like every policy here. Tools that manage topics expect the attribute to exist. */
 static const char *policy_text(struct sqs_call *call, const struct exchange_meta *topic)
 {
-    const char *own = sns_topic_label(topic, SNS_LABEL_POLICY);
+    const char *own = queue_setting_value(topic->set, topic->set_count, SETTING_ACCESS_POLICY);
     if (own != NULL)
         return own;
     return sns_keep(
@@ -133,7 +138,9 @@ static void on_found_for_attributes(struct definition_req *req, int status)
                             "0", "EffectiveDeliveryPolicy", delivery_policy_describe(&policy, true),
                             "FifoTopic", is_fifo ? "true" : NULL);
     for (const struct attribute *a = attributes; a->name != NULL && a->rejection == NULL; a++) {
-        const char *value = sns_topic_label(topic, label_of(call, a));
+        const char *value = a->setting != NULL
+                                ? queue_setting_value(topic->set, topic->set_count, a->setting)
+                                : management_attribute(&topic->management, stored_name(call, a));
         if ((value != NULL || a->fallback != NULL) && (is_fifo || !a->is_for_fifo))
             json_object_set_new(map, a->name, json_string(value != NULL ? value : a->fallback));
     }
@@ -146,12 +153,22 @@ static void get_attributes(struct sqs_call *call)
     sns_find_topic(call, "TopicArn", ACL_DESCRIBE, on_found_for_attributes);
 }
 
+static struct exchange_meta exchange_of(const struct state *s, const char *manager)
+{
+    return (struct exchange_meta){VHOST_DEFAULT,
+                                  s->base.topic,
+                                  EXCHANGE_SNS,
+                                  .set = s->settings,
+                                  .set_count = s->setting_count,
+                                  .management = {manager, 0, s->attributes, s->count}};
+}
+
 static void alter_if_valid(struct sqs_call *call, bool is_valid)
 {
     struct state *s = call->state;
+    const struct exchange_meta change = exchange_of(s, NULL);
     if (is_valid)
-        sns_topic_alter(call->session, &s->base.definition, VHOST_DEFAULT, s->base.topic, s->labels, s->count,
-                        sns_finish);
+        exchange_alter(call->session, &s->base.definition, &change, sns_finish);
     else
         sns_end(call, NULL);
 }
@@ -207,9 +224,9 @@ static void change_permission(struct sqs_call *call)
 
 /* ---- tags ---- */
 
-static bool is_tag(const char *label)
+static bool is_tag(const char *name)
 {
-    return strncmp(label, TAG_PREFIX, strlen(TAG_PREFIX)) == 0;
+    return strncmp(name, TAG_PREFIX, strlen(TAG_PREFIX)) == 0;
 }
 
 static size_t count_characters(const char *text)
@@ -240,14 +257,14 @@ static bool add_tags(struct sqs_call *call, const struct exchange_meta *topic)
             return sns_invalid(&s->base.error,
                                "Tags Reason: A key has 1 to %d characters, and a value at most %d",
                                TAG_KEY_MAX, TAG_VALUE_MAX);
-        if (queue_setting_value(s->labels, s->count, name) != NULL)
+        if (queue_setting_value(s->attributes, s->count, name) != NULL)
             return sns_invalid(&s->base.error, "Duplicated keys are not allowed.");
-        if (!add_label(s, name, value != NULL ? value : ""))
+        if (!store(s, name, value != NULL ? value : ""))
             return false;
     }
-    for (size_t i = 0; topic != NULL && i < topic->label_count; i++)
-        total += is_tag(topic->labels[i].name) &&
-                 queue_setting_value(s->labels, s->count, topic->labels[i].name) == NULL;
+    for (size_t i = 0; topic != NULL && i < topic->management.attribute_count; i++)
+        total += is_tag(topic->management.attributes[i].name) &&
+                 queue_setting_value(s->attributes, s->count, topic->management.attributes[i].name) == NULL;
     return total <= TAGS_MAX ||
            sqs_error_set(&s->base.error, "TagLimitExceeded",
                          "Could not complete request: tag quota of per resource exceeded");
@@ -258,18 +275,18 @@ static bool remove_tags(struct sqs_call *call)
     const char *keys[LIST_MAX + 1] = {0};
     bool is_valid = read_list(call, "TagKeys", keys);
     for (size_t i = 0; is_valid && keys[i] != NULL; i++)
-        is_valid = add_label(call->state, sns_keep(call, json_sprintf(TAG_PREFIX "%s", keys[i])), NULL);
+        is_valid = store(call->state, sns_keep(call, json_sprintf(TAG_PREFIX "%s", keys[i])), NULL);
     return is_valid;
 }
 
 static json_t *list_tags(const struct exchange_meta *topic)
 {
     json_t *tags = json_array();
-    for (size_t i = 0; i < topic->label_count; i++)
-        if (is_tag(topic->labels[i].name))
-            json_array_append_new(tags,
-                                  json_pack("{ss ss}", "Key", topic->labels[i].name + strlen(TAG_PREFIX),
-                                            "Value", topic->labels[i].value));
+    for (size_t i = 0; i < topic->management.attribute_count; i++)
+        if (is_tag(topic->management.attributes[i].name))
+            json_array_append_new(tags, json_pack("{ss ss}", "Key",
+                                                  topic->management.attributes[i].name + strlen(TAG_PREFIX),
+                                                  "Value", topic->management.attributes[i].value));
     return json_pack("{so}", "Tags", tags);
 }
 
@@ -300,7 +317,18 @@ static void serve_tags(struct sqs_call *call)
 
 /* ---- the life cycle ---- */
 
-/* An existing topic must match only the attributes and the tags that the request names. */
+/* An existing topic must match only the attributes and the tags that the request names. Returns NULL, or the
+ * error's text. */
+static const char *find_difference(const struct state *s, const struct exchange_meta *topic)
+{
+    const struct queue_setting *other = queue_settings_difference(
+        topic->management.attributes, topic->management.attribute_count, s->attributes, s->count);
+    if ((other != NULL && other < s->attributes + s->first_tag) ||
+        queue_settings_difference(topic->set, topic->set_count, s->settings, s->setting_count) != NULL)
+        return "Attributes Reason: Topic already exists with different attributes";
+    return other != NULL ? "Tags Reason: Topic already exists with different tags" : NULL;
+}
+
 static void on_declared(struct definition_req *req, int status)
 {
     struct sqs_call *call = req->data;
@@ -308,13 +336,9 @@ static void on_declared(struct definition_req *req, int status)
     if (sns_ended(req, status))
         return;
     const struct exchange_meta *topic = req->created ? NULL : view_sns_topic(call->session, s->base.topic);
-    for (size_t i = 0; topic != NULL && i < s->count; i++) {
-        const char *value = sns_topic_label(topic, s->labels[i].name), *wanted = s->labels[i].value;
-        if (value == NULL || wanted == NULL ? value == wanted : strcmp(value, wanted) == 0)
-            continue;
-        sns_invalid(&s->base.error, i < s->attribute_count
-                                        ? "Attributes Reason: Topic already exists with different attributes"
-                                        : "Tags Reason: Topic already exists with different tags");
+    const char *difference = topic != NULL ? find_difference(s, topic) : NULL;
+    if (difference != NULL) {
+        sns_invalid(&s->base.error, "%s", difference);
         sns_end(call, NULL);
         return;
     }
@@ -342,7 +366,7 @@ static bool read_new_topic(struct sqs_call *call)
     json_object_foreach (map, key, value)
         if (strcmp(key, "FifoTopic") != 0 && !add_attribute(call, key, json_string_value(value)))
             return false;
-    s->attribute_count = s->count;
+    s->first_tag = s->count;
     return add_tags(call, NULL);
 }
 
@@ -350,11 +374,10 @@ static void create_topic(struct sqs_call *call)
 {
     struct state *s = call->state;
     s->base.definition.data = call;
-    if (read_new_topic(call))
-        exchange_declare(call->session, &s->base.definition,
-                         &(struct exchange_meta){VHOST_DEFAULT, s->base.topic, EXCHANGE_SNS,
-                                                 .labels = s->labels, .label_count = s->count},
-                         on_declared);
+    bool is_valid = read_new_topic(call);
+    const struct exchange_meta exchange = exchange_of(s, SNS_MANAGER);
+    if (is_valid)
+        exchange_declare(call->session, &s->base.definition, &exchange, on_declared);
     else
         sns_end(call, NULL);
 }

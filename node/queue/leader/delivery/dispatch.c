@@ -127,12 +127,13 @@ static uint64_t in_flight_allowance(const struct served_queue *q)
                              q->settings.max_in_flight - (int64_t)q->state->open.messages_in[MESSAGE_LEASED]);
 }
 
-/* In a JetStream consumer, a message keeps its place under max-in-flight until it is settled. Only the
+/* Under RULE_LIMITS_UNSETTLED, a message keeps its place under max-in-flight until it is settled. Only the
  * records at a cursor need a new place, so the limit never prevents a redelivery. */
 static uint64_t pending_allowance(const struct served_queue *q, const struct run *run)
 {
     const struct range_set *open = &q->state->open;
-    if (run->is_open || !q->settings.is_jetstream || q->settings.max_in_flight == QUEUE_NO_LIMIT ||
+    if (run->is_open || !served_queue_has(q, RULE_LIMITS_UNSETTLED) ||
+        q->settings.max_in_flight == QUEUE_NO_LIMIT ||
         env_sabotaged(q->leader->log->env, SABOTAGE_WAITING_NOT_PENDING))
         return UINT32_MAX;
     return (uint64_t)max_i64(0, q->settings.max_in_flight -
@@ -235,7 +236,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     lease.is_visibility = terms->is_visibility;
     lease.duration_ms = terms->duration_ms;
     lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
-    if (q->settings.is_jetstream && lease.deliveries == 1)
+    if (served_queue_has(q, RULE_NUMBERS_DELIVERIES) && lease.deliveries == 1)
         lease.sequence_base = stats_delivered(q) + 1 - (uint64_t)lease.first;
 
     limit = min_u64(limit, min_u64(allowance(q), pending_allowance(q, run)));

@@ -30,7 +30,7 @@ static uint32_t error_size(const char *error)
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
 {
     return q->leader->has_current_settings && queue_drops_dead(&q->settings, reason) &&
-           !queue_advises_dead(&q->settings, reason);
+           !queue_advises_dead(q->rules, reason);
 }
 
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
@@ -66,11 +66,11 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
     return min_i64(delay_ms, s->backoff_max_ms);
 }
 
-/* A JetStream consumer redelivers in the order in which its messages have become ready again. Ready ranges
+/* RULE_REDELIVERS_IN_ORDER follows the order in which the messages have become ready again. Ready ranges
  * sort by time and then by offset, so the rank takes the place of the time, and rises only if it must. */
 static int64_t ready_rank(const struct served_queue *q, const struct range *range)
 {
-    if (!q->settings.is_jetstream || range->deliveries == 0)
+    if (!served_queue_has(q, RULE_REDELIVERS_IN_ORDER) || range->deliveries == 0)
         return 0;
     const struct range *last = range_set_previous(
         &q->state->open, RANGES_READY, &(struct range){.level = range->level, .time_ms = INT64_MAX});
@@ -82,8 +82,9 @@ static int64_t ready_rank(const struct served_queue *q, const struct range *rang
 static void put_back_unsent(struct served_queue *q, struct range range)
 {
     range.deliveries--;
-    if (q->settings.is_jetstream && range.deliveries == 0) {
-        range.time_ms = INT64_MAX;
+    if (range.deliveries == 0) {
+        if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER))
+            range.time_ms = INT64_MAX;
         range.sequence_base = 0;
     }
     served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
@@ -218,7 +219,7 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder)
     while ((r = leases_of(q, holder, 0)) != NULL) {
         if (r->prepared_by != 0)
             disown(q, *r);
-        else if (q->is_subscription)
+        else if (served_queue_has(q, RULE_FORGIVES_DISCONNECTS))
             put_back(q, range_in_state(r, r->first, r->end, MESSAGE_READY), 0);
         else
             fail_lease(q, r, "the consumer disconnected");
@@ -271,7 +272,7 @@ bool leases_end_grace(struct served_queue *q, int64_t offset)
 /* A breaker leaves exhausted messages ready on purpose. */
 bool leases_end_exhausted(struct served_queue *q, int64_t offset)
 {
-    if (!q->settings.is_jetstream || q->settings.breaker_percent != QUEUE_NO_LIMIT)
+    if (!served_queue_has(q, RULE_RECHECKS_ATTEMPTS) || q->settings.breaker_percent != QUEUE_NO_LIMIT)
         return false;
     const struct range *r = range_set_at(&q->state->open, offset);
     if (r == NULL || r->state != MESSAGE_READY || !is_exhausted(q, r->failures))
@@ -368,7 +369,7 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
         give_up(q, range, DEATH_REJECTED, s->settlement->error);
         break;
     default:
-        if (q->is_subscription && s->settlement->delay_ms > 0)
+        if (served_queue_has(q, RULE_DELAYS_UNSENT) && s->settlement->delay_ms > 0)
             make_delayed(q, &range, s->settlement->delay_ms);
         put_back_unsent(q, range);
     }

@@ -13,8 +13,8 @@ void leases_expire(struct served_queue *q);
 /* Returns false unless the open message has only waited for a late settlement of its last visibility timeout.
  * Its range then becomes a dead letter, or is ready if max-attempts has been raised. */
 bool leases_end_grace(struct served_queue *q, int64_t offset);
-/* Returns false unless the open message is ready in a JetStream consumer whose lowered max-attempts it has
- * used up. Its range then becomes a dead letter. */
+/* Returns false unless the open message is ready in a queue with RULE_RECHECKS_ATTEMPTS whose lowered
+ * max-attempts it has used up. Its range then becomes a dead letter. */
 bool leases_end_exhausted(struct served_queue *q, int64_t offset);
 
 /* Returns false if a settlement or a range is malformed. */

@@ -8,9 +8,7 @@ enum {
 
 void replay_start(struct served_queue *q, const struct queue_meta *meta)
 {
-    const char *policy = queue_setting_value(meta->set, meta->set_count, LABEL_PREFIX "nats.replay_policy");
-    q->replay.is_active =
-        q->settings.is_jetstream && !q->is_inbox && policy != NULL && strcmp(policy, "\"original\"") == 0;
+    q->replay.is_active = (meta->management.rules & RULE_KEEPS_ORIGINAL_PACE) != 0 && !q->is_inbox;
     q->replay.end = served_queue_end(q);
 }
 

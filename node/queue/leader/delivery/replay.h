@@ -1,4 +1,4 @@
-/* The replay_policy `original` of a JetStream consumer. Until the consumer has caught up with its stream,
+/* Implements RULE_KEEPS_ORIGINAL_PACE. Until the queue has caught up with its topic,
  * first deliveries are as far apart as the times of their messages. As in NATS, a new leader starts again. */
 #ifndef QUEUE_LEADER_DELIVERY_REPLAY_H
 #define QUEUE_LEADER_DELIVERY_REPLAY_H

@@ -151,7 +151,7 @@ void lease_clients_check_queues(struct queue_router *r)
     struct lease_client *c, *next;
     HASH_ITER (hh, r->lease_clients, c, next) {
         const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), c->queue_id);
-        if (q != NULL && queue_setting_value(q->set, q->set_count, LABEL_POLICY) != NULL)
+        if (q != NULL && q->settings.access_policy != NULL)
             polls_check_access(c);
         if (q == NULL)
             destroy_client(c, ERR_UNKNOWN_QUEUE);

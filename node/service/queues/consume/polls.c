@@ -535,9 +535,10 @@ static uint64_t lease_ms_of(const struct queue_router *r, const struct lease_rec
 {
     if (req->lease_ms != LEASE_FROM_SETTINGS)
         return (uint64_t)req->lease_ms;
-    const struct queue_settings *s = &metadata_queue_by_id(router_metadata(r), req->queue_id)->settings;
-    return s->lease_ms > 0 && (s->lease_ms < LEASE_MAX_MS || s->is_jetstream) ? (uint64_t)s->lease_ms
-                                                                              : LEASE_MAX_MS;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), req->queue_id);
+    bool is_allowed =
+        q->settings.lease_ms < LEASE_MAX_MS || (q->management.rules & RULE_ALLOWS_LONG_LEASES) != 0;
+    return q->settings.lease_ms > 0 && is_allowed ? (uint64_t)q->settings.lease_ms : LEASE_MAX_MS;
 }
 
 static size_t max_bytes_of(const struct session *session, const struct lease_receive *req)

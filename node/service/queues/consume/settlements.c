@@ -207,7 +207,8 @@ static bool is_valid(const struct queue_router *r, const struct lease_settlement
     const struct queue_meta *q = !r->is_stopped && s->delay_ms > LEASE_MAX_MS
                                      ? metadata_queue_by_id(router_metadata(r), s->ref.queue_id)
                                      : NULL;
-    bool is_too_long = s->delay_ms > LEASE_MAX_MS && (q == NULL || !q->settings.is_jetstream);
+    bool is_too_long =
+        s->delay_ms > LEASE_MAX_MS && (q == NULL || (q->management.rules & RULE_ALLOWS_LONG_LEASES) == 0);
     return s->outcome >= OUTCOME_DONE && s->outcome < OUTCOME_UNSENT && s->delay_ms >= LEASE_FROM_SETTINGS &&
            (s->outcome != OUTCOME_EXTEND || !is_too_long) && s->ref.message.offset >= 0 &&
            s->ref.message.delivery > 0;

@@ -216,12 +216,9 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
 
 int op_require_deliver_subject(struct definition_op *op, const struct queue_setting *set, size_t count)
 {
-    char subject[SUBJECT_MAX + 1];
-    int rc = 0;
-    for (size_t i = 0; i < count && rc == 0; i++)
-        if (strcmp(set[i].name, LABEL_DELIVER_SUBJECT) == 0 && audience_label_parse(set[i].value, subject))
-            rc = op_require(op, ACL_WRITE, ACL_SUBJECT, subject);
-    return rc;
+    const char *subject = queue_setting_value(set, count, "deliver-subject");
+    return subject != NULL && strlen(subject) <= SUBJECT_MAX ? op_require(op, ACL_WRITE, ACL_SUBJECT, subject)
+                                                             : 0;
 }
 
 int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists)

@@ -30,6 +30,7 @@ struct definition_op {
         struct {
             const struct queue_setting *changes;
             size_t count;
+            struct management management;
         } alter;
         struct {
             const struct share_settings_change *change;
@@ -152,9 +153,6 @@ int op_check_new_binding(struct definition_op *op);
 
 /* ---- sns/topics.c ---- */
 
-/* Checks the labels of the call's exchange. `former` is NULL for a new one. */
-int op_check_labels(struct definition_op *op, const struct exchange_meta *former,
-                    const struct queue_setting *changes, size_t count);
 /* Checks the arguments, and the right on the dead-letter queue. */
 int op_check_subscription(struct definition_op *op, const struct binding_meta *binding);
 /* Returns 0 unless the queue `name`, or with NULL any queue, belongs to an HTTP subscription of the call's
@@ -204,6 +202,6 @@ int op_require_share(struct definition_op *op, enum definition_kind kind);
  * binding_cost. */
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);
 int op_require_share_of_routing(struct definition_op *op, uint64_t cost);
-int op_require_share_of_labels(struct definition_op *op, const struct exchange_meta *e); /* Likewise. */
+int op_require_share_of_exchange(struct definition_op *op, const struct exchange_meta *e); /* Likewise. */
 
 #endif

@@ -72,14 +72,6 @@ static bool exists(const void *metadata, const void *key, size_t key_size)
                                      : metadata_exchange(metadata, vhost, name) != NULL;
 }
 
-static size_t settings_bytes(const struct queue_setting *settings, size_t count)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < count; i++)
-        bytes += settings[i].value != NULL ? strlen(settings[i].name) + strlen(settings[i].value) : 0;
-    return bytes;
-}
-
 static double owned(const void *metadata, const char *user)
 {
     return metadata_created_definitions(metadata, user);
@@ -135,39 +127,51 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
 {
     if (kind == DEFINITION_QUEUE)
         return require_share(op, kind,
-                             op->queue.declaration.size +
-                                 settings_bytes(op->queue.settings, op->queue.setting_count));
+                             op->queue.declaration.size + management_bytes(&op->queue.management) +
+                                 queue_settings_bytes(op->queue.settings, op->queue.setting_count));
     const struct exchange_meta *e = &op->exchange;
-    return require_share(
-        op, kind,
-        kind == DEFINITION_EXCHANGE ? e->declaration.size + settings_bytes(e->labels, e->label_count) : 0);
+    return require_share(op, kind,
+                         kind == DEFINITION_EXCHANGE
+                             ? e->declaration.size + management_bytes(&e->management) +
+                                   queue_settings_bytes(e->set, e->set_count)
+                             : 0);
 }
 
-/* Returns the size of the settings after the call's changes. */
-static size_t changed_bytes(const struct definition_op *op, const struct queue_setting *set, size_t count)
+/* Returns the size of a list after the changes. */
+static size_t changed_bytes(const struct queue_setting *set, size_t count,
+                            const struct queue_setting *changes, size_t change_count)
 {
-    size_t bytes = settings_bytes(op->alter.changes, op->alter.count);
+    size_t bytes = queue_settings_bytes(changes, change_count);
     for (size_t i = 0; i < count; i++) {
         bool is_kept = true;
-        for (size_t k = 0; k < op->alter.count; k++)
-            is_kept &= strcmp(set[i].name, op->alter.changes[k].name) != 0;
-        bytes += is_kept ? settings_bytes(&set[i], 1) : 0;
+        for (size_t k = 0; k < change_count; k++)
+            is_kept &= strcmp(set[i].name, changes[k].name) != 0;
+        bytes += is_kept ? queue_settings_bytes(&set[i], 1) : 0;
     }
     return bytes;
 }
 
-int op_require_share_of_labels(struct definition_op *op, const struct exchange_meta *e)
+static size_t changed_attribute_bytes(const struct management *m, const struct management *change)
 {
-    size_t after = changed_bytes(op, e->labels, e->label_count);
-    return after <= settings_bytes(e->labels, e->label_count) ? 0
-                                                              : require_share(op, DEFINITION_EXCHANGE, after);
+    return changed_bytes(m->attributes, m->attribute_count, change->attributes, change->attribute_count);
+}
+
+int op_require_share_of_exchange(struct definition_op *op, const struct exchange_meta *e)
+{
+    size_t before = queue_settings_bytes(e->set, e->set_count) + management_bytes(&e->management);
+    size_t after = changed_bytes(e->set, e->set_count, op->exchange.set, op->exchange.set_count) +
+                   changed_attribute_bytes(&e->management, &op->exchange.management);
+    return after <= before ? 0 : require_share(op, DEFINITION_EXCHANGE, after);
 }
 
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q)
 {
     const struct queue_setting *changes = op->alter.changes;
-    size_t before = settings_bytes(q->set, q->set_count), after = changed_bytes(op, q->set, q->set_count);
-    bool only_pauses = op->alter.count == 1 && strcmp(changes[0].name, "paused") == 0;
+    size_t before = queue_settings_bytes(q->set, q->set_count) + management_bytes(&q->management);
+    size_t after = changed_bytes(q->set, q->set_count, changes, op->alter.count) +
+                   changed_attribute_bytes(&q->management, &op->alter.management);
+    bool only_pauses = op->alter.count == 1 && strcmp(changes[0].name, "paused") == 0 &&
+                       management_is_empty(&op->alter.management);
     return after <= before || only_pauses ? 0
                                           : require_share(op, DEFINITION_QUEUE, q->declaration.size + after);
 }

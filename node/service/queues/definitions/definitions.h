@@ -61,6 +61,8 @@ struct queue_declaration {
      * equivalent if it has the values of the first `compared_count` settings. */
     struct declaration declaration;
     size_t compared_count;
+    struct management management;
+    size_t compared_attribute_count; /* It must also have the values of the first so many attributes. */
 };
 
 /* Creates the queue, unless an equivalent one exists. A queue that is about to end by itself is replaced. The
@@ -82,6 +84,10 @@ void queue_find_deduplicating(const struct session *session, struct definition_r
                               const char *name, definition_cb cb);
 void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
                  const char *name, const struct queue_setting *changes, size_t count, definition_cb cb);
+/* Also applies a change of the management, atomically. */
+void queue_alter_managed(const struct session *session, struct definition_req *req, const char *vhost,
+                         const char *name, const struct queue_setting *changes, size_t count,
+                         const struct management *management, definition_cb cb);
 /* Deletes the queue with its messages. queue_delete_if in inspect.h adds conditions. */
 void queue_delete(const struct session *session, struct definition_req *req, const char *vhost,
                   const char *name, definition_cb cb);
@@ -99,6 +105,10 @@ void queues_report_lost(struct service *s, uint64_t session_id);
  */
 void exchange_declare(const struct session *session, struct definition_req *req,
                       const struct exchange_meta *exchange, definition_cb cb);
+/* Applies `set` and `management` as changes to the exchange with that name and type. Unless they have no
+ * effect, it needs the right to alter. Errors: ERR_UNKNOWN_EXCHANGE, ERR_INVALID_CONFIG and denials. */
+void exchange_alter(const struct session *session, struct definition_req *req,
+                    const struct exchange_meta *change, definition_cb cb);
 /* Needs the right to describe, except for the default exchange. Errors: ERR_EXCHANGE_DENIED,
  * ERR_UNKNOWN_EXCHANGE. */
 void exchange_find(const struct session *session, struct definition_req *req, const char *vhost,

@@ -140,8 +140,9 @@ struct delivery_policy delivery_policy_in_effect(const struct exchange_meta *top
 {
     struct delivery_policy p;
     char reason[256]; /* Both texts were checked when they were set. */
-    (void)delivery_policy_parse_default(&p, sns_topic_label(topic, SNS_LABEL_DELIVERY_POLICY), reason,
-                                        sizeof reason);
+    (void)delivery_policy_parse_default(
+        &p, queue_setting_value(topic->set, topic->set_count, SETTING_DELIVERY_POLICY), reason,
+        sizeof reason);
     (void)overlay(&p, s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL, read_own, reason,
                   sizeof reason);
     return p;

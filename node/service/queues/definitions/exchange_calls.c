@@ -2,8 +2,10 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/removal/removal.h"
+#include "node/session/policy_access.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -39,13 +41,52 @@ static const char *find_difference(const struct exchange_meta *a, const struct e
     return NULL;
 }
 
+static bool check_document(const struct definition_op *op, const struct queue_setting *s, char *reason,
+                           size_t size)
+{
+    struct delivery_policy policy;
+    if (s->value != NULL && strcmp(s->name, SETTING_DELIVERY_POLICY) == 0)
+        return delivery_policy_parse_default(&policy, s->value, reason, size);
+    return s->value == NULL || strcmp(s->name, SETTING_ACCESS_POLICY) != 0 ||
+           policy_check_change(op->session, &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, s->value},
+                               reason, size);
+}
+
+static bool is_named(const struct queue_setting *set, size_t count, const char *name)
+{
+    while (count > 0 && strcmp(set[count - 1].name, name) != 0)
+        count--;
+    return count > 0;
+}
+
+/* Checks the settings and the management of the call's exchange. `former` is NULL for a new one. */
+static int check_settings(struct definition_op *op, const struct exchange_meta *former)
+{
+    const struct exchange_meta *e = &op->exchange;
+    char reason[384];
+    struct label_usage usage = {0};
+    struct merged_management merged;
+    if (e->set_count > QUEUE_SETTINGS_MAX)
+        return op_fail(op, ERR_INVALID_CONFIG, "an exchange has at most %d labels", LABELS_MAX);
+    for (size_t i = 0; former != NULL && i < former->set_count; i++)
+        if (!is_named(e->set, e->set_count, former->set[i].name))
+            (void)exchange_setting_check(&usage, former->set[i].name, former->set[i].value, NULL, 0);
+    bool is_valid = management_merge(&merged, former != NULL ? &former->management : NULL, &e->management,
+                                     RULES_OF_EXCHANGES, reason, sizeof reason) == 0;
+    for (size_t i = 0; is_valid && i < e->set_count; i++)
+        is_valid =
+            exchange_setting_check(&usage, e->set[i].name, e->set[i].value, reason, sizeof reason) == 0 &&
+            check_document(op, &e->set[i], reason, sizeof reason);
+    return is_valid ? 0 : op_fail(op, ERR_INVALID_CONFIG, "%s", reason);
+}
+
 static int create_exchange(struct definition_op *op)
 {
     const struct exchange_meta *e = &op->exchange;
     char detail[AUDITED_DETAIL_SIZE];
     int rc = op_check_new_name(op);
     if (rc == 0)
-        rc = op_check_labels(op, NULL, e->labels, e->label_count);
+        rc = check_settings(op, NULL);
     if (rc == 0 && e->alternate != NULL)
         rc = op_require(op, ACL_READ, ACL_EXCHANGE, op->name);
     if (rc == 0 && e->alternate != NULL)
@@ -89,12 +130,12 @@ static int evaluate_declare(struct definition_op *op)
                        op->name);
     if (exchange_check_hash(e) != NULL)
         return op_fail(op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name, exchange_check_hash(e));
-    if (e->type == EXCHANGE_SNS ? !sns_topic_name_is_valid(op->name) : e->label_count > 0)
+    if (e->type == EXCHANGE_SNS ? !sns_topic_name_is_valid(op->name) : e->set_count > 0)
         return op_fail(
             op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name,
             e->type == EXCHANGE_SNS
                 ? "the type x-sns needs a name of ASCII letters, digits, - and _, which .fifo may follow"
-                : "labels need the type x-sns");
+                : "settings and labels need the type x-sns");
     if (existing == NULL)
         return create_exchange(op);
     const char *difference = find_difference(e, existing);
@@ -110,6 +151,42 @@ void exchange_declare(const struct session *session, struct definition_req *req,
 {
     const struct definition_op call = {evaluate_declare, "exchange", exchange->vhost, exchange->name,
                                        .exchange = *exchange};
+    definition_op_start(session, req, &call, cb);
+}
+
+static int evaluate_alter(struct definition_op *op)
+{
+    const struct exchange_meta *change = &op->exchange,
+                               *e = metadata_exchange(op_metadata(op), op->vhost, op->name);
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = op_require(op, ACL_DESCRIBE, ACL_EXCHANGE, op->name);
+    if (rc != 0)
+        return rc;
+    if (e == NULL || e->type != change->type)
+        return op_missing(op, ERR_UNKNOWN_EXCHANGE, op->name);
+    for (size_t i = 0; i < change->set_count; i++) /* Resetting an unknown name would have no effect. */
+        if (exchange_setting_check(NULL, change->set[i].name, NULL, detail, sizeof detail) != 0)
+            return op_fail(op, ERR_INVALID_CONFIG, "%s", detail);
+    if (queue_settings_difference(e->set, e->set_count, change->set, change->set_count) == NULL &&
+        !management_differs(&e->management, &change->management))
+        return op_unchanged(op);
+    if ((rc = op_require(op, ACL_ALTER, ACL_EXCHANGE, op->name)) != 0 || (rc = check_settings(op, e)) != 0 ||
+        (rc = op_require_share_of_exchange(op, e)) != 0)
+        return rc;
+    op_describe_settings(change->set, change->set_count, detail);
+    management_describe(&change->management, detail, sizeof detail);
+    op_begin_change(op, "alter-exchange", detail);
+    op->change.management = change->management;
+    cluster_alter_exchange(op->service->cluster, &op->change, op->vhost, op->name, change->set,
+                           change->set_count, op_on_changed);
+    return OP_PENDING;
+}
+
+void exchange_alter(const struct session *session, struct definition_req *req,
+                    const struct exchange_meta *change, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_alter, "exchange", change->vhost, change->name,
+                                       .exchange = *change};
     definition_op_start(session, req, &call, cb);
 }
 

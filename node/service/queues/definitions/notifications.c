@@ -50,85 +50,6 @@ void sns_topic_find(const struct session *session, struct definition_req *req, c
     definition_op_start(session, req, &call, cb);
 }
 
-static bool check_label(const struct definition_op *op, const struct queue_setting *label, char *reason,
-                        size_t size)
-{
-    struct delivery_policy policy;
-    if (label->value != NULL && strcmp(label->name, SNS_LABEL_DELIVERY_POLICY) == 0)
-        return delivery_policy_parse_default(&policy, label->value, reason, size);
-    return label->value == NULL || strcmp(label->name, SNS_LABEL_POLICY) != 0 ||
-           policy_check_change(op->session,
-                               &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, label->value}, reason,
-                               size);
-}
-
-static bool is_named(const struct queue_setting *set, size_t count, const char *name)
-{
-    while (count > 0 && strcmp(set[count - 1].name, name) != 0)
-        count--;
-    return count > 0;
-}
-
-int op_check_labels(struct definition_op *op, const struct exchange_meta *former,
-                    const struct queue_setting *changes, size_t count)
-{
-    char reason[384];
-    struct label_usage usage = {0};
-    if (count > 2 * LABELS_MAX)
-        return op_fail(op, ERR_INVALID_CONFIG, "an exchange has at most %d labels", LABELS_MAX);
-    for (size_t i = 0; former != NULL && i < former->label_count; i++)
-        if (!is_named(changes, count, former->labels[i].name))
-            (void)label_usage_add(&usage, former->labels[i].name, former->labels[i].value, NULL, 0);
-    for (const struct queue_setting *c = changes; count > 0 && c < changes + count; c++) {
-        if (label_key(c->name) == NULL)
-            return op_fail(op, ERR_INVALID_CONFIG, "the name of a label must begin with '" LABEL_PREFIX "'");
-        if ((c->value != NULL && label_usage_add(&usage, c->name, c->value, reason, sizeof reason) != 0) ||
-            !check_label(op, c, reason, sizeof reason))
-            return op_fail(op, ERR_INVALID_CONFIG, "%s", reason);
-    }
-    return 0;
-}
-
-static bool changes_labels(const struct exchange_meta *topic, const struct queue_setting *changes,
-                           size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        const char *value = sns_topic_label(topic, changes[i].name);
-        if (value == NULL || changes[i].value == NULL ? value != changes[i].value
-                                                      : strcmp(value, changes[i].value) != 0)
-            return true;
-    }
-    return false;
-}
-
-static int evaluate_alter_topic(struct definition_op *op)
-{
-    const struct exchange_meta *topic;
-    char detail[AUDITED_DETAIL_SIZE];
-    int rc = find_topic(op, ACL_DESCRIBE, &topic);
-    if (rc != 0)
-        return rc;
-    if (!changes_labels(topic, op->alter.changes, op->alter.count))
-        return op_unchanged(op);
-    if ((rc = op_require(op, ACL_ALTER, ACL_EXCHANGE, op->name)) != 0 ||
-        (rc = op_check_labels(op, topic, op->alter.changes, op->alter.count)) != 0 ||
-        (rc = op_require_share_of_labels(op, topic)) != 0)
-        return rc;
-    op_describe_settings(op->alter.changes, op->alter.count, detail);
-    op_begin_change(op, "alter-exchange", detail);
-    cluster_alter_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->alter.changes,
-                           op->alter.count, op_on_changed);
-    return OP_PENDING;
-}
-
-void sns_topic_alter(const struct session *session, struct definition_req *req, const char *vhost,
-                     const char *topic, const struct queue_setting *changes, size_t count, definition_cb cb)
-{
-    const struct definition_op call = {evaluate_alter_topic, "exchange", vhost, topic,
-                                       .alter = {changes, count}};
-    definition_op_start(session, req, &call, cb);
-}
-
 /* ---- the queues of HTTP subscriptions ---- */
 
 void subscription_name_queue(const char *topic, const char *url, char name[QUEUE_NAME_MAX + 1])
@@ -147,7 +68,7 @@ struct own_queue_search {
 static void note_own_queue(void *data, const struct queue_meta *q)
 {
     struct own_queue_search *search = data;
-    const char *topic = q != NULL ? queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC) : NULL;
+    const char *topic = q != NULL ? q->settings.subscription_of : NULL;
     if (topic != NULL && strcmp(topic, search->topic) == 0)
         search->found = q;
 }

@@ -3,8 +3,8 @@
  * of definitions.h, apply to the default virtual host unless they name one, and treat an exchange of another
  * type as missing.
  *
- * An HTTP subscription has a queue of its own, whose webhook sends its messages. That queue has the label
- * SNS_LABEL_TOPIC, and is deleted with the subscription or the topic. */
+ * An HTTP subscription has a queue of its own, whose webhook sends its messages. That queue has the setting
+ * subscription-of, and is deleted with the subscription or the topic. */
 #ifndef SERVICE_QUEUES_DEFINITIONS_NOTIFICATIONS_H
 #define SERVICE_QUEUES_DEFINITIONS_NOTIFICATIONS_H
 
@@ -17,15 +17,6 @@ enum { SNS_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating ze
 /* Errors: ERR_EXCHANGE_DENIED, ERR_UNKNOWN_EXCHANGE. */
 void sns_topic_find(const struct session *session, struct definition_req *req, const char *topic,
                     enum acl_operation operation, definition_cb cb);
-/* Changes labels, and removes those whose value is NULL. Unless they are as requested already, it needs the
- * right to alter. Also fails with ERR_INVALID_CONFIG. */
-void sns_topic_alter(const struct session *session, struct definition_req *req, const char *vhost,
-                     const char *topic, const struct queue_setting *changes, size_t count, definition_cb cb);
-
-static inline const char *sns_topic_label(const struct exchange_meta *topic, const char *name)
-{
-    return queue_setting_value(topic->labels, topic->label_count, name);
-}
 
 /* Returns NULL, with the reason, unless binding_add would accept the arguments. subscription_destroy frees
  * the result. */

@@ -104,7 +104,7 @@ struct unreadable_search {
 static void check_readable(void *data, const struct queue_meta *q)
 {
     struct unreadable_search *s = data;
-    if (s->found != NULL || queue_setting_value(q->set, q->set_count, LABEL_POLICY) == NULL)
+    if (s->found != NULL || q->settings.access_policy == NULL)
         return;
     const struct policy_subject subject = queue_policy_subject(q);
     struct pattern_name name;

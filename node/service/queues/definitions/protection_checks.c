@@ -1,4 +1,4 @@
-/* Checks the labels of queue_protection.h when they are set. */
+/* Checks the settings of queue_protection.h when they are set. */
 #include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/session/policy_access.h"
@@ -7,18 +7,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-static int check_encryption(struct definition_op *op, const char *value)
+static int check_encryption(struct definition_op *op)
 {
-    if (strcmp(value, "true") != 0)
-        return op_fail(op, ERR_INVALID_CONFIG, LABEL_ENCRYPTED " must be true, or not set");
     uint32_t node = find_unencrypted_node(op->service);
     if (node == 0)
         return 0;
-    return op_confirm(
-        op, op_fail(op, ERR_UNSUPPORTED,
-                    "SqsManagedSseEnabled needs the setting disks-encrypted on every node, and node "
-                    "%" PRIu32 " lacks it; set it once the node's disks are encrypted",
-                    node));
+    return op_confirm(op, op_fail(op, ERR_UNSUPPORTED,
+                                  "encryption needs the setting disks-encrypted on every node, and node "
+                                  "%" PRIu32 " lacks it; set it once the node's disks are encrypted",
+                                  node));
 }
 
 static bool restricts_clients(const struct access_policy *policy)
@@ -44,21 +41,19 @@ int op_check_protection(struct definition_op *op, const struct queue_setting *ch
                         const struct queue_settings *settings)
 {
     char reason[128];
-    const char *policy = queue_setting_value(changes, count, LABEL_POLICY);
-    const char *sources = queue_setting_value(changes, count, LABEL_REDRIVE_ALLOW);
-    const char *encrypted = queue_setting_value(changes, count, LABEL_ENCRYPTED);
+    const char *policy = queue_setting_value(changes, count, SETTING_ACCESS_POLICY);
+    const char *sources = queue_setting_value(changes, count, SETTING_REDRIVE_ALLOW);
+    const char *encrypted = queue_setting_value(changes, count, SETTING_ENCRYPTION);
     const char *target_name = queue_setting_value(changes, count, "dead-letter-queue");
     const struct queue_meta *target = target_name != NULL ? op_queue(op, target_name) : NULL;
     if (sources != NULL && !redrive_policy_check(sources, reason, sizeof(reason)))
         return op_fail(op, ERR_INVALID_CONFIG, "the RedriveAllowPolicy of queue '%s' is invalid: %s",
                        op->name, reason);
-    if (target != NULL &&
-        !redrive_policy_allows(queue_setting_value(target->set, target->set_count, LABEL_REDRIVE_ALLOW),
-                               op->name))
+    if (target != NULL && !redrive_policy_allows(target->settings.redrive_allow_policy, op->name))
         return op_confirm(
             op, op_fail(op, ERR_INVALID_ARGUMENT,
                         "the RedriveAllowPolicy of queue '%s' does not allow queue '%s' as a source",
                         target_name, op->name));
     int rc = policy != NULL ? check_policy(op, policy, settings) : 0;
-    return rc == 0 && encrypted != NULL ? check_encryption(op, encrypted) : rc;
+    return rc == 0 && encrypted != NULL && settings->requires_encryption ? check_encryption(op) : rc;
 }

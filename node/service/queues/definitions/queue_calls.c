@@ -7,7 +7,6 @@
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
 #include "proto/error.h"
-#include "proto/queue/subscription_label.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -36,6 +35,20 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
     return 0;
+}
+
+/* `q` is NULL for a new queue. Sets `rules` to those after the change. */
+static int check_management(struct definition_op *op, const struct queue_meta *q,
+                            const struct management *change, const struct queue_settings *settings,
+                            uint32_t *rules)
+{
+    char reason[256];
+    struct merged_management merged;
+    int rc = management_merge(&merged, q != NULL ? &q->management : NULL, change, RULES_OF_QUEUES, reason,
+                              sizeof(reason));
+    *rules = merged.value.rules;
+    const char *fault = rc != 0 ? reason : rules_conflict(*rules, settings);
+    return fault != NULL ? fail_for_queue(op, ERR_INVALID_CONFIG, fault) : 0;
 }
 
 /* Checks a list of settings as a client has sent it. */
@@ -213,7 +226,7 @@ static int require_inherited_dead_letters(struct definition_op *op)
                                d->is_transient || d->is_exclusive,
                                d->declaration.data,
                                d->declaration.size,
-                               .is_only_compacted = false};
+                               .rules = d->management.rules};
     struct policy_outcome chosen, plain;
     metadata_resolve_policies(op_metadata(op), op->vhost, &q, &chosen);
     if (chosen.count == 0 || chosen.settings.dead_letter == DEAD_LETTER_DROP)
@@ -221,6 +234,7 @@ static int require_inherited_dead_letters(struct definition_op *op)
     const struct queue_setting type = {"amqp-type", queue_setting_value(q.set, q.set_count, "amqp-type")};
     q.set = &type;
     q.set_count = 1;
+    q.rules = 0;
     metadata_resolve_policies(op_metadata(op), op->vhost, &q, &plain);
     bool owns_queue = d->is_exclusive && d->name[0] == '\0';
     int rc = !owns_queue && causes_more_deaths(&plain.settings, &chosen.settings)
@@ -297,6 +311,12 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     const char *name =
         find_difference(op, q, d, settings, has_declarations ? d->setting_count : d->compared_count);
     op->req->queue_id = q->id;
+    const struct queue_setting *attribute =
+        queue_settings_difference(q->management.attributes, q->management.attribute_count,
+                                  d->management.attributes, d->compared_attribute_count);
+    if (attribute != NULL)
+        return op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent attribute '%s' for queue '%s' in vhost '%s'",
+                       attribute->name, op->name, op->vhost);
     if (settings->is_stream != q->settings.is_stream)
         name = "stream";
     if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
@@ -344,7 +364,10 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     if (is_transient(&op->queue) && !queue_settings_fit_transient(settings))
         return fail_for_queue(op, ERR_INVALID_CONFIG,
                               "a transient queue cannot have topic, partitions or replicas");
+    uint32_t rules;
     int rc = op->queue.name[0] != '\0' ? op_check_new_name(op) : 0;
+    if (rc == 0)
+        rc = check_management(op, NULL, &op->queue.management, settings, &rules);
     if (rc == 0)
         rc = require_dead_letters_of_new_queue(op, settings);
     if (rc == 0)
@@ -378,6 +401,7 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
                               stored.items,
                               stored.count,
                               .declaration = d->declaration,
+                              .management = d->management,
                               .user = op->session->is_internal ? NULL : op->session->user,
                               .topic_id = topic != NULL ? topic->id : NULL};
     if (is_transient(d))
@@ -386,6 +410,7 @@ static int create_queue(struct definition_op *op, const struct queue_settings *s
     if (d->is_exclusive)
         exclusive_queues_note_owner(op->session);
     op_describe_settings(d->settings, d->setting_count, detail);
+    management_describe(&d->management, detail, sizeof(detail));
     op_begin_creation(op, "create-queue", detail);
     cluster_create_queue(s->cluster, &op->change, &spec, op_on_changed);
     return OP_PENDING;
@@ -513,10 +538,6 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
             return op_fail(op, ERR_INVALID_CONFIG,
                            "the setting %s of queue '%s' is fixed; create a new queue instead", key->name,
                            op->name);
-        if (strcmp(op->alter.changes[i].name, SUBSCRIPTION_LABEL) == 0 &&
-            !has_value(op, q, &op->alter.changes[i]))
-            return fail_for_queue(op, ERR_INVALID_CONFIG,
-                                  SUBSCRIPTION_LABEL " is fixed; create a new queue instead");
         all[q->set_count + i] = op->alter.changes[i];
     }
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
@@ -530,6 +551,8 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     if (rc != 0 || (rc = op_check_protection(op, op->alter.changes, op->alter.count, &settings)) != 0)
         return rc;
     struct policy_subject changed = queue_policy_subject(q);
+    if ((rc = check_management(op, q, &op->alter.management, &settings, &changed.rules)) != 0)
+        return rc;
     struct policy_outcome after;
     enum policy_target target = policy_target_of(&changed);
     changed.set = all;
@@ -555,7 +578,7 @@ int op_check_changes_of(const struct definition_op *op, const struct queue_meta 
     struct definition_op alter = {.kind = "queue",
                                   q->vhost,
                                   q->name,
-                                  .alter = {changes, count},
+                                  .alter = {.changes = changes, .count = count},
                                   .service = op->service,
                                   .session = op->session,
                                   .req = op->req};
@@ -567,7 +590,7 @@ static bool changes_anything(const struct definition_op *op, const struct queue_
     for (size_t i = 0; i < op->alter.count; i++)
         if (!has_value(op, q, &op->alter.changes[i]))
             return true;
-    return false;
+    return management_differs(&q->management, &op->alter.management);
 }
 
 static int evaluate_alter(struct definition_op *op)
@@ -584,7 +607,9 @@ static int evaluate_alter(struct definition_op *op)
         (rc = encrypt_settings(op, op->alter.changes, op->alter.count, &stored)) != 0)
         return rc;
     op_describe_settings(op->alter.changes, op->alter.count, detail);
+    management_describe(&op->alter.management, detail, sizeof(detail));
     op_begin_change(op, "alter-queue", detail);
+    op->change.management = op->alter.management;
     cluster_alter_queue(op->service->cluster, &op->change, q->id, stored.items, stored.count, op_on_changed);
     return OP_PENDING;
 }
@@ -592,7 +617,15 @@ static int evaluate_alter(struct definition_op *op)
 void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
                  const char *name, const struct queue_setting *changes, size_t count, definition_cb cb)
 {
-    const struct definition_op call = {evaluate_alter, "queue", vhost, name, .alter = {changes, count}};
+    queue_alter_managed(session, req, vhost, name, changes, count, &(struct management){0}, cb);
+}
+
+void queue_alter_managed(const struct session *session, struct definition_req *req, const char *vhost,
+                         const char *name, const struct queue_setting *changes, size_t count,
+                         const struct management *management, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_alter, "queue", vhost, name,
+                                       .alter = {changes, count, *management}};
     definition_op_start(session, req, &call, cb);
 }
 

@@ -44,8 +44,9 @@ static int create_topic(struct definition_op *op, const char *name, bool is_deri
     snprintf(detail, sizeof detail, "topic=%s", name);
     op_begin_change(op, "create-topic", detail);
     op->change.owner = op->session->is_internal ? NULL : op->session->user;
+    op->change.management = (struct management){.rules = is_derived ? RULE_CREATED_FOR_STREAM : 0};
     cluster_create_topic(op->service->cluster, &op->change, name, 1, replicas, stream_topic_settings(),
-                         STREAM_TOPIC_SETTINGS - (size_t)!is_derived, 0, on_topic_created);
+                         STREAM_TOPIC_SETTINGS, 0, on_topic_created);
     return OP_PENDING;
 }
 
@@ -91,7 +92,7 @@ int op_prepare_stream_topic(struct definition_op *op, const struct queue_setting
     if (*topic == NULL) /* The caller has found the topic that the setting names. */
         return create_topic(op, name, is_derived, settings->replicas);
     int rc = settings->topic != NULL ? op_require(op, ACL_WRITE, ACL_TOPIC, name) : 0;
-    if (is_derived && topic_setting(*topic, LABEL_STREAM_TOPIC) == NULL && !may_own(op, name))
+    if (is_derived && ((*topic)->management.rules & RULE_CREATED_FOR_STREAM) == 0 && !may_own(op, name))
         rc = op_fail(op, ERR_TOPIC_DENIED, "user %s lacks the rights to make topic '%s' a stream",
                      op->session->user, name);
     if (rc != 0)

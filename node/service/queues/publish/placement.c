@@ -260,7 +260,7 @@ static int place_in_queues(struct attempt *a)
 static bool captures_subject(const struct topic_meta *topic, const char *subject)
 {
     struct subject_list list;
-    return topic_captures(topic) && subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS)) &&
+    return topic_captures(topic) && subject_list_parse(&list, topic_setting(topic, TOPIC_SUBJECTS)) &&
            subject_list_overlaps(&list, subject);
 }
 

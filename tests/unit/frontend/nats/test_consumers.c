@@ -323,18 +323,18 @@ static void test_work_queue_accepts_one_of_two_conflicting_consumers(void **stat
 static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
 {
     (void)state;
-    const struct queue_setting settings[] = {{"topic", stream},
-                                             {"start", "earliest"},
-                                             {"latest-before", "100"},
-                                             {"label.nats.ack_policy", "\"all\""}};
+    const struct queue_setting settings[] = {
+        {"topic", stream}, {"start", "earliest"}, {"latest-before", "100"}};
+    const struct queue_setting policy = {"nats.ack_policy", "\"all\""};
     struct session session;
     struct definition_req req = {0};
     publish("aa");
     session_init_internal(&session, &cluster.nodes[0]->service.sessions);
-    queue_declare(
-        &session, &req,
-        &(struct queue_declaration){VHOST_DEFAULT, text("%s:c", stream), settings, .setting_count = 4},
-        on_altered);
+    queue_declare(&session, &req,
+                  &(struct queue_declaration){VHOST_DEFAULT, text("%s:c", stream), settings,
+                                              .setting_count = 3,
+                                              .management = {"nats", RULE_NUMBERS_DELIVERIES, &policy, 1}},
+                  on_altered);
     pass_seconds(1);
     assert_pull(ALL, "a:1.2.1.0 408");
     publish("b");

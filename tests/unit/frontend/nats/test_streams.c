@@ -199,7 +199,7 @@ static bool slow_node_has_update(const char *subject)
     env_timer_start(cluster->env, &thaw, 500 * NS_PER_MS, on_thaw);
     EXPECT(api("STREAM.UPDATE.S", body), OK);
     const struct topic_meta *topic = metadata_topic(view_metadata(&cluster->nodes[slow - 1]->service), "S");
-    bool has_update = strcmp(topic_setting(topic, LABEL_SUBJECTS), subject) == 0;
+    bool has_update = strcmp(topic_setting(topic, TOPIC_SUBJECTS), subject) == 0;
     sim_run_for(cluster->sim, NS_PER_S);
     return has_update;
 }
@@ -281,12 +281,12 @@ static void test_topic_becomes_stream_and_keeps_one_partition(void **state)
     assert_int_equal(produce(&node.admin, id, 0, "old", 2, -1, NULL), 0);
     EXPECT(api("STREAM.DELETE.t", ""), "10059");
     EXPECT(CREATE("wide", ""), "several partitions");
-    assert_int_equal(set("wide", LABEL_SUBJECTS, "w", 0), ERR_INVALID_CONFIG);
+    assert_int_equal(set("wide", TOPIC_SUBJECTS, "w", 0), ERR_INVALID_CONFIG);
     EXPECT(CREATE("t", ",'subjects':['x']"), "'messages':2");
     EXPECT(api("STREAM.MSG.GET.t", "{'seq':1}"), "'subject':'t'");
     assert_int_equal(set("t", "retention.ms", "-1", 2), ERR_INVALID_CONFIG);
     assert_int_equal(set("t", "cleanup.policy", "compact", 0), ERR_INVALID_CONFIG);
-    assert_int_equal(set("t", LABEL_SUBJECTS, "y z", 0), 0);
+    assert_int_equal(set("t", TOPIC_SUBJECTS, "y z", 0), 0);
     EXPECT(publish("z", NULL), "'seq':3");
 }
 
@@ -319,10 +319,10 @@ static void test_capturing_needs_the_right_to_read_every_subject(void **state)
     nats_client_open(&b, cluster, 0, "bob");
     EXPECT(CREATE("S", ",'subjects':['a.>']"), "'code':403");
     EXPECT(CREATE("S", ",'subjects':['a.c.>']"), OK);
-    assert_int_equal(set("S", LABEL_SUBJECTS, "a.c b", 0), ERR_SUBJECT_DENIED);
-    assert_int_equal(set("S", LABEL_SUBJECTS, "*.c", 0), ERR_SUBJECT_DENIED);
-    assert_int_equal(set("S", LABEL_SUBJECTS, "_INBOX.bob.>", 0), ERR_SUBJECT_DENIED);
-    assert_int_equal(set("S", LABEL_SUBJECTS, "a.d.*", 0), 0);
+    assert_int_equal(set("S", TOPIC_SUBJECTS, "a.c b", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", TOPIC_SUBJECTS, "*.c", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", TOPIC_SUBJECTS, "_INBOX.bob.>", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", TOPIC_SUBJECTS, "a.d.*", 0), 0);
 }
 
 /* ---- messages ---- */

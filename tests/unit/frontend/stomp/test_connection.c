@@ -437,15 +437,15 @@ static void test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_
 static void test_subscription_without_its_binding_is_completed(void **state)
 {
     (void)state;
-    static const struct queue_setting labels[] = {{"label.jms.destination", "topic://half"},
-                                                  {"label.jms.no-local", "false"}};
+    static const struct queue_setting attributes[] = {{"jms.destination", "topic://half"},
+                                                      {"jms.no-local", "false"}};
     struct session session;
     struct definition_req req = {0};
     session_init_internal(&session, &cluster.nodes[0]->server.service->sessions);
-    queue_declare(
-        &session, &req,
-        &(struct queue_declaration){VHOST_DEFAULT, "jms-client:c:d:durable", labels, .setting_count = 2},
-        on_defined);
+    queue_declare(&session, &req,
+                  &(struct queue_declaration){VHOST_DEFAULT, "jms-client:c:d:durable",
+                                              .management = {"jms", 0, attributes, 2}},
+                  on_defined);
     run_loop_for(cluster.env, 3000);
     reconnect(&b, 1, "client-id:c\n");
     call(&b, "SUBSCRIBE", "id:1\ndestination:/topic/half\nactivemq.subscriptionName:d\n\n");

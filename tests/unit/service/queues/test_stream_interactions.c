@@ -414,7 +414,13 @@ static void test_change_of_the_storage_type_counts_the_bytes_again(void **state)
     test_publisher_confirm(p);
     assert_int_equal(count_messages(), 1);
     uint64_t file_bytes = result.state.bytes;
-    configure(LABEL_STORAGE, "memory");
+    struct admin_req req = {0};
+    admin_alter_topic(
+        &f.at[0].session, &req,
+        &(struct topic_spec){.name = "t", .management = {"test", .rules = RULE_COUNTS_MEMORY_SIZE}},
+        on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    configure("retention.messages", "1000"); /* Waits for the replicas. */
     assert_true(count_messages() == 1 && result.state.bytes < file_bytes);
 }
 

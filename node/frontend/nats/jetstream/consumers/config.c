@@ -13,20 +13,19 @@
 enum { WAITING_DEFAULT = 512, NUMBER_SIZE = 48 };
 #define DURATION_MAX_MS (INT64_C(36500) * 86400 * 1000) /* The limit of a queue's settings. */
 
-#define LABEL(field) LABEL_PREFIX "nats." field
-
 /* The fields that are stored. */
 static const struct property {
-    const char *name, *label;
-    const char *standard; /* The default as JSON, or NULL if it is empty. */
-    const char *fixed;    /* If no update may change the field, its name in the error. */
-    const char *setting;  /* The queue setting, if there is one, and its int64_t in struct queue_settings. */
+    const char *name, *key; /* The key is the attribute or the setting that stores the field. */
+    const char *standard;   /* The default as JSON, or NULL if it is empty. */
+    const char *fixed;      /* If no update may change the field, its name in the error. */
+    const char *setting; /* The queue setting, if there is one, and its int64_t in struct queue_settings. */
     size_t offset;
     bool is_duration;
+    bool is_plain;   /* A string that is stored without the quotes and escapes of JSON. */
     bool needs_acks; /* With ack_policy none, the field has no effect, and the setting keeps its default. */
 } properties[] = {
 /* clang-format off */
-#define FIELD(field)          .name = field, .label = LABEL(field)
+#define FIELD(field)          .name = field, .key = JS_ATTRIBUTE(field)
 #define SETTING(name, member) .setting = name, .offset = offsetof(struct queue_settings, member)
     {FIELD("durable_name")},
     {FIELD("description")},
@@ -45,8 +44,8 @@ static const struct property {
     {FIELD("max_ack_pending"),    "1000", SETTING("max-in-flight", max_in_flight), .needs_acks = true},
     {FIELD("idle_heartbeat"),     .fixed = "heart beats"},
     {FIELD("flow_control"),       .fixed = "flow control"},
-    {FIELD("deliver_subject")},
-    {FIELD("deliver_group")},
+    {"deliver_subject",           "deliver-subject", .is_plain = true},
+    {FIELD("deliver_group"),      .is_plain = true},
     {FIELD("rate_limit_bps")},
     {FIELD("max_waiting"),        "512", .fixed = "max waiting"},
     {FIELD("max_batch")},
@@ -65,9 +64,17 @@ static bool has_text(const json_t *config, const char *name, const char *text)
     return strcmp(js_string(config, name), text) == 0;
 }
 
+static bool is_attribute(const char *name)
+{
+    return strncmp(name, JS_ATTRIBUTE(""), strlen(JS_ATTRIBUTE(""))) == 0;
+}
+
 static const char *stored(const struct queue_meta *q, const char *name)
 {
-    return q != NULL ? queue_setting_value(q->set, q->set_count, name) : NULL;
+    if (q == NULL)
+        return NULL;
+    return is_attribute(name) ? management_attribute(&q->management, name)
+                              : queue_setting_value(q->set, q->set_count, name);
 }
 
 static bool texts_equal(const char *a, const char *b)
@@ -97,7 +104,7 @@ const char *js_consumer_name(const struct queue_meta *q)
     return has_prefix && is_consumer_name(q->name + size + 1) ? q->name + size + 1 : NULL;
 }
 
-/* ---- labels ---- */
+/* ---- attributes ---- */
 
 /* Without acknowledgements, the time to wait for them and their limit have no default. */
 static const char *standard_of(const struct property *p, bool has_acks)
@@ -105,12 +112,14 @@ static const char *standard_of(const struct property *p, bool has_acks)
     return has_acks || !p->needs_acks || strcmp(p->name, "max_deliver") == 0 ? p->standard : NULL;
 }
 
-/* Returns the text of the field's label, which the caller frees, or NULL for the default. */
-static char *label_value(const json_t *config, const struct property *p)
+/* Returns the text of the field's attribute, which the caller frees, or NULL for the default. */
+static char *stored_form(const json_t *config, const struct property *p)
 {
     json_t *value = json_object_get(config, p->name);
     if (js_is_empty(value) && json_object_size(value) == 0)
         return NULL;
+    if (p->is_plain)
+        return memory_strdup(json_string_value(value));
     char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
     if (!texts_equal(text, standard_of(p, !has_text(config, "ack_policy", "none"))))
         return text;
@@ -120,8 +129,8 @@ static char *label_value(const json_t *config, const struct property *p)
 
 static bool differs(const json_t *config, const struct queue_meta *q, const struct property *p)
 {
-    char *value = label_value(config, p);
-    bool is_equal = texts_equal(value, stored(q, p->label));
+    char *value = stored_form(config, p);
+    bool is_equal = texts_equal(value, stored(q, p->key));
     free(value);
     return !is_equal;
 }
@@ -137,13 +146,13 @@ static bool changes_filters(const json_t *config, const struct queue_meta *q)
 bool js_consumer_config_fits(const json_t *config, struct js_error *error)
 {
     for (const struct property *p = properties; p->name != NULL; p++) {
-        char *value = label_value(config, p);
-        bool fits = value == NULL || strlen(value) <= LABEL_VALUE_MAX;
+        char *value = stored_form(config, p);
+        bool fits = value == NULL || strlen(value) <= ATTRIBUTE_VALUE_MAX;
         free(value);
         if (!fits)
             return js_error_set(
                 error, strcmp(p->name, "metadata") == 0 ? JS_CONSUMER_LONG_METADATA : JS_CONSUMER_INVALID,
-                "%s exceeds %d bytes as JSON", p->name, LABEL_VALUE_MAX);
+                "%s exceeds %d bytes as JSON", p->name, ATTRIBUTE_VALUE_MAX);
     }
     return true;
 }
@@ -158,7 +167,7 @@ bool js_consumer_config_equals(const json_t *config, const struct queue_meta *q)
 
 bool js_consumer_config_check_update(const json_t *config, const struct queue_meta *q, struct js_error *error)
 {
-    bool was_push = stored(q, LABEL("deliver_subject")) != NULL;
+    bool was_push = q->settings.deliver_subject != NULL;
     for (const struct property *p = properties; p->name != NULL; p++) {
         if (p->fixed != NULL && differs(config, q, p))
             return js_error_set(error, JS_CONSUMER_INVALID, "%s can not be updated", p->fixed);
@@ -174,13 +183,18 @@ bool js_consumer_config_check_update(const json_t *config, const struct queue_me
 static void add(struct js_consumer_settings *s, const char *name, const char *value)
 {
     ASSERT(s->count < sizeof s->items / sizeof *s->items);
-    s->items[s->count++] = (struct queue_setting){name, value != NULL ? memory_strdup(value) : NULL};
+    ASSERT(s->management.attribute_count < sizeof s->attributes / sizeof *s->attributes);
+    struct queue_setting *entry =
+        is_attribute(name) ? &s->attributes[s->management.attribute_count++] : &s->items[s->count++];
+    *entry = (struct queue_setting){name, value != NULL ? memory_strdup(value) : NULL};
 }
 
 void js_consumer_settings_close(struct js_consumer_settings *s)
 {
     while (s->count > 0)
         free((char *)s->items[--s->count].value);
+    while (s->management.attribute_count > 0)
+        free((char *)s->attributes[--s->management.attribute_count].value);
 }
 
 static void add_setting(struct js_consumer_settings *s, const struct property *p, int64_t number,
@@ -219,14 +233,23 @@ void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_
                                      const struct queue_meta *q)
 {
     bool has_acks = !has_text(config, "ack_policy", "none");
+    s->management.manager = JS_MANAGER;
+    s->management.rules = RULE_NUMBERS_DELIVERIES | RULE_REDELIVERS_IN_ORDER | RULE_LIMITS_UNSETTLED |
+                          RULE_RECHECKS_ATTEMPTS | RULE_ALLOWS_LONG_LEASES | RULE_CLAIMS_SUBJECTS |
+                          RULE_ADVISES_DEATHS;
+    if (has_acks)
+        s->management.rules |= RULE_REJECTS_REMOVED;
+    if (has_text(config, "replay_policy", "original"))
+        s->management.rules |= RULE_KEEPS_ORIGINAL_PACE;
+    s->management.attributes = s->attributes;
     for (const struct property *p = properties; p->name != NULL; p++) {
-        char *value = label_value(config, p);
+        char *value = stored_form(config, p);
         if (differs(config, q, p))
-            add(s, p->label, value);
+            add(s, p->key, value);
         free(value);
         int64_t number = js_integer(config, p->name);
         if (p->setting != NULL && (has_acks || !p->needs_acks) &&
-            (q == NULL || number != 0 || stored(q, p->label) != NULL))
+            (q == NULL || number != 0 || stored(q, p->key) != NULL))
             add_setting(s, p, number, q);
     }
     if (changes_filters(config, q))
@@ -261,30 +284,32 @@ void js_consumer_settings_for_creation(struct js_consumer_settings *s, const jso
     js_consumer_settings_for_update(s, config, NULL);
 }
 
-/* ---- reading. Any user who may alter the queue can write its labels, so they may hold any text. ---- */
+/* ---- reading. An attribute can have any value. ---- */
 
 static json_t *load(const char *text)
 {
     return text != NULL ? json_loads(text, JSON_DECODE_ANY, NULL) : NULL;
 }
 
-json_t *js_consumer_label(const struct queue_meta *q, const char *field)
+json_t *js_consumer_attribute(const struct queue_meta *q, const char *field)
 {
     char name[64];
-    snprintf(name, sizeof name, LABEL("%s"), field);
+    snprintf(name, sizeof name, JS_ATTRIBUTE("%s"), field);
     return load(stored(q, name));
 }
 
 /* Returns a new value, or NULL if the field is omitted. */
 static json_t *value_of(const struct queue_meta *q, const struct property *p)
 {
+    if (p->is_plain)
+        return stored(q, p->key) != NULL ? value_of_text(stored(q, p->key)) : NULL;
     bool has_acks = js_consumer_needs_acks(q);
-    json_t *value = load(stored(q, p->label) != NULL ? stored(q, p->label) : standard_of(p, has_acks));
+    json_t *value = load(stored(q, p->key) != NULL ? stored(q, p->key) : standard_of(p, has_acks));
     if (p->setting == NULL || (p->needs_acks && !has_acks))
         return value;
     int64_t number, wanted = json_integer_value(value);
     memcpy(&number, (const char *)&q->settings + p->offset, sizeof number);
-    /* The label is more precise, as long as the setting agrees with it. */
+    /* The attribute is more precise, as long as the setting agrees with it. */
     if (wanted != 0 && number == (wanted < 0       ? QUEUE_NO_LIMIT
                                   : p->is_duration ? min_i64(js_duration_ms(wanted), DURATION_MAX_MS)
                                                    : wanted))
@@ -333,30 +358,30 @@ json_t *js_consumer_config_of(const struct queue_meta *q)
 
 bool js_consumer_needs_acks(const struct queue_meta *q)
 {
-    return !texts_equal(stored(q, LABEL("ack_policy")), "\"none\"");
+    return !texts_equal(stored(q, JS_ATTRIBUTE("ack_policy")), "\"none\"");
 }
 
 bool js_consumer_acks_all(const struct queue_meta *q)
 {
-    return texts_equal(stored(q, LABEL("ack_policy")), "\"all\"");
+    return texts_equal(stored(q, JS_ATTRIBUTE("ack_policy")), "\"all\"");
 }
 
 bool js_consumer_has_headers_only(const struct queue_meta *q)
 {
-    return texts_equal(stored(q, LABEL("headers_only")), "true");
+    return texts_equal(stored(q, JS_ATTRIBUTE("headers_only")), "true");
 }
 
 /* As in NATS, only the ack_policy `explicit` has samples. */
 int64_t js_consumer_sampled_percent(const struct queue_meta *q)
 {
-    const char *text = stored(q, LABEL("sample_freq"));
-    bool applies = text != NULL && text[0] == '"' && stored(q, LABEL("ack_policy")) == NULL;
+    const char *text = stored(q, JS_ATTRIBUTE("sample_freq"));
+    bool applies = text != NULL && text[0] == '"' && stored(q, JS_ATTRIBUTE("ack_policy")) == NULL;
     return applies ? strtoll(text + 1, NULL, 10) : 0;
 }
 
 int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery)
 {
-    json_t *waits = load(stored(q, LABEL("backoff")));
+    json_t *waits = load(stored(q, JS_ATTRIBUTE("backoff")));
     size_t count = json_array_size(waits);
     int64_t wait_ns =
         count > 0 ? json_integer_value(json_array_get(waits, (delivery < count ? delivery : count) - 1)) : 0;
@@ -364,17 +389,17 @@ int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery)
     return js_duration_ms(wait_ns);
 }
 
-static int64_t limit_of(const struct queue_meta *q, const char *label, int64_t standard)
+static int64_t limit_of(const struct queue_meta *q, const char *attribute, int64_t standard)
 {
-    const char *text = stored(q, label);
+    const char *text = stored(q, attribute);
     int64_t limit = text != NULL ? strtoll(text, NULL, 10) : 0;
     return limit > 0 ? limit : standard;
 }
 
 struct js_pull_limits js_consumer_pull_limits(const struct queue_meta *q)
 {
-    return (struct js_pull_limits){.waiting = limit_of(q, LABEL("max_waiting"), WAITING_DEFAULT),
-                                   .batch = limit_of(q, LABEL("max_batch"), INT64_MAX),
-                                   .bytes = limit_of(q, LABEL("max_bytes"), INT64_MAX),
-                                   .expires_ns = limit_of(q, LABEL("max_expires"), INT64_MAX)};
+    return (struct js_pull_limits){.waiting = limit_of(q, JS_ATTRIBUTE("max_waiting"), WAITING_DEFAULT),
+                                   .batch = limit_of(q, JS_ATTRIBUTE("max_batch"), INT64_MAX),
+                                   .bytes = limit_of(q, JS_ATTRIBUTE("max_bytes"), INT64_MAX),
+                                   .expires_ns = limit_of(q, JS_ATTRIBUTE("max_expires"), INT64_MAX)};
 }

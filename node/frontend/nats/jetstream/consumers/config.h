@@ -1,7 +1,7 @@
-/* Translates between the configuration of a consumer and the settings of its queue. The label `nats.FIELD`
- * holds the JSON value of each field that the client has set to something other than its default. A field
- * with a queue setting is reported from that setting, which an operator may have changed. config_check.c
- * validates, and config.c does the rest. All functions are pure. */
+/* Translates between the configuration of a consumer and the settings of its queue. The attribute
+ * `nats.FIELD` holds the JSON value of each field that the client has set to something other than its
+ * default. A field with a queue setting is reported from that setting, which an operator may have changed.
+ * config_check.c validates, and config.c does the rest. All functions are pure. */
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 
@@ -33,15 +33,16 @@ bool js_consumer_config_check_update(const json_t *config, const struct queue_me
                                      struct js_error *error);
 /* Returns NULL after the last filter. */
 const char *js_consumer_config_filter(const json_t *config, size_t index);
-/* Returns false if a field is too long for its label. */
+/* Returns false if a field is too long for its attribute. */
 bool js_consumer_config_fits(const json_t *config, struct js_error *error);
 /* Returns true if the request equals the last accepted one. */
 bool js_consumer_config_equals(const json_t *config, const struct queue_meta *q);
 
 /* A zeroed struct is an empty list. It owns its values. */
 struct js_consumer_settings {
-    struct queue_setting items[48];
+    struct queue_setting items[24], attributes[32];
     size_t count;
+    struct management management; /* It points to `attributes`. */
 };
 void js_consumer_settings_close(struct js_consumer_settings *s);
 
@@ -60,7 +61,7 @@ void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_
 
 json_t *js_consumer_config_of(const struct queue_meta *q); /* Returns a new object. */
 /* Returns a new value, or NULL if the client has left the field at its default. It may have any type. */
-json_t *js_consumer_label(const struct queue_meta *q, const char *field);
+json_t *js_consumer_attribute(const struct queue_meta *q, const char *field);
 bool js_consumer_needs_acks(const struct queue_meta *q);
 bool js_consumer_acks_all(const struct queue_meta *q);
 bool js_consumer_has_headers_only(const struct queue_meta *q);

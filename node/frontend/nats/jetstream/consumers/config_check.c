@@ -56,8 +56,8 @@ static bool is_push(const json_t *config)
 
 struct js_consumer_rules js_consumer_rules_of(const struct topic_meta *stream)
 {
-    const char *label = topic_setting(stream, LABEL_PREFIX "nats.consumer_limits");
-    json_t *limits = label != NULL ? json_loads(label, 0, NULL) : NULL;
+    const char *text = management_attribute(&stream->management, JS_ATTRIBUTE("consumer_limits"));
+    json_t *limits = text != NULL ? json_loads(text, 0, NULL) : NULL;
     struct js_consumer_rules rules = {
         .replicas = partition_target(&stream->partitions[0]).count,
         .removes_acknowledged = stream->config.retention_policy != TOPIC_RETAIN_LIMITS,

@@ -56,8 +56,8 @@ static void on_changed(struct definition_req *req, int status)
 static void alter(struct js_request *r)
 {
     struct creation *c = r->state;
-    queue_alter(&r->session, &c->definition, VHOST_DEFAULT, c->queue, c->settings.items, c->settings.count,
-                on_changed);
+    queue_alter_managed(&r->session, &c->definition, VHOST_DEFAULT, c->queue, c->settings.items,
+                        c->settings.count, &c->settings.management, on_changed);
 }
 
 static void update(struct js_request *r, const struct queue_meta *q)
@@ -75,7 +75,7 @@ static void update(struct js_request *r, const struct queue_meta *q)
     else if (!js_consumer_config_check_update(c->config, q, &error) ||
              !js_push_check(r, c->config, q, &error))
         js_request_reject(r, &error);
-    else if (must_be_equal || c->settings.count == 0)
+    else if (must_be_equal || c->settings.count + c->settings.management.attribute_count == 0)
         js_consumer_respond_with_info(r, q->id, false);
     else
         js_push_prepare_update(r, c->config, q, alter);
@@ -100,8 +100,9 @@ static void declare(struct js_request *r)
 {
     struct creation *c = r->state;
     js_consumer_settings_for_creation(&c->settings, c->config, r->stream, c->start);
-    const struct queue_declaration declaration = {VHOST_DEFAULT, c->queue, c->settings.items,
-                                                  c->settings.count, .must_be_new = true};
+    const struct queue_declaration declaration = {VHOST_DEFAULT,       c->queue,
+                                                  c->settings.items,   c->settings.count,
+                                                  .must_be_new = true, .management = c->settings.management};
     queue_declare(&r->session, &c->definition, &declaration, on_declared);
 }
 

@@ -1,6 +1,5 @@
 /* Tests Pulsar's subscriptions with messages that a delay or a priority takes out of order. */
 #include "proto/queue/message.h"
-#include "proto/queue/subscription_label.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 
 static void publish_with_header(const char *name, int64_t value)
@@ -38,8 +37,8 @@ static void test_delay_applies_only_to_shared_consumers(void **state)
     EXPECT(a, 0);
 
     struct definition_req req = {0};
-    queue_alter(&visitor.session, &req, VHOST_DEFAULT, "pulsar:t:s",
-                &(struct queue_setting){SUBSCRIPTION_LABEL, NULL}, 1, on_altered);
+    queue_alter_managed(&visitor.session, &req, VHOST_DEFAULT, "pulsar:t:s", NULL, 0,
+                        &(struct management){.manager = "pulsar"}, on_altered);
     AWAIT(req.data != NULL);
 }
 

@@ -10,28 +10,22 @@
 
 enum { LEADER_TIMEOUT_MS = 10000, SCAN_MESSAGES = 1024 };
 
-static bool deliver_subject_of(const struct queue_meta *q, char subject[SUBJECT_MAX + 1])
-{
-    return audience_label_parse(queue_setting_value(q->set, q->set_count, LABEL_DELIVER_SUBJECT), subject);
-}
-
 bool js_consumer_is_push(const struct queue_meta *q)
 {
-    return queue_setting_value(q->set, q->set_count, LABEL_DELIVER_SUBJECT) != NULL;
+    return q->settings.deliver_subject != NULL;
 }
 
-/* Sets `old` to the present deliver subject. */
-static bool changes_subject(const json_t *config, const struct queue_meta *q, char old[SUBJECT_MAX + 1])
+static bool changes_subject(const json_t *config, const struct queue_meta *q)
 {
     const char *subject = js_string(config, "deliver_subject");
-    return q != NULL && *subject != '\0' && deliver_subject_of(q, old) && strcmp(old, subject) != 0;
+    return q != NULL && *subject != '\0' && js_consumer_is_push(q) &&
+           strcmp(q->settings.deliver_subject, subject) != 0;
 }
 
 bool js_push_check(struct js_request *r, const json_t *config, const struct queue_meta *q,
                    struct js_error *error)
 {
     const char *subject = js_string(config, "deliver_subject");
-    char old[SUBJECT_MAX + 1];
     if (*subject == '\0')
         return true;
     const struct capture *capture = captures_find(r->js->captures, subject);
@@ -45,7 +39,7 @@ bool js_push_check(struct js_request *r, const json_t *config, const struct queu
     if (jetstream_owns_subject(subject))
         return js_error_set(error, JS_CONSUMER_INVALID_DELIVER_SUBJECT,
                             "invalid push consumer deliver subject: $JS is reserved");
-    if (changes_subject(config, q, old) && subject_has_subscribers(r->js->service, old))
+    if (changes_subject(config, q) && subject_has_subscribers(r->js->service, q->settings.deliver_subject))
         return js_error_set(error, JS_CONSUMER_NAME_IN_USE, "consumer name already in use");
     return true;
 }
@@ -107,8 +101,7 @@ static void on_described(struct inspect_req *req, int status)
 void js_push_prepare_update(struct js_request *r, const json_t *config, const struct queue_meta *q,
                             void (*next)(struct js_request *r))
 {
-    char old[SUBJECT_MAX + 1];
-    if (!changes_subject(config, q, old)) {
+    if (!changes_subject(config, q)) {
         next(r);
         return;
     }

@@ -370,7 +370,7 @@ static int receive(struct pusher *p, uint64_t max_bytes)
 
 static int64_t number_of(const struct queue_meta *q, const char *field)
 {
-    json_t *value = js_consumer_label(q, field);
+    json_t *value = js_consumer_attribute(q, field);
     int64_t number = json_is_true(value) ? 1 : max_i64(json_integer_value(value), 0);
     json_decref(value);
     return number;
@@ -380,14 +380,13 @@ static int64_t number_of(const struct queue_meta *q, const char *field)
 static uint64_t burst_bytes(const struct pusher *p, const struct queue_meta *q)
 {
     const struct topic_meta *stream = view_visible_topic_by_id(&p->pushers->own_session, q->topic_id);
-    const char *text = stream != NULL ? topic_setting(stream, LABEL_MAX_MESSAGE_BYTES) : NULL;
-    int64_t limit = text != NULL ? strtoll(text, NULL, 10) : 0;
+    int64_t limit = stream != NULL ? stream->config.max_captured_bytes : 0;
     return limit > 0 && limit < SUBJECT_MESSAGE_MAX_BYTES ? (uint64_t)limit : SUBJECT_MESSAGE_MAX_BYTES;
 }
 
 static void configure(struct pusher *p, const struct queue_meta *q)
 {
-    enum { HEARTBEAT_MIN_MS = 100 }; /* Another protocol can write any label. */
+    enum { HEARTBEAT_MIN_MS = 100 }; /* An attribute can have any value. */
     uint64_t interval_ns = (uint64_t)number_of(q, "idle_heartbeat");
     uint64_t bits_per_s = (uint64_t)number_of(q, "rate_limit_bps");
     p->config_version = q->changed;

@@ -1,0 +1,25 @@
+/* How a document treats what a protocol has recorded with a topic, a queue or an exchange
+ * (proto/management.h). A definition has it as the properties managed-by, rules and attribute.NAME. */
+#ifndef API_DEFINITIONS_MANAGED_H
+#define API_DEFINITIONS_MANAGED_H
+
+#include "node/api/definitions/plan.h"
+#include "proto/management.h"
+
+#define PROPERTY_MANAGER "managed-by"
+
+bool managed_is_property(const char *name);
+void managed_add_properties(struct definitions *set, struct definition *d, const struct management *m);
+/* Checks those properties of a file's definition, and puts its rules in order. `allowed` is one of
+ * RULES_OF_*. */
+void managed_check(struct mistakes *mistakes, struct definitions *set, struct definition *d,
+                   uint32_t allowed);
+/* Adds the properties of the cluster's definition that stay although the file omits them. */
+void managed_inherit(struct definitions *set, struct definition *d, const struct definition *present);
+/* Adds the step's changes of those properties to the arguments of an operation. Returns false if it has none.
+ */
+bool managed_add_arguments(json_t *arguments, const struct step *step);
+/* Returns the manager for which pruning spares a definition of the cluster, or NULL. */
+const char *managed_by(const struct definitions *current, const struct definition *d);
+
+#endif
