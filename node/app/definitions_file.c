@@ -8,7 +8,7 @@
 #include "node/cluster/role.h"
 #include "node/config/config.h"
 #include "node/monitor/monitor.h"
-#include "node/service/access/imported_users.h"
+#include "node/service/admin/admin.h"
 #include "node/session/access.h"
 #include "node/storage/segment/segment.h"
 #include "proto/util/backoff.h"
@@ -19,12 +19,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define NOTE_NAME "definitions-file"
-
 enum {
     DIGEST_LENGTH = 32,
-    /* Nodes have different files during a rollout, and an old one must not undo its successor. */
-    DIGESTS_KEPT = 16,
     POLL_MS = 50,
     /* Concurrent imports are safe but wasteful, so the other nodes give the controller this head start. */
     FOLLOWER_DELAY_MS = 5000,
@@ -36,7 +32,6 @@ enum {
 struct definitions_file {
     json_t *arguments;
     char digest[DIGEST_LENGTH + 1];
-    char applied[DIGESTS_KEPT * DIGEST_LENGTH + 1]; /* The cluster's digests, from the newest. */
     struct service *service;
     const struct monitoring *monitoring;
     struct session session;
@@ -141,17 +136,13 @@ static void end_attempt(struct definitions_file *f, const char *failure)
     }
 }
 
-static void copy_digests(void *data, const struct note *note)
+static bool was_applied(const struct definitions_file *f)
 {
-    struct definitions_file *f = data;
-    if (strcmp(note->name, NOTE_NAME) == 0)
-        snprintf(f->applied, sizeof(f->applied), "%s", note->text);
-}
-
-static bool was_applied(struct definitions_file *f)
-{
-    (void)admin_describe_notes(&f->session, "", copy_digests, f);
-    return strstr(f->applied, f->digest) != NULL;
+    const Flotilla__ClusterRecord *record = metadata_cluster(cluster_metadata(f->service->cluster));
+    for (size_t i = 0; i < record->n_definitions_files; i++)
+        if (strcmp(record->definitions_files[i], f->digest) == 0)
+            return true;
+    return false;
 }
 
 static void on_recorded(struct admin_req *req, int status)
@@ -161,14 +152,10 @@ static void on_recorded(struct admin_req *req, int status)
 
 static void record_digest(struct definitions_file *f)
 {
-    char digests[DIGEST_LENGTH + sizeof(f->applied)];
-    bool is_recorded = was_applied(f);
-    strcpy(stpcpy(digests, f->digest), f->applied);
-    digests[sizeof(f->applied) - 1] = '\0';
-    if (is_recorded || f->is_stopped)
+    if (was_applied(f) || f->is_stopped)
         end_attempt(f, NULL);
     else
-        admin_set_note(&f->session, &f->req, &(struct note){"", NOTE_NAME, .text = digests}, on_recorded);
+        admin_record_definitions_file(&f->session, &f->req, f->digest, on_recorded);
 }
 
 static void on_applied(void *data, unsigned status, json_t *body)

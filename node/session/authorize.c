@@ -1,7 +1,7 @@
 /* Decides, records and explains access; see authorize.h. */
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
@@ -141,17 +141,6 @@ static struct verdict decide_internal(const struct sessions *s, const struct acc
     return (struct verdict){false, CAUSE_INTERNAL, NULL};
 }
 
-bool imported_user_has_tag(const struct sessions *s, const char *user, const char *tag)
-{
-    char element[32];
-    const Flotilla__NoteRecord *tags = metadata_note(cluster_metadata(s->cluster), user, "tags");
-    snprintf(element, sizeof(element), "\"%s\"", tag);
-    for (const char *at = tags != NULL ? tags->text : ""; (at = strstr(at, element)) != NULL; at++)
-        if (at[-1] == '[' || at[-1] == ',') /* Otherwise it is the end of a tag with a quotation mark. */
-            return true;
-    return false;
-}
-
 /* Writes the virtual host of a name from acl_scoped_name. */
 static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
 {
@@ -166,16 +155,17 @@ static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
 }
 
 /* RabbitMQ's tag monitoring shows the virtual hosts in which the user has any permission. That depends on two
- * notes, which change separately, so neither can own a rule for it. The tag's own rule restricts the host. */
+ * records, which change separately, so neither can own a rule for it. The tag's own rule restricts the host.
+ */
 static bool monitors_vhost(const struct sessions *s, const struct access_request *r)
 {
-    char note[sizeof("vhost ") + ACL_NAME_MAX];
+    char vhost[ACL_NAME_MAX + 1];
     const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME};
     if (r->operation != ACL_DESCRIBE || !acl_resource_is_scoped(r->resource) ||
-        !imported_user_has_tag(s, r->user, "monitoring"))
+        !metadata_user_has_tag(cluster_metadata(s->cluster), r->user, "monitoring"))
         return false;
-    vhost_of(r->name, stpcpy(note, "vhost "));
-    return metadata_note(cluster_metadata(s->cluster), r->user, note) != NULL &&
+    vhost_of(r->name, vhost);
+    return metadata_permission(cluster_metadata(s->cluster), r->user, PERMISSION_VHOST, vhost, "") != NULL &&
            acl_table_allows(metadata_acls(cluster_metadata(s->cluster)), &cluster, NULL);
 }
 

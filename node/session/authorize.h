@@ -77,7 +77,4 @@ struct access_explanation {
 int authorize_explain(const struct session *session, const struct access_request *request,
                       struct access_explanation *explanation);
 
-/* Returns true if the user's note "tags" lists one of RabbitMQ's predefined tags. It checks no right. */
-bool imported_user_has_tag(const struct sessions *s, const char *user, const char *tag);
-
 #endif

@@ -3,6 +3,7 @@
 #include "node/api/definitions/job.h"
 #include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
+#include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/operations/access/access.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
@@ -154,7 +155,7 @@ static void read_rule(void *data, const struct acl *rule)
 static void keep_rules_of_permissions(struct apply_job *job)
 {
     struct acl_table *rules = acl_table_create();
-    (void)admin_collect_note_rules(job->session, true, rules);
+    (void)admin_collect_permission_rules(job->session, true, rules);
     for (size_t i = 0; i < job->current.count; i++) {
         struct definition *d = job->current.items[i];
         if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
@@ -169,7 +170,7 @@ static void warn_of_rules_of_permissions(struct apply_job *job)
 {
     struct acl_table *rules = acl_table_create();
     char title[DEFINITION_TEXT_SIZE];
-    (void)admin_collect_note_rules(job->session, false, rules);
+    (void)admin_collect_permission_rules(job->session, false, rules);
     for (size_t i = 0; i < job->wanted.count; i++) {
         const struct definition *d = job->wanted.items[i];
         if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
@@ -182,12 +183,16 @@ static void warn_of_rules_of_permissions(struct apply_job *job)
 }
 
 /* A permission that has lost a rule differs from every document's, so it is set again. */
-static void read_permission(void *data, const struct note *note)
+static void read_permission(void *data, const Flotilla__PermissionRecord *record, bool is_modified)
 {
     struct apply_job *job = data;
     struct definitions *set = &job->current;
-    add_text(set, set->items[set->count - 1], note->name,
-             note->is_modified && !job->is_export ? "(some of its ACLs were deleted)" : note->text);
+    json_t *permission = permission_from_record(record);
+    char name[PERMISSION_NAME_SIZE], *text = json_dumps(permission, JSON_COMPACT);
+    add_text(set, set->items[set->count - 1], permission_name(permission, name),
+             is_modified && !job->is_export ? "(some of its ACLs were deleted)" : text);
+    free(text);
+    json_decref(permission);
 }
 
 static void read_user(void *data, const struct user_view *user)
@@ -196,7 +201,7 @@ static void read_user(void *data, const struct user_view *user)
     struct definition *d = definitions_add(&job->current, KIND_USER, DEFAULT_VHOST, user->name, 0);
     d->iterations = user->iterations[0] > user->iterations[1] ? user->iterations[0] : user->iterations[1];
     if (api_boolean(job->call, "rabbitmq") || definitions_find(&job->wanted, d) != NULL)
-        (void)admin_describe_notes(job->session, user->name, read_permission, job);
+        (void)admin_describe_permissions(job->session, user->name, read_permission, job);
     if (user->is_super_user)
         d->kept_because = "it is a super user";
     else if (is_own_access(job, user->name))

@@ -78,7 +78,7 @@ static void observe_nodes(struct balancer *b)
 {
     unsigned count;
     struct balance_node *nodes = planning_describe_nodes(b->cluster, &count);
-    bool is_paused = metadata_balancer_is_paused(b->cluster->metadata_log.metadata);
+    bool is_paused = metadata_cluster(b->cluster->metadata_log.metadata)->balancer_paused;
     bool is_same = count == b->node_count && is_paused == b->is_paused;
     for (unsigned i = 0; i < count && is_same; i++)
         is_same = is_same_node(&nodes[i], &b->nodes[i]);

@@ -53,7 +53,7 @@ static double read_queued(void *data)
 static double read_paused(void *data)
 {
     const struct balancer *b = data;
-    return metadata_balancer_is_paused(b->cluster->metadata_log.metadata);
+    return metadata_cluster(b->cluster->metadata_log.metadata)->balancer_paused;
 }
 
 void balancer_metrics_add(struct balancer *b)

@@ -110,7 +110,7 @@ static void describe_cluster(struct planning *p)
     input->nodes = planning_describe_nodes(p->cluster, &input->node_count);
     input->partitions = memory_alloc((metadata_partition_count(m) + 1) * sizeof *input->partitions);
     metadata_each_stored_topic(m, add_topic, input);
-    input->is_paused = p->kind == PLANNING_NEXT && metadata_balancer_is_paused(m);
+    input->is_paused = p->kind == PLANNING_NEXT && metadata_cluster(m)->balancer_paused;
     input->lacks_sizes = !survey_is_complete(p->survey);
     p->nodes = memory_dup(input->nodes, input->node_count * sizeof *input->nodes);
     p->next_group_id = metadata_next_group_id(m);

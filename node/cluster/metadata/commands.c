@@ -138,6 +138,7 @@ static const struct command_type command_types[] = {
                                 .in_any_role = true},
     ROW(ENCRYPT_SECRETS) = {COMMAND_PLANNED, command_encrypt_secrets, .demand = SPACE_EXEMPT,
                             .in_any_role = true},
+    ROW(RECORD_DEFINITIONS_FILE) = {COMMAND_AWAITED, command_record_definitions_file, .demand = SPACE_EXEMPT},
     ROW(SET_DEFAULTS) = {COMMAND_PLANNED, command_set_defaults, .demand = SPACE_EXEMPT},
 
     /* Topics and schemas. */
@@ -162,8 +163,10 @@ static const struct command_type command_types[] = {
                         .demand = SPACE_ADJUSTMENT, .in_any_role = true},
     ROW(DELETE_ACLS) = {COMMAND_ACCESS, command_delete_acls, command_check_delete_acls,
                         .demand = SPACE_EXEMPT, .in_any_role = true},
-    ROW(SET_NOTE) = {COMMAND_ACCESS, command_set_note, command_check_set_note, .demand = SPACE_ADJUSTMENT,
-                     .in_any_role = true},
+    ROW(SET_PERMISSION) = {COMMAND_ACCESS, command_set_permission, command_check_set_permission,
+                           .demand = SPACE_ADJUSTMENT, .in_any_role = true},
+    ROW(DELETE_PERMISSION) = {COMMAND_ACCESS, command_delete_permission, command_check_delete_permission,
+                              .demand = SPACE_EXEMPT, .in_any_role = true},
     ROW(ALTER_QUOTA) = {COMMAND_ACCESS, command_alter_quota, command_check_alter_quota,
                         .demand = SPACE_ADJUSTMENT, .in_any_role = true},
     ROW(ASSIGN_OWNER) = {COMMAND_ACCESS, command_assign_owner, command_check_assign_owner,
@@ -174,6 +177,7 @@ static const struct command_type command_types[] = {
 
     /* Queues and routing. */
     ROW(CREATE_VHOST) = {COMMAND_BATCHED, command_create_vhost, .demand = SPACE_ADDITION},
+    ROW(ALTER_VHOST) = {COMMAND_BATCHED, command_alter_vhost, .demand = SPACE_ADJUSTMENT},
     ROW(DELETE_VHOST) = {COMMAND_BATCHED, command_delete_vhost, .demand = SPACE_EXEMPT},
     ROW(CREATE_QUEUE) = {COMMAND_BATCHED, command_create_queue, .demand = SPACE_ADDITION},
     ROW(ALTER_QUEUE) = {COMMAND_BATCHED, command_alter_queue, .demand = SPACE_ADJUSTMENT},

@@ -306,13 +306,8 @@ int command_report_members(struct metadata *m, const Flotilla__MetadataCommand *
 
 int command_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
-    m->is_balancer_paused = message->pause_balancer->paused;
+    m->cluster->balancer_paused = message->pause_balancer->paused;
     return 0;
-}
-
-bool metadata_balancer_is_paused(const struct metadata *m)
-{
-    return m->is_balancer_paused;
 }
 
 /* ---- snapshots ---- */

@@ -16,10 +16,23 @@ struct metadata *metadata_create(void)
     m->feature_level = FEATURE_LEVEL_MIN;
     m->max_feature_level = FEATURE_LEVEL_MAX;
     m->next_group_id = METADATA_GROUP_ID + 1;
+    tables_put_cluster(m, &(Flotilla__ClusterRecord)FLOTILLA__CLUSTER_RECORD__INIT);
     defaults_init(&m->defaults);
     access_tables_init(&m->access);
     queue_tables_init(&m->queues);
     return m;
+}
+
+void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record)
+{
+    Flotilla__ClusterRecord *copy = definition_copy(&record->base);
+    definition_free(m->cluster);
+    m->cluster = copy;
+}
+
+const Flotilla__ClusterRecord *metadata_cluster(const struct metadata *m)
+{
+    return m->cluster;
 }
 
 /* ---- nodes ---- */
@@ -434,6 +447,7 @@ void metadata_destroy(struct metadata *m)
     free(m->archive.job.data);
     free(m->archive.remote.data);
     flotilla__copy_job__free_unpacked(m->copy, NULL);
+    definition_free(m->cluster);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);
     queue_tables_close(&m->queues);

@@ -239,7 +239,7 @@ bool metadata_node_is_vacated(const struct metadata *m, uint32_t id);
 /* Returns an id above that of every current and retired host. */
 uint32_t metadata_next_node_id(const struct metadata *m);
 size_t metadata_move_count(const struct metadata *m); /* The number of partitions that have a move. */
-bool metadata_balancer_is_paused(const struct metadata *m);
+const Flotilla__ClusterRecord *metadata_cluster(const struct metadata *m); /* Never NULL. */
 /* Calls `each` for every topic that is not private, in name order. metadata_each_node visits the nodes in id
  * order. */
 void metadata_each_topic(const struct metadata *m, void (*each)(void *data, const struct topic_meta *t),

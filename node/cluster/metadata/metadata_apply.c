@@ -265,3 +265,21 @@ int command_set_defaults(struct metadata *m, const Flotilla__MetadataCommand *me
 {
     return tables_set_defaults(m, message->set_defaults->settings, message->set_defaults->n_settings);
 }
+
+/* Nodes have different files during a rollout, and an old one must not undo its successor. */
+int command_record_definitions_file(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    enum { DIGESTS_KEPT = 16 };
+    char *digests[DIGESTS_KEPT] = {command->record_definitions_file};
+    Flotilla__ClusterRecord record = *m->cluster;
+    record.definitions_files = digests;
+    record.n_definitions_files = 1;
+    for (size_t i = 0; i < m->cluster->n_definitions_files && record.n_definitions_files < DIGESTS_KEPT;
+         i++) {
+        if (strcmp(m->cluster->definitions_files[i], digests[0]) != 0) {
+            digests[record.n_definitions_files++] = m->cluster->definitions_files[i];
+        }
+    }
+    tables_put_cluster(m, &record);
+    return 0;
+}

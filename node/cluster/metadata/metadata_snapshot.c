@@ -152,7 +152,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.nodes = node_list;
     snapshot.n_retired_nodes = m->retired.count;
     snapshot.retired_nodes = m->retired.ids;
-    snapshot.balancer_paused = m->is_balancer_paused;
+    snapshot.cluster = m->cluster;
     snapshot.secrets_key_id = m->secrets.key_id;
     snapshot.secrets_need_erasure = m->secrets.needs_erasure;
     snapshot.secrets_erase_below = m->secrets.erase_below;
@@ -256,7 +256,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     m->deleted = snapshot->version + 1;
     m->next_group_id = snapshot->next_group_id;
     m->next_producer_id = snapshot->next_producer_id;
-    m->is_balancer_paused = snapshot->balancer_paused;
+    if (snapshot->cluster != NULL) {
+        tables_put_cluster(m, snapshot->cluster);
+    }
     m->secrets = (struct secrets_meta){snapshot->secrets_key_id, snapshot->secrets_need_erasure,
                                        snapshot->secrets_erase_below};
     if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0 ||

@@ -83,7 +83,7 @@ struct metadata {
     struct id_set retired; /* The ids of the retired nodes. */
     size_t move_count;
     struct recovery_tables recovery;
-    bool is_balancer_paused;
+    Flotilla__ClusterRecord *cluster;
     struct topic_entry **topics; /* Sorted by name, without the private topics. */
     size_t topic_count;
     struct sorted_set stored_topics; /* All topics, by change_number. */
@@ -99,6 +99,9 @@ struct metadata {
     struct archive_meta archive;
     Flotilla__CopyJob *copy; /* NULL if there has been none. */
 };
+
+/* Replaces m->cluster with a copy of `record`, which may point into it. */
+void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record);
 
 /* Adds or replaces a node. If `is_registration` is true, an existing node keeps the fields that the
  * controller sets: draining, state, directory_id and replaces. Returns 0 or ERR_INVALID_ARGUMENT. */
@@ -185,10 +188,11 @@ int recovery_decode(struct recovery_tables *r,
 
 /* access/access_apply.c */
 command_check_fn command_check_alter_user, command_check_seed_users, command_check_alter_key,
-    command_check_create_acls, command_check_delete_acls, command_check_set_note, command_check_alter_quota,
-    command_check_assign_owner;
+    command_check_create_acls, command_check_delete_acls, command_check_set_permission,
+    command_check_delete_permission, command_check_alter_quota, command_check_assign_owner;
 command_apply_fn command_alter_user, command_seed_users, command_log_out, command_alter_key,
-    command_create_acls, command_delete_acls, command_set_note, command_alter_quota, command_assign_owner;
+    command_create_acls, command_delete_acls, command_set_permission, command_delete_permission,
+    command_alter_quota, command_assign_owner;
 
 /* archive/archive_tables.c */
 command_apply_fn command_set_archive;
@@ -207,7 +211,7 @@ command_apply_fn command_add_node, command_readmit_node, command_set_node_state,
 command_check_fn command_check_delete_records, command_check_drain_node;
 command_apply_fn command_register_node, command_create_topic, command_delete_topic, command_alter_topic,
     command_delete_records, command_drain_node, command_allocate_producer_ids, command_raise_feature_level,
-    command_set_defaults;
+    command_set_defaults, command_record_definitions_file;
 
 /* metadata_secrets.c */
 command_apply_fn command_encrypt_secrets;
@@ -216,8 +220,8 @@ command_apply_fn command_encrypt_secrets;
 command_apply_fn command_create_queue, command_alter_queue, command_put_move_task, command_delete_queue,
     command_lift_fences, command_put_bookmark, command_end_owner, command_create_exchange,
     command_alter_exchange, command_renew_exchange, command_delete_exchange, command_add_binding,
-    command_alter_subscription, command_remove_binding, command_create_vhost, command_delete_vhost,
-    command_put_policy, command_alter_group;
+    command_alter_subscription, command_remove_binding, command_create_vhost, command_alter_vhost,
+    command_delete_vhost, command_put_policy, command_alter_group;
 
 /* schemas/schema_apply.c */
 command_apply_fn command_change_schemas;

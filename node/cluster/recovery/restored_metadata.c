@@ -1,9 +1,9 @@
 /* The definitions and the access tables are changed in a copy of the metadata, whose functions keep them
  * consistent. The nodes and the replicas are then exchanged in the snapshot message. */
-#include "node/cluster/recovery/restored_metadata.h"
 #include "node/cluster/internal.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/restored_metadata.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -127,15 +127,6 @@ static bool add_user(struct metadata *m, const struct user_meta *of_host)
     return true;
 }
 
-/* The host's permission replaces the archived one, as its password does. The cluster's own notes describe the
- * archived definitions, so they stay, and the host's virtual hosts contribute none. */
-static void add_note(void *m, const Flotilla__NoteRecord *note)
-{
-    if (note->user[0] != '\0' ||
-        (note_owning_vhost(note) == NULL && metadata_note(m, note->user, note->name) == NULL))
-        notes_set_without_rules(&((struct metadata *)m)->access, note);
-}
-
 static void add_rule(void *acls, const struct acl *rule)
 {
     (void)acl_table_add(acls, rule); /* Both clusters may have it. */
@@ -164,7 +155,9 @@ static int add_access(struct metadata *m, const struct metadata *host, char *mes
     }
     for (size_t i = 0; i < host->access.seeded.count; i++)
         access_tables_mark_seeded(&m->access, host->access.seeded.items[i]);
-    metadata_each_note(host, NULL, add_note, m);
+    /* The host's permission replaces the archived one, as its password does. */
+    for (size_t i = 0; i < host->access.permissions.count; i++)
+        (void)permissions_put(&m->access, host->access.permissions.items[i]);
     acl_table_each(host->access.acls, NULL, add_rule, m->access.acls);
     metadata_each_quota(host, add_quota, &m->access);
     /* The archive lacks the later logouts of its cluster, so only the host's sessions remain valid. */
@@ -209,13 +202,25 @@ static void begin_history(struct metadata *m, const struct archive_meta *archive
 
 /* ---- the snapshot ---- */
 
+/* The archive's list of files describes the archived definitions, so it stays if there is one. */
+static void merge_cluster_record(struct metadata *m, const struct metadata *host)
+{
+    Flotilla__ClusterRecord record = *m->cluster;
+    record.balancer_paused = host->cluster->balancer_paused;
+    if (record.n_definitions_files == 0) {
+        record.definitions_files = host->cluster->definitions_files;
+        record.n_definitions_files = host->cluster->n_definitions_files;
+    }
+    tables_put_cluster(m, &record);
+}
+
 static int adapt(struct metadata *m, const struct metadata *host, char *message, size_t message_size)
 {
     while (m->queues.transient.count > 0)
         tables_remove_queue(m, m->queues.transient.items[m->queues.transient.count - 1], NULL);
     skip_ids(m, host);
     m->feature_level = host->feature_level;
-    m->is_balancer_paused = host->is_balancer_paused;
+    merge_cluster_record(m, host);
     m->secrets.erase_below = 0; /* The new metadata log begins with this snapshot. */
     if (m->secrets.key_id == 0)
         m->secrets.key_id = host->secrets.key_id;

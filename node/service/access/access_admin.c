@@ -2,7 +2,7 @@
  * their outcome to the audit log. The checks that depend on the metadata are in access_apply.c. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/secrets.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
@@ -444,23 +444,29 @@ static void encode_rule(void *data, const struct acl *rule)
     records->list.rules[i] = &records->items[i];
 }
 
-static void submit_rules(struct change *c, bool creates)
+static struct rule_records encode_rules(const struct acl_table *rules)
 {
-    size_t capacity = acl_table_count(c->rules) + 1;
+    size_t capacity = acl_table_count(rules) + 1;
     struct rule_records records = {FLOTILLA__ACL_LIST__INIT, memory_alloc(capacity * sizeof(*records.items))};
     records.list.rules = memory_alloc(capacity * sizeof(*records.list.rules));
-    acl_table_each(c->rules, NULL, encode_rule, &records);
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    if (creates) {
-        command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_ACLS;
-        command.create_acls = &records.list;
-    } else {
-        command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_ACLS;
-        command.delete_acls = &records.list;
-    }
-    submit(c, &command);
-    free(records.list.rules);
-    free(records.items);
+    acl_table_each(rules, NULL, encode_rule, &records);
+    return records;
+}
+
+static void rule_records_close(struct rule_records *records)
+{
+    free(records->list.rules);
+    free(records->items);
+}
+
+static void submit_rules(struct change *c, bool creates)
+{
+    struct rule_records records = encode_rules(c->rules);
+    if (creates)
+        submit(c, METADATA_COMMAND(CREATE_ACLS, .create_acls = &records.list));
+    else
+        submit(c, METADATA_COMMAND(DELETE_ACLS, .delete_acls = &records.list));
+    rule_records_close(&records);
 }
 
 void admin_create_acls(const struct session *session, struct admin_req *req, const struct acl *rules,
@@ -542,84 +548,69 @@ int admin_describe_acls(const struct session *session, const struct acl *filter,
     return 0;
 }
 
-/* ---- notes ---- */
+/* ---- permissions ---- */
 
-void admin_set_note(const struct session *session, struct admin_req *req, const struct note *note,
-                    admin_cb cb)
+void admin_set_permission(const struct session *session, struct admin_req *req,
+                          const Flotilla__PermissionRecord *permission, const struct acl_table *rules,
+                          const char *detail, admin_cb cb)
 {
-    bool is_users = note->user[0] != '\0' || note->rule_count > 0;
-    struct change *c = begin(session, req, is_users ? ACL_ALTER : ACL_ALTER_CONFIGS,
-                             is_users ? "set-permissions" : "set-note", is_users ? "user" : "cluster", cb);
+    struct change *c = begin(session, req, ACL_ALTER, "set-permissions", "user", cb);
     if (c == NULL)
         return;
-    append(c->name, "%s", note->user);
-    append(c->detail, "%s %s", note->name, note->text[0] != '\0' ? note->text : "deleted");
-    size_t capacity = note->rule_count + 1;
-    struct rule_records records = {FLOTILLA__ACL_LIST__INIT, memory_alloc(capacity * sizeof(*records.items))};
-    records.list.rules = memory_alloc(capacity * sizeof(*records.list.rules));
-    for (size_t i = 0; i < note->rule_count; i++)
-        encode_rule(&records, &note->rules[i]);
-    Flotilla__NoteRecord body = FLOTILLA__NOTE_RECORD__INIT;
-    body.user = (char *)note->user;
-    body.name = (char *)note->name;
-    body.text = (char *)note->text;
-    body.rules = records.list.rules;
-    body.n_rules = records.list.n_rules;
-    submit(c, METADATA_COMMAND(SET_NOTE, .set_note = &body));
-    free(records.list.rules);
-    free(records.items);
-}
-
-struct note_listing {
-    const struct metadata *metadata;
-    bool is_for_users;
-    void (*each)(void *data, const struct note *note);
-    void *data;
-};
-
-static void list_note(void *data, const Flotilla__NoteRecord *record)
-{
-    const struct note_listing *listing = data;
-    struct note note = {record->user, record->name, .text = record->text};
-    for (size_t i = 0; i < record->n_rules && !note.is_modified; i++) {
-        const struct acl rule = acl_decode(record->rules[i]);
-        note.is_modified = !acl_table_contains(metadata_acls(listing->metadata), &rule);
+    append(c->name, "%s", permission->user);
+    append(c->detail, "%s", detail);
+    Flotilla__PermissionRecord body = *permission;
+    if (rules == NULL) {
+        submit(c, METADATA_COMMAND(DELETE_PERMISSION, .delete_permission = &body));
+        return;
     }
-    if (listing->is_for_users == (note.user[0] != '\0'))
-        listing->each(listing->data, &note);
+    struct rule_records records = encode_rules(rules);
+    body.n_rules = records.list.n_rules;
+    body.rules = memory_alloc((body.n_rules + 1) * sizeof(*body.rules));
+    Flotilla__PermissionRule *items = memory_alloc((body.n_rules + 1) * sizeof(*items));
+    for (size_t i = 0; i < body.n_rules; i++) {
+        flotilla__permission_rule__init(&items[i]);
+        items[i].acl = &records.items[i];
+        body.rules[i] = &items[i];
+    }
+    submit(c, METADATA_COMMAND(SET_PERMISSION, .set_permission = &body));
+    free(items);
+    free(body.rules);
+    rule_records_close(&records);
 }
 
-int admin_describe_notes(const struct session *session, const char *user,
-                         void (*each)(void *data, const struct note *note), void *data)
+static bool has_lost_rule(const struct metadata *m, const Flotilla__PermissionRecord *permission)
 {
-    struct note_listing listing = {view_metadata(session->service), user == NULL || user[0] != '\0', each,
-                                   data};
+    for (size_t i = 0; i < permission->n_rules; i++) {
+        const struct acl rule = acl_decode(permission->rules[i]->acl);
+        if (!acl_table_contains(metadata_acls(m), &rule))
+            return true;
+    }
+    return false;
+}
+
+int admin_describe_permissions(const struct session *session, const char *user,
+                               void (*each)(void *data, const Flotilla__PermissionRecord *permission,
+                                            bool is_modified),
+                               void *data)
+{
+    const struct metadata *m = view_metadata(session->service);
+    const Flotilla__PermissionRecord *p;
     bool is_own = user != NULL && session->is_authenticated && strcmp(user, session->user) == 0;
-    int status = is_own ? 0 : check_call(session, listing.is_for_users ? ACL_DESCRIBE : ACL_DESCRIBE_CONFIGS);
-    if (status == 0)
-        metadata_each_note(listing.metadata, user, list_note, &listing);
+    int status = is_own ? 0 : check_call(session, ACL_DESCRIBE);
+    for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, user, i)) != NULL; i++)
+        each(data, p, has_lost_rule(m, p));
     return status;
 }
 
-static void collect_rules(void *rules, const Flotilla__NoteRecord *record)
+int admin_collect_permission_rules(const struct session *session, bool includes_explicit,
+                                   struct acl_table *rules)
 {
-    for (size_t i = 0; i < record->n_rules; i++) {
-        const struct acl rule = acl_decode(record->rules[i]);
-        (void)acl_table_add(rules, &rule);
-    }
-}
-
-static void collect_owned_rules(void *rules, const Flotilla__NoteRecord *record)
-{
-    note_add_owned_rules(record, rules);
-}
-
-int admin_collect_note_rules(const struct session *session, bool includes_borrowed, struct acl_table *rules)
-{
+    const struct metadata *m = view_metadata(session->service);
+    const Flotilla__PermissionRecord *p;
     int status = check_call(session, ACL_DESCRIBE);
-    if (status == 0)
-        metadata_each_note(view_metadata(session->service), NULL,
-                           includes_borrowed ? collect_rules : collect_owned_rules, rules);
+    for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, NULL, i)) != NULL; i++)
+        permission_add_rules(p, includes_explicit, rules);
     return status;
 }
 

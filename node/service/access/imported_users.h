@@ -1,5 +1,5 @@
-/* Administrative calls for what users bring from RabbitMQ: password hashes, and permissions that are kept as
- * notes (node/cluster/metadata/access/notes.h). They follow the contract of access_admin.h. */
+/* Administrative calls for what users bring from RabbitMQ: password hashes, and permissions
+ * (node/cluster/metadata/access/permissions.h). They follow the contract of access_admin.h. */
 #ifndef SERVICE_ACCESS_IMPORTED_USERS_H
 #define SERVICE_ACCESS_IMPORTED_USERS_H
 
@@ -21,28 +21,21 @@ password_converter admin_convert_imported;
  * be used to guess it. Returns 0, ERR_CLUSTER_DENIED or ERR_NOT_FOUND. */
 int admin_read_imported(const struct session *session, const char *user, struct imported_password *imported);
 
-/* ---- notes ---- */
+/* ---- permissions ---- */
 
-struct note {
-    const char *user; /* Empty for a note of the cluster, which works without access control too. */
-    const char *name;
-    const char *text; /* If it is empty, a change deletes the note. */
-    /* Only in a change. */
-    const struct acl *rules;
-    size_t rule_count;
-    /* Only in a description: true if one of the rules has been deleted since. */
-    bool is_modified;
-};
-
-/* Replaces a note and its rules atomically. Fails with ERR_NOT_FOUND if the user, or the note to delete, does
- * not exist. */
-void admin_set_note(const struct session *session, struct admin_req *req, const struct note *note,
-                    admin_cb cb);
-/* Describes the notes of a user, or of all users if it is NULL. A user's own notes need no right. */
-int admin_describe_notes(const struct session *session, const char *user,
-                         void (*each)(void *data, const struct note *note), void *data);
-/* Adds the rules that any note owns, and optionally those that one borrows, to `rules`. It needs the right to
- * describe ACLs. */
-int admin_collect_note_rules(const struct session *session, bool includes_borrowed, struct acl_table *rules);
+/* Replaces a permission and its ACLs atomically, or deletes both if `rules` is NULL. `detail` is for the
+ * audit log. Fails with ERR_NOT_FOUND if the user, or the permission to delete, does not exist. */
+void admin_set_permission(const struct session *session, struct admin_req *req,
+                          const Flotilla__PermissionRecord *permission, const struct acl_table *rules,
+                          const char *detail, admin_cb cb);
+/* Describes the permissions of a user, or of all users if it is NULL. A user's own ones need no right.
+ * `is_modified` is true if one of the rules has been deleted since. */
+int admin_describe_permissions(const struct session *session, const char *user,
+                               void (*each)(void *data, const Flotilla__PermissionRecord *permission,
+                                            bool is_modified),
+                               void *data);
+/* Works like permission_add_rules for all permissions. It needs the right to describe ACLs. */
+int admin_collect_permission_rules(const struct session *session, bool includes_explicit,
+                                   struct acl_table *rules);
 
 #endif

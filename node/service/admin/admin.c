@@ -549,6 +549,17 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
                    admin_timeout_ms(req->timeout_ms), on_done);
 }
 
+void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
+                                   admin_cb cb)
+{
+    if (!begin(session, req, ACL_ALTER_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_change(session, req, "record-definitions-file", "cluster", "", digest);
+    cluster_submit(session->service->cluster, &req->op,
+                   METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = (char *)digest),
+                   admin_timeout_ms(req->timeout_ms), on_done);
+}
+
 void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
                           admin_cb cb)
 {

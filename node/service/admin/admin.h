@@ -155,6 +155,9 @@ void admin_describe_balance(const struct session *session, struct admin_req *req
                             struct bytes *report, admin_cb cb);
 /* Pauses or resumes optional balancing. */
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
+/* Records that the definitions-file with this digest has been applied. */
+void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
+                                   admin_cb cb);
 /* Makes the backup upload everything again. The earlier moments stay for the rest of the window. If the
  * archive has disappeared with remote records, it fails with ERR_CONFLICT unless `accepts_loss` is set. */
 void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,

@@ -1,7 +1,7 @@
 /* The steps of SCRAM, PLAIN and OAUTHBEARER. Each ends by calling one of the exchange_* functions. */
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/compute.h"
 #include "node/session/authorize.h"
@@ -86,7 +86,8 @@ static bool is_remote_guest(const struct login_exchange *x)
     if (x->login->is_loopback || strcmp(x->user, "guest") != 0)
         return false;
     return user_of(x)->imported.algorithm != 0 ||
-           (metadata_note(cluster_metadata(x->sessions->cluster), x->user, "tags") != NULL &&
+           (metadata_permission(cluster_metadata(x->sessions->cluster), x->user, PERMISSION_TAGS, "", "") !=
+                NULL &&
             !authorize_is_super_user(x->sessions, x->user));
 }
 

@@ -205,7 +205,7 @@ static const char *start_duty(struct cluster_operator *o, const struct metadata 
         operator_add_node(o, 0);
         return "the cluster has too few nodes";
     }
-    if (metadata_balancer_is_paused(m)) {
+    if (metadata_cluster(m)->balancer_paused) {
         operator_pause_balancer(o, false);
         return "the balancer is paused";
     }

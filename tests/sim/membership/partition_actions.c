@@ -201,5 +201,5 @@ void operator_pause_balancer(struct cluster_operator *o, bool paused)
 
 void operator_toggle_balancer(struct cluster_operator *o)
 {
-    operator_pause_balancer(o, !metadata_balancer_is_paused(cluster_newest_metadata(o->cluster)));
+    operator_pause_balancer(o, !metadata_cluster(cluster_newest_metadata(o->cluster))->balancer_paused);
 }

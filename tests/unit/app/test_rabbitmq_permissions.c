@@ -33,6 +33,15 @@ static void translate(const char *user, json_t *object)
     json_t *permission = permission_normalize(object);
     assert_non_null(permission);
     assert_true(permission_translate(user, permission, rules, differences));
+    /* A plan compares texts, so the stored form must also keep the order of the members. */
+    char *tags[PERMISSION_TAGS_MAX];
+    const Flotilla__PermissionRecord record = permission_to_record(user, permission, tags);
+    json_t *stored = permission_from_record(&record);
+    char *expected = json_dumps(permission, 0), *found = json_dumps(stored, 0);
+    assert_string_equal(found, expected);
+    free(expected);
+    free(found);
+    json_decref(stored);
     json_decref(permission);
     json_decref(object);
 }

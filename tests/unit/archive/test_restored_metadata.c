@@ -8,7 +8,7 @@
 
 #include "node/app/node_internal.h"
 #include "node/archive/restore/reader.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "proto/error.h"
@@ -257,14 +257,21 @@ static bool app_reads(const struct metadata *m, const char *queue)
 static void set_permission(struct metadata *m, const char *name, const char *queue)
 {
     const struct acl rule = rule_of_app(queue);
-    Flotilla__AclRecord record = acl_encode(&rule), *rules = &record;
-    Flotilla__NoteRecord note = FLOTILLA__NOTE_RECORD__INIT;
-    note.user = "app";
-    note.name = (char *)name;
-    note.text = (char *)queue;
-    note.rules = &rules;
-    note.n_rules = queue[0] != '\0';
-    notes_set(&m->access, &note);
+    Flotilla__AclRecord acl = acl_encode(&rule);
+    Flotilla__PermissionRule item = FLOTILLA__PERMISSION_RULE__INIT, *items = &item;
+    Flotilla__PermissionRecord record = FLOTILLA__PERMISSION_RECORD__INIT;
+    item.acl = &acl;
+    record.user = "app";
+    record.kind = PERMISSION_VHOST;
+    record.vhost = (char *)name;
+    record.read = (char *)queue;
+    record.rules = &items;
+    record.n_rules = 1;
+    if (queue[0] != '\0')
+        assert_int_equal(
+            command_set_permission(m, METADATA_COMMAND(SET_PERMISSION, .set_permission = &record)), 0);
+    else
+        permissions_remove(&m->access, &record);
 }
 
 static void import_app(struct metadata *m, const char *digest, char key_letter)
@@ -291,31 +298,36 @@ static void test_hashes_permissions_and_policies_survive(void **state)
     assert_int_equal(tables_put_policy(m, &policy), 0);
     import_app(m, "old", 'A');
     import_app(host, "new", 'B');
-    set_permission(m, "vhost a", "archived");
-    set_permission(m, "vhost b", "replaced");
-    set_permission(host, "vhost b", "of-host");
+    set_permission(m, "a", "archived");
+    set_permission(m, "b", "replaced");
+    set_permission(host, "b", "of-host");
     acl_table_add(host->access.acls, &by_hand);
-    set_permission(host, "vhost c", "by-hand");
-    Flotilla__NoteRecord type = FLOTILLA__NOTE_RECORD__INIT;
-    type.name = "vhost /";
-    type.text = "quorum";
-    notes_set(&m->access, &type);
-    type.name = "vhost of-host";
-    notes_set(&host->access, &type);
+    set_permission(host, "c", "by-hand");
+    Flotilla__VhostRecord vhost = FLOTILLA__VHOST_RECORD__INIT;
+    vhost.name = "/";
+    vhost.default_queue_type = "quorum";
+    assert_int_equal(tables_update_vhost(&m->queues, &vhost), 0);
+    vhost.default_queue_type = "stream";
+    assert_int_equal(tables_update_vhost(&host->queues, &vhost), 0);
+    for (char digest[] = "a"; digest[0] <= 'z'; digest[0]++)
+        for (int attempt = 0; attempt < 2; attempt++)
+            apply(m, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = digest));
+    apply(host, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = "of-host"));
     const struct imported_password wanted = metadata_user(host, "app")->imported;
     m = restore(m, host);
-    assert_string_equal(metadata_note(m, "", "vhost /")->text, "quorum");
-    assert_null(metadata_note(m, "", "vhost of-host"));
+    assert_string_equal(metadata_vhost(m, "/")->default_queue_type, "quorum");
+    assert_int_equal(metadata_cluster(m)->n_definitions_files, 16);
+    assert_string_equal(metadata_cluster(m)->definitions_files[15], "k");
     const struct user_meta *app = metadata_user(m, "app");
     assert_int_equal(app->key_count, 2);
     assert_int_equal(app->imported.algorithm, PASSWORD_SHA_256);
     assert_memory_equal(app->imported.salt, wanted.salt, sizeof wanted.salt);
     assert_memory_equal(app->imported.verifier.stored_key, wanted.verifier.stored_key, 32);
-    assert_string_equal(metadata_note(m, "app", "vhost a")->text, "archived");
+    assert_string_equal(metadata_permission(m, "app", PERMISSION_VHOST, "a", "")->read, "archived");
     assert_true(app_reads(m, "archived") && app_reads(m, "of-host") && !app_reads(m, "replaced"));
-    set_permission(m, "vhost a", "");
-    set_permission(m, "vhost b", "");
-    set_permission(m, "vhost c", "");
+    set_permission(m, "a", "");
+    set_permission(m, "b", "");
+    set_permission(m, "c", "");
     assert_true(!app_reads(m, "archived") && !app_reads(m, "of-host") && app_reads(m, "by-hand"));
     policy.is_deleted = true; /* This fails unless the policy exists. */
     assert_int_equal(tables_put_policy(m, &policy), 0);

@@ -1,13 +1,11 @@
 /* From RabbitMQ's permissions to ACLs; see permissions.h. */
-#include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/definitions/rabbitmq/name_pattern.h"
+#include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/security/names.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-enum { TAGS_MAX = 32 };
 
 static const char *text_of(const json_t *object, const char *name)
 {
@@ -20,7 +18,7 @@ static bool add_tags(json_t *list, const char *text)
 {
     for (; text != NULL && *text != '\0'; text += strspn(text, ", ")) {
         size_t size = strcspn(text, ", ");
-        if (size > ACL_NAME_MAX || json_array_size(list) == TAGS_MAX)
+        if (size > ACL_NAME_MAX || json_array_size(list) == PERMISSION_TAGS_MAX)
             return false;
         if (size > 0)
             json_array_append_new(list, json_stringn(text, size));
@@ -57,6 +55,45 @@ json_t *permission_normalize(const json_t *object)
         json_object_set_new(permission, names[i], json_string(text));
     }
     return permission;
+}
+
+static char *text_or_empty(const json_t *object, const char *name)
+{
+    return (char *)(text_of(object, name) != NULL ? text_of(object, name) : "");
+}
+
+Flotilla__PermissionRecord permission_to_record(const char *user, const json_t *permission,
+                                                char *tags[PERMISSION_TAGS_MAX])
+{
+    const json_t *list = json_object_get(permission, "tags");
+    Flotilla__PermissionRecord record = FLOTILLA__PERMISSION_RECORD__INIT;
+    record.user = (char *)user;
+    record.vhost = text_or_empty(permission, "vhost");
+    record.exchange = text_or_empty(permission, "exchange");
+    record.configure = text_or_empty(permission, "configure");
+    record.write = text_or_empty(permission, "write");
+    record.read = text_or_empty(permission, "read");
+    record.kind = record.exchange[0] != '\0' ? PERMISSION_TOPIC
+                  : record.vhost[0] != '\0'  ? PERMISSION_VHOST
+                                             : PERMISSION_TAGS;
+    record.tags = tags;
+    for (size_t i = 0; i < json_array_size(list) && i < PERMISSION_TAGS_MAX; i++)
+        tags[record.n_tags++] = (char *)json_string_value(json_array_get(list, i));
+    return record;
+}
+
+json_t *permission_from_record(const Flotilla__PermissionRecord *record)
+{
+    if (record->kind == PERMISSION_TAGS) {
+        json_t *tags = json_array();
+        for (size_t i = 0; i < record->n_tags; i++)
+            json_array_append_new(tags, json_string(record->tags[i]));
+        return json_pack("{so}", "tags", tags);
+    }
+    bool is_topic = record->kind == PERMISSION_TOPIC;
+    return json_pack("{ss ss ss ss}", "vhost", record->vhost, is_topic ? "exchange" : "configure",
+                     is_topic ? record->exchange : record->configure, "write", record->write, "read",
+                     record->read);
 }
 
 const char *permission_name(const json_t *object, char name[PERMISSION_NAME_SIZE])

@@ -8,14 +8,24 @@
 #ifndef API_DEFINITIONS_RABBITMQ_PERMISSIONS_H
 #define API_DEFINITIONS_RABBITMQ_PERMISSIONS_H
 
-#include "node/security/acl_table.h"
+#include "node/service/access/imported_users.h"
 #include <jansson.h>
 
-enum { PERMISSION_NAME_SIZE = ACL_SCOPED_NAME_SIZE + 16, PERMISSION_PATTERN_MAX = 4096 };
+enum {
+    PERMISSION_NAME_SIZE = ACL_SCOPED_NAME_SIZE + 16,
+    PERMISSION_PATTERN_MAX = 4096,
+    PERMISSION_TAGS_MAX = 32
+};
 
 /* Returns a new permission with only the members of its form, in their order, so that equal permissions have
  * the same text. Tags may also be one string with commas. Returns NULL if a member is missing or invalid. */
 json_t *permission_normalize(const json_t *object);
+/* Converts a normalized permission, or just its "vhost" and "exchange". The result points into the arguments,
+ * of which `tags` is storage, and has no rules. */
+Flotilla__PermissionRecord permission_to_record(const char *user, const json_t *permission,
+                                                char *tags[PERMISSION_TAGS_MAX]);
+/* Returns a new, normalized permission. */
+json_t *permission_from_record(const Flotilla__PermissionRecord *record);
 /* Needs only "vhost" and "exchange". Restrictions sort before the rights that they restrict. Returns `name`.
  */
 const char *permission_name(const json_t *object, char name[PERMISSION_NAME_SIZE]);

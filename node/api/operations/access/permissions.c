@@ -23,14 +23,14 @@ static const struct field permission_fields[] = {
     {0},
 };
 
-static void add_permission(void *data, const struct note *note)
+static void add_permission(void *data, const Flotilla__PermissionRecord *record, bool is_modified)
 {
     struct api_page *page = data;
     if (!api_page_includes_next(page))
         return;
-    json_t *item = json_pack("{so}", "user", value_of_text(note->user));
-    json_object_update_new(item, json_loads(note->text, 0, NULL));
-    if (note->is_modified)
+    json_t *item = json_pack("{so}", "user", value_of_text(record->user));
+    json_object_update_new(item, permission_from_record(record));
+    if (is_modified)
         json_object_set_new(item, "modified", json_true());
     json_array_append_new(page->items, item);
 }
@@ -40,24 +40,24 @@ static void list_permissions(struct api_call *call)
     struct api_page page = api_page_start(call);
     api_finish_page(
         call, &page,
-        admin_describe_notes(call->session, api_string(call, "user", NULL), add_permission, &page), NULL);
-}
-
-struct rule_list {
-    struct acl *items;
-    size_t count;
-};
-
-static void add_rule(void *data, const struct acl *rule)
-{
-    struct rule_list *list = data;
-    list->items[list->count++] = *rule;
+        admin_describe_permissions(call->session, api_string(call, "user", NULL), add_permission, &page),
+        NULL);
 }
 
 static void on_changed(struct admin_req *req, int status)
 {
     const struct api_call *call = req->data;
     api_finish_access(req, status, json_pack("{sO*}", "differences", call->state));
+}
+
+static void submit(struct api_call *call, const json_t *permission, const struct acl_table *rules,
+                   const char *text)
+{
+    char name[PERMISSION_NAME_SIZE], detail[PERMISSION_PATTERN_MAX], *tags[PERMISSION_TAGS_MAX];
+    const Flotilla__PermissionRecord record =
+        permission_to_record(api_string(call, "user", NULL), permission, tags);
+    snprintf(detail, sizeof(detail), "%s %s", permission_name(permission, name), text);
+    admin_set_permission(call->session, api_admin_req(call), &record, rules, detail, on_changed);
 }
 
 static void set_permission(struct api_call *call)
@@ -73,13 +73,8 @@ static void set_permission(struct api_call *call)
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "no ACL can name this user, or this exchange with its virtual host");
     } else {
-        char name[PERMISSION_NAME_SIZE], *text = json_dumps(permission, JSON_COMPACT);
-        struct rule_list list = {api_allocate(call, (acl_table_count(rules) + 1) * sizeof(*list.items)), 0};
-        acl_table_each(rules, NULL, add_rule, &list);
-        admin_set_note(call->session, api_admin_req(call),
-                       &(struct note){user, permission_name(permission, name), text, list.items,
-                                      .rule_count = list.count},
-                       on_changed);
+        char *text = json_dumps(permission, JSON_COMPACT);
+        submit(call, permission, rules, text);
         free(text);
     }
     acl_table_destroy(rules);
@@ -87,14 +82,10 @@ static void set_permission(struct api_call *call)
 
 static void delete_permission(struct api_call *call)
 {
-    char name[PERMISSION_NAME_SIZE];
     if (api_string(call, "vhost", NULL) == NULL && api_string(call, "exchange", NULL) != NULL)
         api_fail(call, ERR_INVALID_ARGUMENT, "exchange needs vhost");
     else
-        admin_set_note(call->session, api_admin_req(call),
-                       &(struct note){api_string(call, "user", NULL), permission_name(call->arguments, name),
-                                      .text = ""},
-                       on_changed);
+        submit(call, call->arguments, NULL, "deleted");
 }
 
 const struct api_operation permission_operations[] = {

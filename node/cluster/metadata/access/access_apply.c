@@ -1,5 +1,5 @@
 /* Checks and applies the commands for users, ACLs and quotas. After its check, a command cannot fail. */
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/error.h"
@@ -275,7 +275,7 @@ static void apply_acls(struct metadata *m, const Flotilla__AclList *list,
 int command_create_acls(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     apply_acls(m, command->create_acls, acl_table_add);
-    notes_disown_rules(&m->access, command->create_acls);
+    permissions_mark_explicit(&m->access, command->create_acls);
     return 0;
 }
 
@@ -290,27 +290,43 @@ int command_delete_acls(struct metadata *m, const Flotilla__MetadataCommand *com
     return 0;
 }
 
-int command_check_set_note(const struct command_check *c, const Flotilla__MetadataCommand *command)
+/* ---- permissions ---- */
+
+int command_check_set_permission(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
-    const Flotilla__NoteRecord *note = command->set_note;
-    if (note->user[0] != '\0' && metadata_user(c->m, note->user) == NULL)
-        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", note->user);
-    const char *vhost = note_owning_vhost(note);
-    if (vhost != NULL && !metadata_has_vhost(c->m, vhost))
-        return command_reject(c, ERR_UNKNOWN_VHOST, "there is no virtual host \"%s\"", vhost);
-    if (note->text[0] == '\0' && metadata_note(c->m, note->user, note->name) == NULL)
-        return command_reject(c, ERR_NOT_FOUND, "the user has no such permission");
-    const char *fault = notes_check(&c->m->access, note);
+    const Flotilla__PermissionRecord *p = command->set_permission;
+    if (metadata_user(c->m, p->user) == NULL)
+        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", p->user);
+    const char *fault = permissions_check(&c->m->access, p);
     if (fault != NULL)
         return command_reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
-    return command_check_create_acls(
-        c, METADATA_COMMAND(CREATE_ACLS, .create_acls = &(Flotilla__AclList){.n_rules = note->n_rules,
-                                                                             .rules = note->rules}));
+    Flotilla__AclList list = {.rules = memory_alloc((p->n_rules + 1) * sizeof *list.rules)};
+    for (size_t i = 0; i < p->n_rules; i++)
+        list.rules[list.n_rules++] = p->rules[i]->acl;
+    int rc = command_check_create_acls(c, METADATA_COMMAND(CREATE_ACLS, .create_acls = &list));
+    free(list.rules);
+    return rc;
 }
 
-int command_set_note(struct metadata *m, const Flotilla__MetadataCommand *command)
+int command_set_permission(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    notes_set(&m->access, command->set_note);
+    permission_add_rules(permissions_put(&m->access, command->set_permission), false, m->access.acls);
+    return 0;
+}
+
+int command_check_delete_permission(const struct command_check *c, const Flotilla__MetadataCommand *command)
+{
+    const Flotilla__PermissionRecord *key = command->delete_permission;
+    if (metadata_user(c->m, key->user) == NULL)
+        return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", key->user);
+    if (metadata_permission(c->m, key->user, key->kind, key->vhost, key->exchange) == NULL)
+        return command_reject(c, ERR_NOT_FOUND, "the user has no such permission");
+    return 0;
+}
+
+int command_delete_permission(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    permissions_remove(&m->access, command->delete_permission);
     return 0;
 }
 

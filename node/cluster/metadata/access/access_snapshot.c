@@ -1,7 +1,7 @@
 /* Encodes and decodes the users, ACLs and quotas in a metadata snapshot. Decoding validates each record, but
  * does not apply the limits on the size of the tables, which only restrict changes. */
 #include "node/cluster/metadata/access/access_tables.h"
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -26,8 +26,8 @@ void access_pack_init(struct access_pack *pack, const struct access_tables *t)
     snapshot->n_users = pack->users.count;
     snapshot->seeded_users = (char **)t->seeded.items;
     snapshot->n_seeded_users = t->seeded.count;
-    snapshot->notes = (Flotilla__NoteRecord **)t->notes.items;
-    snapshot->n_notes = t->notes.count;
+    snapshot->permissions = (Flotilla__PermissionRecord **)t->permissions.items;
+    snapshot->n_permissions = t->permissions.count;
     if (t->has_salt_secret)
         snapshot->salt_secret = (ProtobufCBinaryData){SALT_SECRET_SIZE, (uint8_t *)t->salt_secret};
 
@@ -90,7 +90,7 @@ static bool restore_users(struct access_tables *t, const Flotilla__AccessSnapsho
 
 int access_tables_restore(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot)
 {
-    if (!restore_users(t, snapshot) || !notes_restore(t, snapshot) ||
+    if (!restore_users(t, snapshot) || !permissions_restore(t, snapshot) ||
         !browser_sessions_restore(&t->sessions, snapshot) || snapshot->n_recent_changes > RECENT_CHANGES_MAX)
         return ERR_CORRUPT;
     for (size_t i = 0; i < snapshot->n_acls; i++) {

@@ -15,8 +15,8 @@ struct access_tables {
     struct sorted_set keys;   /* Of struct user_key, by id. It is an index into `users`. */
     struct sorted_set seeded; /* Of strings; see metadata_user_was_seeded. */
     struct acl_table *acls;
-    struct sorted_set notes; /* Of Flotilla__NoteRecord, by user and name; see notes.h. */
-    size_t note_bytes;
+    struct sorted_set permissions; /* Of Flotilla__PermissionRecord, by key. */
+    size_t permission_bytes;
     struct sorted_set quotas; /* Of struct quota_meta, by entity. */
     /* The number of quotas that limit a kind of traffic, indexed by the kind, the user scope and the client
      * id scope. A lookup skips the combinations that are not in use. */

@@ -1,5 +1,5 @@
 /* Stores the users, ACLs and quotas of the cluster metadata, and implements the lookups. */
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/util/memory.h"
@@ -25,7 +25,7 @@ void access_tables_close(struct access_tables *t)
     sorted_set_clear(&t->keys, free);
     sorted_set_clear(&t->seeded, free);
     sorted_set_clear(&t->quotas, quota_destroy);
-    notes_close(t);
+    sorted_set_clear(&t->permissions, definition_free);
     acl_table_destroy(t->acls);
     browser_sessions_close(&t->sessions);
 }
@@ -78,7 +78,7 @@ void access_tables_put_user(struct access_tables *t, const struct user_meta *use
         free(sorted_set_remove(&t->keys, former->keys[i].id, compare_key));
     free(former);
     if (!user_exists(user)) {
-        notes_remove_user(t, user->name);
+        permissions_remove_user(t, user->name);
         return;
     }
     struct user_meta *copy = memory_dup(user, sizeof(*user));

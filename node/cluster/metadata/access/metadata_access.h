@@ -78,6 +78,28 @@ bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__Metada
 
 const struct acl_table *metadata_acls(const struct metadata *m);
 
+/* ---- permissions (permissions.h) ---- */
+
+/* The values are stored in the metadata log. Restrictions sort before the rights that they restrict. */
+enum permission_kind {
+    PERMISSION_TOPIC, /* Has vhost, exchange, write and read. */
+    PERMISSION_TAGS,  /* Has tags. */
+    PERMISSION_VHOST, /* Has vhost, configure, write and read. */
+    PERMISSION_KINDS
+};
+
+/* The names that the kind lacks must be empty. Returns NULL if there is no such permission. */
+const Flotilla__PermissionRecord *metadata_permission(const struct metadata *m, const char *user,
+                                                      enum permission_kind kind, const char *vhost,
+                                                      const char *exchange);
+/* Indexes the permissions of a user, or of all if it is NULL, in key order. Returns NULL after the last. */
+const Flotilla__PermissionRecord *metadata_permission_at(const struct metadata *m, const char *user,
+                                                         size_t index);
+bool metadata_user_has_tag(const struct metadata *m, const char *user, const char *tag);
+/* Adds the rules that the permission owns, and optionally its other ones, to `rules`. */
+void permission_add_rules(const Flotilla__PermissionRecord *permission, bool includes_explicit,
+                          struct acl_table *rules);
+
 /* ---- quotas ---- */
 
 /* QUOTA_KINDS counts the rates. QUOTA_STORAGE is only for metadata_quota_for. */

@@ -74,6 +74,12 @@ const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, u
 
 /* ---- virtual hosts ---- */
 
+const Flotilla__VhostRecord *metadata_vhost(const struct metadata *m, const char *name)
+{
+    const struct vhost_entry *vhost = tables_vhost(&m->queues, name);
+    return vhost != NULL ? vhost->record : NULL;
+}
+
 bool metadata_has_vhost(const struct metadata *m, const char *vhost)
 {
     return tables_vhost(&m->queues, vhost) != NULL;

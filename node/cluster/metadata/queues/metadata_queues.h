@@ -37,6 +37,8 @@ uint64_t metadata_queues_version(const struct metadata *m);
 /* ---- virtual hosts ---- */
 
 bool metadata_has_vhost(const struct metadata *m, const char *vhost); /* VHOST_DEFAULT always exists. */
+const Flotilla__VhostRecord *metadata_vhost(const struct metadata *m,
+                                            const char *name); /* NULL if unknown. */
 void metadata_each_vhost(const struct metadata *m, void (*each)(void *data, const char *vhost), void *data);
 
 /* ---- queues ---- */

@@ -1,5 +1,5 @@
 /* Applies the commands for virtual hosts, queues, exchanges, bindings, policies and share groups. */
-#include "node/cluster/metadata/access/notes.h"
+#include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/bookmarks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
@@ -415,6 +415,11 @@ int command_create_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
                                                                           : tables_add_vhost(t, name);
 }
 
+int command_alter_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    return tables_update_vhost(&m->queues, command->alter_vhost);
+}
+
 int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const char *name = command->delete_vhost;
@@ -425,7 +430,7 @@ int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
         return ERR_RESERVED_NAME;
     if (vhost->queues.count > 0 || vhost->declared_exchanges > 0)
         return ERR_IN_USE;
-    notes_remove_vhost(&m->access, name);
+    permissions_remove_vhost(&m->access, name);
     tables_remove_vhost(&m->queues, vhost);
     return 0;
 }

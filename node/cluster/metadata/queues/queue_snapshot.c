@@ -9,8 +9,7 @@
 
 static void pack_vhost(Flotilla__QueuesSnapshot *s, struct vhost_entry *vhost)
 {
-    if (strcmp(vhost->name, VHOST_DEFAULT) != 0)
-        s->vhosts[s->n_vhosts++] = vhost->name;
+    s->vhosts[s->n_vhosts++] = vhost->record;
     for (size_t i = 0; i < vhost->policies.count; i++)
         s->policies[s->n_policies++] = ((const struct policy_entry *)vhost->policies.items[i])->record;
     for (size_t i = 0; i < vhost->exchanges.count; i++) {
@@ -57,7 +56,9 @@ int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
     struct queue_tables *t = &m->queues;
     bool is_valid = s->n_receipts <= RECEIPTS_MAX;
     for (size_t i = 0; is_valid && i < s->n_vhosts; i++)
-        is_valid = tables_add_vhost(t, s->vhosts[i]) == 0;
+        is_valid = (strcmp(s->vhosts[i]->name, VHOST_DEFAULT) == 0 ||
+                    tables_add_vhost(t, s->vhosts[i]->name) == 0) &&
+                   tables_update_vhost(t, s->vhosts[i]) == 0;
     for (size_t i = 0; is_valid && i < s->n_policies;
          i++) /* They come first, so each name is matched once. */
         is_valid = tables_put_policy(m, s->policies[i]) == 0;

@@ -23,6 +23,11 @@ void *definition_copy(const ProtobufCMessage *record)
     return copy;
 }
 
+void definition_free(void *record)
+{
+    protobuf_c_message_free_unpacked(record, NULL);
+}
+
 size_t definition_size(const ProtobufCMessage *record)
 {
     enum { FRAMING_BYTES = 4 };
@@ -617,13 +622,26 @@ int tables_add_vhost(struct queue_tables *t, const char *name)
     if (tables_vhost(t, name) != NULL)
         return ERR_EXISTS;
     struct vhost_entry *vhost = memory_zalloc(sizeof *vhost + strlen(name) + 1);
-    strcpy(vhost->name, name);
+    Flotilla__VhostRecord record = FLOTILLA__VHOST_RECORD__INIT;
+    record.name = strcpy(vhost->name, name);
+    vhost->record = definition_copy(&record.base);
     sorted_set_insert(&t->vhosts, name, compare_vhost, vhost);
     exchange_create(vhost, "amq.direct", EXCHANGE_DIRECT);
     exchange_create(vhost, "amq.fanout", EXCHANGE_FANOUT);
     exchange_create(vhost, "amq.headers", EXCHANGE_HEADERS);
     exchange_create(vhost, "amq.match", EXCHANGE_HEADERS);
     exchange_create(vhost, "amq.topic", EXCHANGE_TOPIC);
+    t->version++;
+    return 0;
+}
+
+int tables_update_vhost(struct queue_tables *t, const Flotilla__VhostRecord *record)
+{
+    struct vhost_entry *vhost = tables_vhost(t, record->name);
+    if (vhost == NULL)
+        return ERR_UNKNOWN_VHOST;
+    definition_free(vhost->record);
+    vhost->record = definition_copy(&record->base);
     t->version++;
     return 0;
 }
@@ -635,6 +653,7 @@ static void vhost_destroy(void *item)
     sorted_set_clear(&vhost->queues, NULL);
     sorted_set_clear(&vhost->streams, NULL);
     tables_free_policies(vhost);
+    definition_free(vhost->record);
     free(vhost);
 }
 
@@ -655,11 +674,6 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
 
 /* ---- all tables ---- */
 
-static void record_destroy(void *record)
-{
-    protobuf_c_message_free_unpacked(record, NULL);
-}
-
 void queue_tables_init(struct queue_tables *t)
 {
     *t = (struct queue_tables){0};
@@ -671,8 +685,8 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
-    sorted_set_clear(&t->groups, record_destroy);
-    sorted_set_clear(&t->bookmarks, record_destroy);
+    sorted_set_clear(&t->groups, definition_free);
+    sorted_set_clear(&t->bookmarks, definition_free);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }
@@ -709,7 +723,7 @@ int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord
     }
     if (old != NULL) { /* `record` may point into it. */
         t->bytes -= definition_size(&old->base);
-        record_destroy(old);
+        definition_free(old);
     }
     return 0;
 }

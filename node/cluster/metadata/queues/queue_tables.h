@@ -21,6 +21,7 @@
 enum { RECEIPTS_MAX = CLUSTER_NODES_MAX };
 
 struct vhost_entry {
+    Flotilla__VhostRecord *record;
     struct sorted_set queues, exchanges; /* By name. */
     struct sorted_set policies;          /* The policies and then the operator policies, by precedence. */
     size_t declared_exchanges;           /* The number of exchanges that are not predefined. */
@@ -115,11 +116,13 @@ void queue_tables_set_version(struct queue_tables *t, uint64_t version);
 
 /* Returns a deep copy, which protobuf_c_message_free_unpacked frees. */
 void *definition_copy(const ProtobufCMessage *record);
+void definition_free(void *record); /* Frees such a copy, or NULL. */
 /* Returns the size that the record counts against DEFINITIONS_BYTES_MAX. */
 size_t definition_size(const ProtobufCMessage *record);
 
 struct vhost_entry *tables_vhost(const struct queue_tables *t, const char *name);
 int tables_add_vhost(struct queue_tables *t, const char *name);
+int tables_update_vhost(struct queue_tables *t, const Flotilla__VhostRecord *record);
 void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost); /* It must be empty. */
 
 /* The lookups by name accept a NULL virtual host. */

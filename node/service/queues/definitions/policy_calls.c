@@ -55,8 +55,9 @@ static void check_denial(void *data, const struct acl *rule)
 
 static bool administers_vhost(const struct definition_op *op)
 {
-    struct denial_search s = {op->session, .is_policymaker = imported_user_has_tag(
-                                               &op->service->sessions, op->session->user, "policymaker")};
+    struct denial_search s = {op->session,
+                              .is_policymaker = metadata_user_has_tag(cluster_metadata(op->service->cluster),
+                                                                      op->session->user, "policymaker")};
     char all[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(op->vhost, ACL_WILDCARD, all);
     for (size_t i = 0; i < NEEDED; i++)
@@ -74,14 +75,15 @@ static int require_change(struct definition_op *op)
     int rc = op_require(op, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (rc == 0 || op->policy->is_operator)
         return rc;
-    return op_fail(op, rc,
-                   "user %s lacks the right to alter on the cluster, or to alter, read, write and delete all "
-                   "queues and exchanges in vhost '%s'%s",
-                   op->session->user, op->vhost,
-                   imported_user_has_tag(&op->service->sessions, op->session->user, "policymaker")
-                       ? "; the tag policymaker needs a permission with the pattern .* for all three rights, "
-                         "and no topic permission"
-                       : "");
+    return op_fail(
+        op, rc,
+        "user %s lacks the right to alter on the cluster, or to alter, read, write and delete all "
+        "queues and exchanges in vhost '%s'%s",
+        op->session->user, op->vhost,
+        metadata_user_has_tag(cluster_metadata(op->service->cluster), op->session->user, "policymaker")
+            ? "; the tag policymaker needs a permission with the pattern .* for all three rights, "
+              "and no topic permission"
+            : "");
 }
 
 /* The rights on all names, and alter on the cluster, do not reach the cluster's own queues. */

@@ -1,6 +1,5 @@
 /* Creates, finds and deletes virtual hosts; see definitions.h. The virtual host is the call's object, so the
  * call itself is in none. */
-#include "node/cluster/metadata/access/notes.h"
 #include "node/service/admin/admin.h"
 #include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/definition_op.h"
@@ -65,30 +64,11 @@ void vhost_delete(const struct session *session, struct definition_req *req, con
 
 /* ---- the default queue type ---- */
 
-enum { NOTE_NAME_SIZE = sizeof("vhost ") + QUEUE_NAME_MAX };
-
-static char *note_name(const char *vhost, char name[NOTE_NAME_SIZE])
-{
-    snprintf(name, NOTE_NAME_SIZE, "vhost %s", vhost);
-    return name;
-}
-
 const char *vhost_default_queue_type(const struct session *session, const char *vhost)
 {
-    char name[NOTE_NAME_SIZE];
-    const Flotilla__NoteRecord *note =
-        metadata_note(cluster_metadata(session->service->cluster), "", note_name(vhost, name));
-    const char *type = note != NULL ? amqp_queue_type_find(note->text) : NULL;
+    const Flotilla__VhostRecord *record = metadata_vhost(cluster_metadata(session->service->cluster), vhost);
+    const char *type = record != NULL ? amqp_queue_type_find(record->default_queue_type) : NULL;
     return type != NULL ? type : "classic";
-}
-
-static void on_type_set(struct cluster_op *change)
-{
-    struct definition_op *op = change->data;
-    if (change->status == ERR_NOT_FOUND) /* Another call may have deleted the note. */
-        cluster_complete_definitions(op->service->cluster, change, op_on_changed);
-    else
-        op_on_changed(change);
 }
 
 static int evaluate_set_type(struct definition_op *op)
@@ -99,15 +79,12 @@ static int evaluate_set_type(struct definition_op *op)
         return rc;
     if (strcmp(vhost_default_queue_type(op->session, op->name), type) == 0)
         return op_confirm(op, 0);
-    char name[NOTE_NAME_SIZE];
-    Flotilla__NoteRecord note = FLOTILLA__NOTE_RECORD__INIT;
-    note.name = note_name(op->name, name);
-    note.text = strcmp(type, "classic") != 0 ? (char *)type : "";
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NOTE;
-    command.set_note = &note;
+    Flotilla__VhostRecord record = FLOTILLA__VHOST_RECORD__INIT;
+    record.name = (char *)op->name;
+    record.default_queue_type = (char *)type;
     op_begin_change(op, "set-default-queue-type", type);
-    cluster_submit(op->service->cluster, &op->change, &command, admin_timeout_ms(0), on_type_set);
+    cluster_submit(op->service->cluster, &op->change, METADATA_COMMAND(ALTER_VHOST, .alter_vhost = &record),
+                   0, op_on_changed);
     return OP_PENDING;
 }
 
