@@ -1,10 +1,11 @@
 /* Parses initial-users-file; see initial_users.h. */
 #include "node/app/initial_users.h"
+#include "node/cluster/metadata/access/access_records.h"
+#include "node/cluster/metadata/record.h"
 #include "node/config/security_rules.h"
 #include "node/security/names.h"
 #include "node/storage/segment/segment.h"
 #include "proto/error.h"
-#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,19 +29,25 @@ static char *trim(char *start, char *end)
     return start;
 }
 
-/* Returns the named user, or a new entry. Returns NULL if the list is full. */
-static struct user_meta *find_or_add(struct initial_users *users, const char *name)
+/* Returns NULL, or the reason why the verifier cannot be added. */
+static const char *add_verifier(struct initial_users *users, const char *name,
+                                const struct scram_verifier *verifier)
 {
-    for (size_t i = 0; i < users->count; i++)
-        if (strcmp(users->items[i].name, name) == 0)
-            return &users->items[i];
-    if (users->count == INITIAL_USERS_MAX)
-        return NULL;
-    users->items = memory_realloc(users->items, (users->count + 1) * sizeof(*users->items));
-    struct user_meta *user = &users->items[users->count++];
-    *user = (struct user_meta){0};
-    strcpy(user->name, name);
-    return user;
+    size_t at = 0;
+    while (at < users->count && strcmp(users->items[at]->name, name) != 0)
+        at++;
+    if (at == INITIAL_USERS_MAX)
+        return "the file has more than 100 users; create the others with flotilla user create";
+    struct user_draft d;
+    Flotilla__VerifierRecord record = verifier_encode(verifier);
+    user_draft_init(&d, users->items[at]);
+    if (user_verifier(&d.record, verifier->mechanism).mechanism != 0)
+        return "an earlier line has the same user and mechanism";
+    d.record.name = (char *)name;
+    user_draft_set_verifier(&d, verifier->mechanism, &record);
+    users->items[at] = definition_replace(users->items[at], &d.record.base);
+    users->count += at == users->count;
+    return NULL;
 }
 
 /* Returns NULL, or the reason why the line is invalid. */
@@ -64,13 +71,7 @@ static const char *parse_line(struct initial_users *users, char *start, char *en
     if (!scram_verifier_parse(text, &verifier))
         return "expected a verifier such as SCRAM-SHA-256$ITERATIONS:SALT$STORED-KEY:SERVER-KEY, with "
                "4096 to 16384 iterations; the file must not contain passwords";
-    struct user_meta *user = find_or_add(users, name);
-    if (user == NULL)
-        return "the file has more than 100 users; create the others with flotilla user create";
-    if (user->verifiers[verifier.mechanism - 1].mechanism != 0)
-        return "an earlier line has the same user and mechanism";
-    user->verifiers[verifier.mechanism - 1] = verifier;
-    return NULL;
+    return add_verifier(users, name, &verifier);
 }
 
 /* Parses `size` bytes that end with a newline. Returns NULL, or the reason why line `*number` is invalid. */
@@ -121,5 +122,6 @@ int initial_users_read(struct initial_users *users, struct env *env, const char 
 
 void initial_users_close(struct initial_users *users)
 {
-    free(users->items);
+    for (size_t i = 0; i < users->count; i++)
+        definition_free(users->items[i]);
 }

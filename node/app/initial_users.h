@@ -11,7 +11,7 @@
 enum { INITIAL_USERS_MAX = 100 };
 
 struct initial_users {
-    struct user_meta *items;
+    Flotilla__UserRecord *items[INITIAL_USERS_MAX];
     size_t count;
 };
 

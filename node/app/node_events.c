@@ -118,7 +118,7 @@ static bool may_log_in(const struct node *n, const char *name)
     const struct metadata *m = view_metadata(&n->service);
     /* A new cluster has not stored the initial users yet. */
     for (size_t i = 0; metadata_user_count(m) == 0 && i < n->initial_users.count; i++)
-        if (strcmp(n->initial_users.items[i].name, name) == 0)
+        if (strcmp(n->initial_users.items[i]->name, name) == 0)
             return true;
     bool fits_certificate = s->tls_client_user != CERTIFICATE_SUBJECT || strchr(name, '=') != NULL;
     bool fits_token = strncmp(name, s->oauth_user_prefix, strlen(s->oauth_user_prefix)) == 0;

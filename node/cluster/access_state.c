@@ -53,18 +53,16 @@ void cluster_sign_session(const struct cluster *c, struct session_claims *claims
 /* Every node with initial users proposes them. The metadata applies each name only once. */
 static void seed(struct cluster *c)
 {
-    struct user_records records = {0};
-    for (size_t i = 0; i < c->options.initial_user_count; i++)
-        if (!metadata_user_was_seeded(c->metadata_log.metadata, c->options.initial_users[i].name))
-            user_records_add(&records, &c->options.initial_users[i]);
     Flotilla__UserList list = FLOTILLA__USER_LIST__INIT;
-    list.users = records.list;
-    list.n_users = records.count;
+    list.users = memory_alloc((c->options.initial_user_count + 1) * sizeof *list.users);
+    for (size_t i = 0; i < c->options.initial_user_count; i++)
+        if (!metadata_user_was_seeded(c->metadata_log.metadata, c->options.initial_users[i]->name))
+            list.users[list.n_users++] = c->options.initial_users[i];
     Flotilla__SessionKeyRecord key = session_key_record(c);
     list.session_key = &key;
     c->access.is_seeding = true;
     cluster_submit(c, &c->access.seeding, METADATA_COMMAND(SEED_USERS, .seed_users = &list), 0, on_seeded);
-    user_records_close(&records);
+    free(list.users);
 }
 
 /* ---- readiness ---- */

@@ -87,7 +87,7 @@ struct cluster_options {
     enum access_control access_control;
     const char *secrets_key_file; /* The setting, or NULL. It is only used during cluster_start. */
     /* Users that are created unless their names were seeded before. The array must outlive the cluster. */
-    const struct user_meta *initial_users;
+    Flotilla__UserRecord *const *initial_users;
     size_t initial_user_count;
     /* Called after a user, an ACL or a quota has changed, and when cluster_access_ready becomes true. It is
      * never called while a command is being applied. May be NULL. */

@@ -25,9 +25,7 @@ struct metadata *metadata_create(void)
 
 void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record)
 {
-    Flotilla__ClusterRecord *copy = definition_copy(&record->base);
-    definition_free(m->cluster);
-    m->cluster = copy;
+    m->cluster = definition_replace(m->cluster, &record->base);
 }
 
 const Flotilla__ClusterRecord *metadata_cluster(const struct metadata *m)

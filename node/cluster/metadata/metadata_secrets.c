@@ -37,10 +37,12 @@ uint64_t secret_digest(const char *text)
 static void replace_access_key(struct metadata *m, const Flotilla__SecretReplacement *r)
 {
     const struct user_key *found = metadata_access_key(m, r->name);
-    if (found == NULL || secret_digest(found->key->secret) != r->former_digest ||
-        strlen(r->text) >= sizeof found->key->secret)
+    if (found == NULL || secret_digest(found->key->secret) != r->former_digest)
         return;
-    strcpy(((struct access_key *)found->key)->secret, r->text);
+    Flotilla__AccessKeyRecord key = *found->key;
+    key.secret = r->text;
+    if (key_record_is_valid(&key))
+        access_tables_replace_key(&m->access, r->name, &key);
 }
 
 static void replace_setting(struct metadata *m, const Flotilla__SecretReplacement *r)

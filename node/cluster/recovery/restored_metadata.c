@@ -111,18 +111,20 @@ void restored_expect_orphans(struct metadata *archived)
 
 /* The operator must be able to log in as before, and the archived applications with their access keys.
  * Returns false if the user has too many of those. */
-static bool add_user(struct metadata *m, const struct user_meta *of_host)
+static bool add_user(struct metadata *m, const Flotilla__UserRecord *of_host)
 {
-    const struct user_meta *archived = metadata_user(m, of_host->name);
-    struct user_meta user = archived != NULL ? *archived : *of_host;
-    memcpy(user.verifiers, of_host->verifiers, sizeof user.verifiers);
+    const Flotilla__UserRecord *archived = metadata_user(m, of_host->name);
+    Flotilla__UserRecord user = archived != NULL ? *archived : *of_host;
+    user.verifiers = of_host->verifiers;
+    user.n_verifiers = of_host->n_verifiers;
     user.imported = of_host->imported;
     user.password_changed = of_host->password_changed;
     if (archived == NULL)
-        user.key_count = 0;
+        user.n_keys = 0;
     access_tables_put_user(&m->access, &user);
-    for (const struct access_key *key = of_host->keys; key < of_host->keys + of_host->key_count; key++)
-        if (metadata_access_key(m, key->id) == NULL && !access_tables_add_key(&m->access, user.name, key))
+    for (size_t i = 0; i < of_host->n_keys; i++)
+        if (metadata_access_key(m, of_host->keys[i]->id) == NULL &&
+            !access_tables_add_key(&m->access, of_host->name, of_host->keys[i]))
             return false;
     return true;
 }
@@ -143,9 +145,9 @@ static int add_access(struct metadata *m, const struct metadata *host, char *mes
     /* A user that the host has deleted may return with the same version of its password, but its sessions
      * must not. */
     for (size_t i = 0; i < m->access.users.count; i++)
-        ((struct user_meta *)m->access.users.items[i])->password_changed = m->version;
+        ((Flotilla__UserRecord *)m->access.users.items[i])->password_changed = m->version;
     for (size_t i = 0; i < host->access.users.count; i++) {
-        const struct user_meta *user = host->access.users.items[i];
+        const Flotilla__UserRecord *user = host->access.users.items[i];
         if (add_user(m, user))
             continue;
         snprintf(message, message_size,

@@ -21,7 +21,7 @@ struct session_claims {
     uint64_t key_id;  /* The session_key_id of the signer. */
     uint64_t id;      /* Random. */
     uint64_t version; /* The signer's metadata version at the login, which orders sessions without a clock. */
-    uint64_t password_changed;      /* As in struct user_meta at the login; 0 for a login with a token. */
+    uint64_t password_changed;      /* As in Flotilla__UserRecord at the login; 0 for a login with a token. */
     int64_t started_ms, expires_ms; /* Since the epoch. */
 };
 

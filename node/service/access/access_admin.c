@@ -212,8 +212,8 @@ static struct scram_verifier verifier_of(const struct credential_change *credent
 static void note_kept_credential(struct change *c, enum scram_mechanism changed)
 {
     enum scram_mechanism other = changed == SCRAM_SHA_256 ? SCRAM_SHA_512 : SCRAM_SHA_256;
-    const struct user_meta *user = metadata_user(view_metadata(c->session.service), c->name);
-    if (user != NULL && user->verifiers[other - 1].mechanism != 0)
+    const Flotilla__UserRecord *user = metadata_user(view_metadata(c->session.service), c->name);
+    if (user != NULL && user_verifier(user, other).mechanism != 0)
         append(c->detail, ", keep %s", scram_mechanism_name(other));
 }
 
@@ -366,19 +366,19 @@ struct user_listing {
     void *data;
 };
 
-static void list_user(void *data, const struct user_meta *user)
+static void list_user(void *data, const Flotilla__UserRecord *user)
 {
     const struct user_listing *listing = data;
     struct user_view view = {.name = user->name,
                              .is_super_user =
                                  authorize_is_super_user(&listing->service->sessions, user->name)};
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
-        view.iterations[i] = user->verifiers[i].iterations;
-    view.imported = view.iterations[0] + view.iterations[1] == 0 ? user->imported.algorithm : 0;
-    view.key_count = user->key_count;
-    for (unsigned i = 0; i < user->key_count; i++) {
-        view.keys[i].id = user->keys[i].id;
-        view.keys[i].created_ms = user->keys[i].created_ms;
+        view.iterations[i] = user_verifier(user, i + 1).iterations;
+    view.imported = user->n_verifiers == 0 ? user->imported->algorithm : 0;
+    view.key_count = (unsigned)user->n_keys;
+    for (unsigned i = 0; i < user->n_keys; i++) {
+        view.keys[i].id = user->keys[i]->id;
+        view.keys[i].created_ms = user->keys[i]->created_ms;
     }
     listing->each(listing->data, &view);
 }
@@ -395,7 +395,7 @@ int admin_describe_users(const struct session *session, const char *name,
         metadata_each_user(m, list_user, &listing);
         return 0;
     }
-    const struct user_meta *user = metadata_user(m, name);
+    const Flotilla__UserRecord *user = metadata_user(m, name);
     if (user == NULL)
         return ERR_NOT_FOUND;
     list_user(&listing, user);

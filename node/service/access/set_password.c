@@ -52,7 +52,7 @@ static void on_password_salted(struct env_work *work)
 static void store_credentials(const struct session *session, struct admin_req *req,
                               const struct password_change *change, admin_cb cb)
 {
-    const struct user_meta *user = metadata_user(view_metadata(session->service), change->user);
+    const Flotilla__UserRecord *user = metadata_user(view_metadata(session->service), change->user);
     const struct credential_change *changes = change->credentials;
     struct credential_change pair[SCRAM_MECHANISMS];
     size_t count = change->credential_count;
@@ -61,7 +61,7 @@ static void store_credentials(const struct session *session, struct admin_req *r
         pair[1] = (struct credential_change){
             pair[0].mechanism == SCRAM_SHA_256 ? SCRAM_SHA_512 : SCRAM_SHA_256, .remove = true};
         changes = pair;
-        count += user->verifiers[pair[1].mechanism - 1].mechanism != 0;
+        count += user_verifier(user, pair[1].mechanism).mechanism != 0;
     }
     admin_alter_user(session, req, change->user, change->condition, changes, count, cb);
 }
@@ -108,20 +108,19 @@ int admin_check_password(const struct session *session, const char *name,
                          struct password_verdict *verdict)
 {
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    const struct user_meta *user = metadata_user(view_metadata(session->service), name);
+    const Flotilla__UserRecord *user = metadata_user(view_metadata(session->service), name);
     if (status != 0 || user == NULL)
         return status != 0 ? status : ERR_NOT_FOUND;
-    *verdict = (struct password_verdict){
-        .matches = count > 0 && user->verifiers[0].mechanism + user->verifiers[1].mechanism != 0};
+    *verdict = (struct password_verdict){.matches = count > 0 && user->n_verifiers > 0};
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
-        const struct scram_verifier *stored = &user->verifiers[i];
-        bool is_matched = stored->mechanism == 0;
+        const struct scram_verifier stored = user_verifier(user, i + 1);
+        bool is_matched = stored.mechanism == 0;
         for (size_t k = 0; k < count && k < SCRAM_MECHANISMS && !is_matched; k++)
-            is_matched = derives_from(stored, &credentials[k]);
+            is_matched = derives_from(&stored, &credentials[k]);
         verdict->matches &= is_matched;
         verdict->salts[i] =
-            (struct scram_verifier){stored->mechanism, stored->iterations, .salt_size = stored->salt_size};
-        memcpy(verdict->salts[i].salt, stored->salt, stored->salt_size);
+            (struct scram_verifier){stored.mechanism, stored.iterations, .salt_size = stored.salt_size};
+        memcpy(verdict->salts[i].salt, stored.salt, stored.salt_size);
     }
     return 0;
 }
@@ -176,9 +175,9 @@ void admin_import_password(const struct session *session, struct admin_req *req,
 int admin_read_imported(const struct session *session, const char *name, struct imported_password *imported)
 {
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    const struct user_meta *user = metadata_user(view_metadata(session->service), name);
+    const Flotilla__UserRecord *user = metadata_user(view_metadata(session->service), name);
     if (status != 0 || user == NULL)
         return status != 0 ? status : ERR_NOT_FOUND;
-    *imported = user->imported;
+    *imported = user_imported(user);
     return 0;
 }

@@ -62,7 +62,7 @@ const char *browser_session_revocation(const struct sessions *s, const char *nam
                                        const struct session_claims *claims)
 {
     const struct metadata *m = cluster_metadata(s->cluster);
-    const struct user_meta *user = metadata_user(m, name);
+    const Flotilla__UserRecord *user = metadata_user(m, name);
     if (claims->password_changed == 0 && s->oauth == NULL)
         return "the session was started with a token, and oauth-issuer is no longer set";
     if (claims->password_changed != 0 && user == NULL)

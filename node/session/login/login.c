@@ -63,7 +63,7 @@ void login_revoke_certificate(struct login *l, const char *reason)
 /* Returns true if the user that was created in this metadata version no longer exists. */
 static bool is_deleted(const struct sessions *s, const char *name, uint64_t created)
 {
-    const struct user_meta *user = metadata_user(cluster_metadata(s->cluster), name);
+    const Flotilla__UserRecord *user = metadata_user(cluster_metadata(s->cluster), name);
     return user == NULL || user->created != created;
 }
 
@@ -327,7 +327,7 @@ void login_with_signature(struct login *l, struct sigv4_claim *claim)
     if (claim->key_id[0] == '\0' && !login_is_required(l))
         return;
     strcpy(l->access_key_id, claim->key_id);
-    const struct user_meta *user = access_is_ready(s) ? signature_check(s, claim) : NULL;
+    const Flotilla__UserRecord *user = access_is_ready(s) ? signature_check(s, claim) : NULL;
     if (user != NULL) {
         (void)start_session(l, LOGIN_SIGNATURE, user->name, 0);
         l->is_final = true;

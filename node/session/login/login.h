@@ -74,7 +74,7 @@ struct login {
     bool is_final;                 /* True once the session's user can no longer change. */
     bool has_unusable_certificate; /* True until that has been reported. */
     unsigned method;               /* The session's enum sasl_mechanism, or another method. */
-    uint64_t user_created;         /* user_meta.created for a login with a password; otherwise 0. */
+    uint64_t user_created;         /* UserRecord.created for a login with a password; otherwise 0. */
     char access_key_id[ACCESS_KEY_ID_LENGTH + 1]; /* Empty unless the login used a signature. */
     uint64_t certificate_deadline_ms;             /* In env_now_ms; 0 if there is no certificate. */
     uint64_t deadline_ms;         /* The end of the session, in env_now_ms; 0 if it has none. */

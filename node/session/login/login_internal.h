@@ -99,7 +99,7 @@ void mechanism_stop_jobs(struct logins *logins);
 
 /* Returns the user that has signed the request. Returns NULL if this node does not know the key, or if the
  * claim has a fault afterwards. */
-const struct user_meta *signature_check(const struct sessions *s, struct sigv4_claim *claim);
+const Flotilla__UserRecord *signature_check(const struct sessions *s, struct sigv4_claim *claim);
 /* The parts of mechanism_step and mechanism_close for `x->claim`. */
 void signature_step(struct login_exchange *x);
 void signature_close(struct login_exchange *x);

@@ -17,34 +17,31 @@ static struct sasl_text token_of(const struct login_exchange *x)
 
 /* ---- passwords ---- */
 
-static const struct user_meta *user_of(const struct login_exchange *x)
+static const Flotilla__UserRecord *user_of(const struct login_exchange *x)
 {
     return metadata_user(cluster_metadata(x->sessions->cluster), x->user);
 }
 
-static bool has_only_imported(const struct user_meta *user)
+static bool has_only_imported(const Flotilla__UserRecord *user)
 {
-    return user != NULL && user->imported.algorithm > PASSWORD_NONE && user->verifiers[0].mechanism == 0 &&
-           user->verifiers[1].mechanism == 0;
+    return user != NULL && user->n_verifiers == 0 && user->imported->algorithm > PASSWORD_NONE;
 }
 
-/* Returns the user's verifier for the exchange's mechanism, or NULL. PLAIN works with either verifier, and is
- * the only mechanism that can use an imported password. */
-static const struct scram_verifier *find_verifier(const struct login_exchange *x, uint64_t *created)
+/* Copies the user's verifier for the exchange's mechanism, or returns false and leaves `verifier` unchanged.
+ * PLAIN works with either verifier, and is the only mechanism that can use an imported password. */
+static bool find_verifier(const struct login_exchange *x, struct scram_verifier *verifier)
 {
-    const struct user_meta *user = user_of(x);
-    *created = 0;
+    const Flotilla__UserRecord *user = user_of(x);
     if (user == NULL)
-        return NULL;
-    const struct scram_verifier *verifier = &user->verifiers[SCRAM_SHA_256 - 1];
-    if (x->mechanism == SASL_SCRAM_SHA_512 || (x->mechanism == SASL_PLAIN && verifier->mechanism == 0))
-        verifier = &user->verifiers[SCRAM_SHA_512 - 1];
+        return false;
+    struct scram_verifier found = user_verifier(user, SCRAM_SHA_256);
+    if (x->mechanism == SASL_SCRAM_SHA_512 || (x->mechanism == SASL_PLAIN && found.mechanism == 0))
+        found = user_verifier(user, SCRAM_SHA_512);
     if (x->mechanism == SASL_PLAIN && has_only_imported(user))
-        verifier = &user->imported.verifier;
-    if (verifier->mechanism == 0)
-        return NULL;
-    *created = user->created;
-    return verifier;
+        found = user_imported(user).verifier;
+    if (found.mechanism != 0)
+        *verifier = found;
+    return found.mechanism != 0;
 }
 
 /* Copies the user's verifier into the exchange, or invents one. Both cases do the same work. */
@@ -54,29 +51,29 @@ static void load_verifier(struct login_exchange *x)
     const uint8_t *secret = metadata_salt_secret(cluster_metadata(x->sessions->cluster));
     scram_invent_verifier(x->mechanism == SASL_SCRAM_SHA_512 ? SCRAM_SHA_512 : SCRAM_SHA_256, x->user,
                           secret != NULL ? secret : no_secret, SALT_SECRET_SIZE, &x->verifier);
-    const struct scram_verifier *verifier = find_verifier(x, &x->user_created);
+    x->user_created = 0;
     x->hash.algorithm = 0;
-    if (verifier == NULL)
+    if (!find_verifier(x, &x->verifier))
         return;
-    const struct user_meta *user = user_of(x);
-    x->verifier = *verifier;
+    const Flotilla__UserRecord *user = user_of(x);
+    x->user_created = user->created;
     x->password_changed = user->password_changed;
-    if (verifier == &user->imported.verifier) {
-        x->hash.algorithm = user->imported.algorithm;
-        memcpy(x->hash.salt, user->imported.salt, sizeof(x->hash.salt));
+    if (has_only_imported(user)) {
+        x->hash.algorithm = user->imported->algorithm;
+        memcpy(x->hash.salt, user->imported->salt.data, sizeof(x->hash.salt));
     }
 }
 
 bool mechanism_has_outdated_verifier(const struct login_exchange *x)
 {
-    uint64_t created;
-    const struct scram_verifier *current = x->verifier.mechanism != 0 ? find_verifier(x, &created) : NULL;
+    struct scram_verifier current;
+    if (x->verifier.mechanism == 0 || !find_verifier(x, &current))
+        return false;
     /* The conversion by a concurrent login keeps the password. */
-    if (current != NULL && x->hash.algorithm != 0)
+    if (x->hash.algorithm != 0)
         return user_of(x)->password_changed != x->password_changed;
-    return current != NULL &&
-           (created != x->user_created ||
-            memcmp(current->stored_key, x->verifier.stored_key, scram_key_size(current->mechanism)) != 0);
+    return user_of(x)->created != x->user_created ||
+           memcmp(current.stored_key, x->verifier.stored_key, scram_key_size(current.mechanism)) != 0;
 }
 
 /* RabbitMQ accepts guest only on loopback, so its password is usually the well-known one. An import with a
@@ -85,10 +82,9 @@ static bool is_remote_guest(const struct login_exchange *x)
 {
     if (x->login->is_loopback || strcmp(x->user, "guest") != 0)
         return false;
-    return user_of(x)->imported.algorithm != 0 ||
-           (metadata_permission(cluster_metadata(x->sessions->cluster), x->user, PERMISSION_TAGS, "", "") !=
-                NULL &&
-            !authorize_is_super_user(x->sessions, x->user));
+    return user_of(x)->imported != NULL || (metadata_permission(cluster_metadata(x->sessions->cluster),
+                                                                x->user, PERMISSION_TAGS, "", "") != NULL &&
+                                            !authorize_is_super_user(x->sessions, x->user));
 }
 
 static void accept_password(struct login_exchange *x)
@@ -102,8 +98,8 @@ static void accept_password(struct login_exchange *x)
  * succeed, and the new one must not fail. */
 static void conclude_password_check(struct login_exchange *x, const char *reason)
 {
-    uint64_t created;
-    if (find_verifier(x, &created) == NULL)
+    struct scram_verifier current;
+    if (!find_verifier(x, &current))
         exchange_reject(
             x, has_only_imported(user_of(x))
                    ? "the user's password is imported, and SCRAM works only after one login with PLAIN"

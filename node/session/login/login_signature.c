@@ -24,7 +24,7 @@ static const struct user_key *find_key(const struct sessions *s, const struct si
     return metadata_access_key(cluster_metadata(s->cluster), claim->key_id);
 }
 
-const struct user_meta *signature_check(const struct sessions *s, struct sigv4_claim *claim)
+const Flotilla__UserRecord *signature_check(const struct sessions *s, struct sigv4_claim *claim)
 {
     const struct user_key *found = find_key(s, claim);
     if (found == NULL || claim->fault != SIGV4_OK)

@@ -25,16 +25,12 @@ static struct metadata_digest *digest_at(struct metadata_checks *c, uint64_t ind
     return &c->digests[index];
 }
 
-static void add_user(void *crc, const struct user_meta *user)
+static void add_user(void *crc, const Flotilla__UserRecord *user)
 {
-    char text[512 + SCRAM_MECHANISMS * SCRAM_VERIFIER_TEXT_SIZE];
-    snprintf(text, sizeof(text), "%s %" PRIu64 " %" PRIu64, user->name, user->created,
-             user->password_changed);
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
-        if (user->verifiers[i].mechanism != 0)
-            scram_verifier_format(&user->verifiers[i], text + strlen(text));
-    *(uint32_t *)crc = crc32c(*(uint32_t *)crc, text, strlen(text));
-    *(uint32_t *)crc = crc32c(*(uint32_t *)crc, user->imported.verifier.stored_key, SCRAM_KEY_MAX);
+    struct bytes packed = {0};
+    flotilla__user_record__pack(user, bytes_extend(&packed, flotilla__user_record__get_packed_size(user)));
+    *(uint32_t *)crc = crc32c(*(uint32_t *)crc, packed.data, packed.size);
+    bytes_close(&packed);
 }
 
 /* Adds the values that workload_churn_defaults changes. */

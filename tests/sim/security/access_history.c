@@ -80,13 +80,13 @@ bool access_history_is_applied(const struct access_history *h)
 }
 
 /* Returns a number above PASSWORDS if the user's verifiers do not belong to one known password. */
-static unsigned stored_password(const struct user_meta *user)
+static unsigned stored_password(const Flotilla__UserRecord *user)
 {
     unsigned password = 1;
     for (; password <= PASSWORDS; password++) {
         unsigned matches = 0;
         for (unsigned m = 0; m < SCRAM_MECHANISMS; m++)
-            matches += memcmp(user->verifiers[m].stored_key,
+            matches += memcmp(user_verifier(user, m + 1).stored_key,
                               password_key(password, m + 1)->verifier.stored_key, scram_key_size(m + 1)) == 0;
         if (matches == SCRAM_MECHANISMS)
             break;
@@ -97,12 +97,12 @@ static unsigned stored_password(const struct user_meta *user)
 static unsigned stored_value(const struct metadata *m, const struct target *t, enum attribute attribute)
 {
     if (attribute == ATTRIBUTE_PASSWORD) {
-        const struct user_meta *user = metadata_user(m, t->name);
+        const Flotilla__UserRecord *user = metadata_user(m, t->name);
         return user != NULL ? stored_password(user) : 0;
     }
     if (attribute == ATTRIBUTE_KEY) {
-        const struct user_meta *user = metadata_user(m, t->name);
-        return user != NULL ? user->key_count : 0;
+        const Flotilla__UserRecord *user = metadata_user(m, t->name);
+        return user != NULL ? (unsigned)user->n_keys : 0;
     }
     if (attribute == ATTRIBUTE_QUOTA) {
         const struct quota_meta *quota = metadata_quota_for(m, QUOTA_PRODUCE, t->name, "");

@@ -18,7 +18,7 @@ struct visit {
 
 static void start_session(struct cookies *c, struct visit *v, const struct metadata *m, const char *name)
 {
-    const struct user_meta *user = metadata_user(m, name);
+    const Flotilla__UserRecord *user = metadata_user(m, name);
     uint64_t lifetime_ms;
     /* The floor that replaces old logouts may end a session that an outdated node starts. */
     if (user == NULL || metadata_version(m) < c->last_logout_version)

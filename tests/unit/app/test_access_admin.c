@@ -490,7 +490,8 @@ static void test_restart_seeds_new_name_but_not_deleted_user(void **state)
     write_users(1, "admin " VERIFIER "\nroot " VERIFIER "\n  the rescuer\t" VERIFIER);
     restart(1);
     assert_null(metadata_user(metadata_of(0), "admin"));
-    assert_int_equal(metadata_user(metadata_of(0), "root")->verifiers[0].salt_size, SCRAM_SALT_MAX);
+    assert_int_equal(user_verifier(metadata_user(metadata_of(0), "root"), SCRAM_SHA_256).salt_size,
+                     SCRAM_SALT_MAX);
     assert_non_null(metadata_user(metadata_of(0), "the rescuer"));
 }
 

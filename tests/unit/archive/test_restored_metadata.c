@@ -208,11 +208,18 @@ static void test_ids_skip_those_of_both_clusters(void **state)
 
 static void add_user(struct metadata *m, const char *name, const char *password, char key_letter)
 {
-    struct user_meta user = {0};
-    struct access_key key = {.id = ACCESS_KEY_ID_PREFIX};
+    Flotilla__UserRecord user = FLOTILLA__USER_RECORD__INIT;
+    struct scram_verifier verifier;
+    Flotilla__AccessKeyRecord key = FLOTILLA__ACCESS_KEY_RECORD__INIT;
+    char id[ACCESS_KEY_ID_LENGTH + 1] = ACCESS_KEY_ID_PREFIX, secret[ACCESS_KEY_SECRET_LENGTH + 1] = "";
     const struct acl rule = {ACL_TOPIC, ACL_LITERAL, password, "User:*", "*", ACL_READ, ACL_ALLOW};
-    strcpy(user.name, name);
-    test_verifier(SCRAM_SHA_256, password, &user.verifiers[0]);
+    user.name = (char *)name;
+    test_verifier(SCRAM_SHA_256, password, &verifier);
+    Flotilla__VerifierRecord record = verifier_encode(&verifier), *records = &record;
+    user.verifiers = &records;
+    user.n_verifiers = 1;
+    key.id = id;
+    key.secret = secret;
     memset(key.id + strlen(key.id), key_letter, ACCESS_KEY_ID_LENGTH - strlen(key.id));
     memset(key.secret, 'a', ACCESS_KEY_SECRET_LENGTH);
     access_tables_put_user(&m->access, &user);
@@ -231,12 +238,13 @@ static void test_users_of_both_clusters_stay_and_the_host_password_wins(void **s
     add_user(host, "operator", "both", 'D');
     m->secrets.key_id = 11;
     host->secrets.key_id = 12;
-    const struct scram_verifier wanted = metadata_user(host, "admin")->verifiers[0];
+    const struct scram_verifier wanted = user_verifier(metadata_user(host, "admin"), SCRAM_SHA_256);
     m = restore(m, host);
     assert_int_equal(metadata_user_count(m), 3);
-    assert_memory_equal(metadata_user(m, "admin")->verifiers[0].stored_key, wanted.stored_key, 32);
-    assert_int_equal(metadata_user(m, "admin")->key_count, 2);
-    assert_int_equal(metadata_user(m, "operator")->key_count, 1);
+    assert_memory_equal(user_verifier(metadata_user(m, "admin"), SCRAM_SHA_256).stored_key, wanted.stored_key,
+                        32);
+    assert_int_equal(metadata_user(m, "admin")->n_keys, 2);
+    assert_int_equal(metadata_user(m, "operator")->n_keys, 1);
     assert_int_equal(acl_table_count(metadata_acls(m)), 3);
     assert_int_equal(metadata_secrets(m)->key_id, 11);
     metadata_destroy(m);
@@ -277,10 +285,13 @@ static void set_permission(struct metadata *m, const char *name, const char *que
 static void import_app(struct metadata *m, const char *digest, char key_letter)
 {
     add_user(m, "app", "any", key_letter);
-    struct user_meta user = *metadata_user(m, "app");
-    memset(user.verifiers, 0, sizeof user.verifiers);
-    user.imported = (struct imported_password){PASSWORD_SHA_256, .salt = {(uint8_t)key_letter}};
-    test_verifier(SCRAM_SHA_256, digest, &user.imported.verifier);
+    Flotilla__UserRecord user = *metadata_user(m, "app");
+    Flotilla__VerifierRecord verifier;
+    struct imported_password imported = {PASSWORD_SHA_256, .salt = {(uint8_t)key_letter}};
+    test_verifier(SCRAM_SHA_256, digest, &imported.verifier);
+    Flotilla__ImportedPasswordRecord record = imported_encode(&imported, &verifier);
+    user.n_verifiers = 0;
+    user.imported = &record;
     access_tables_put_user(&m->access, &user);
 }
 
@@ -313,16 +324,16 @@ static void test_hashes_permissions_and_policies_survive(void **state)
         for (int attempt = 0; attempt < 2; attempt++)
             apply(m, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = digest));
     apply(host, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = "of-host"));
-    const struct imported_password wanted = metadata_user(host, "app")->imported;
+    const struct imported_password wanted = user_imported(metadata_user(host, "app"));
     m = restore(m, host);
     assert_string_equal(metadata_vhost(m, "/")->default_queue_type, "quorum");
     assert_int_equal(metadata_cluster(m)->n_definitions_files, 16);
     assert_string_equal(metadata_cluster(m)->definitions_files[15], "k");
-    const struct user_meta *app = metadata_user(m, "app");
-    assert_int_equal(app->key_count, 2);
-    assert_int_equal(app->imported.algorithm, PASSWORD_SHA_256);
-    assert_memory_equal(app->imported.salt, wanted.salt, sizeof wanted.salt);
-    assert_memory_equal(app->imported.verifier.stored_key, wanted.verifier.stored_key, 32);
+    const Flotilla__UserRecord *app = metadata_user(m, "app");
+    assert_int_equal(app->n_keys, 2);
+    assert_int_equal(user_imported(app).algorithm, PASSWORD_SHA_256);
+    assert_memory_equal(user_imported(app).salt, wanted.salt, sizeof wanted.salt);
+    assert_memory_equal(user_imported(app).verifier.stored_key, wanted.verifier.stored_key, 32);
     assert_string_equal(metadata_permission(m, "app", PERMISSION_VHOST, "a", "")->read, "archived");
     assert_true(app_reads(m, "archived") && app_reads(m, "of-host") && !app_reads(m, "replaced"));
     set_permission(m, "a", "");

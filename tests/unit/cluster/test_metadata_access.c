@@ -73,21 +73,22 @@ static int remove_password(struct metadata *m, uint64_t id, const char *name, ui
 
 static void seed(struct metadata *m, const char *name, uint8_t password)
 {
-    struct user_meta user = {.verifiers = {verifier_of(SCRAM_SHA_256, password)}};
-    struct user_records records = {0};
-    strcpy(user.name, name);
-    user_records_add(&records, &user);
+    const struct scram_verifier verifier = verifier_of(SCRAM_SHA_256, password);
+    Flotilla__VerifierRecord record = verifier_encode(&verifier), *records = &record;
+    Flotilla__UserRecord user = FLOTILLA__USER_RECORD__INIT, *users = &user;
+    user.name = (char *)name;
+    user.verifiers = &records;
+    user.n_verifiers = 1;
     Flotilla__UserList body = FLOTILLA__USER_LIST__INIT;
-    body.users = records.list;
-    body.n_users = records.count;
+    body.users = &users;
+    body.n_users = 1;
     assert_int_equal(change(m, 0, FLOTILLA__METADATA_COMMAND__COMMAND_SEED_USERS, &body), 0);
-    user_records_close(&records);
 }
 
 static uint8_t password_of(const struct metadata *m, const char *name)
 {
     assert_non_null(metadata_user(m, name));
-    return metadata_user(m, name)->verifiers[SCRAM_SHA_256 - 1].stored_key[0];
+    return user_verifier(metadata_user(m, name), SCRAM_SHA_256).stored_key[0];
 }
 
 static int create_acl(struct metadata *m, uint64_t id, const char *name, const char *second_name)
@@ -182,14 +183,14 @@ static void test_keys_survive_snapshots_and_passwords_but_not_their_user(void **
     restore(m);
     assert_null(metadata_access_key(m, key_id(1)));
     const struct user_key *found = metadata_access_key(m, key_id(2));
-    assert_ptr_equal(found->key, &metadata_user(m, "a")->keys[1]);
+    assert_ptr_equal(found->key, metadata_user(m, "a")->keys[1]);
     assert_string_equal(found->key->secret, SECRET);
     assert_int_equal(found->key->created_ms, INT64_MAX - 2);
 
     assert_int_equal(remove_password(m, 0, "a", SCRAM_SHA_256), 0);
     assert_int_equal(set_password(m, 0, "a", SCRAM_SHA_256, 2, true), 0);
     assert_null(metadata_access_key(m, key_id(0)));
-    assert_int_equal(metadata_user(m, "a")->key_count, 0);
+    assert_int_equal(metadata_user(m, "a")->n_keys, 0);
 }
 
 /* ---- users ---- */
@@ -204,16 +205,17 @@ static void test_user_versions_track_creation_and_replaced_credentials(void **st
     assert_int_equal(metadata_user(m, "alice")->password_changed, created);
     assert_int_equal(set_password(m, 7, "alice", SCRAM_SHA_256, 2, false), 0);
 
-    struct user_meta before = *metadata_user(m, "alice");
     restore(m);
-    const struct user_meta *user = metadata_user(m, "alice");
+    const Flotilla__UserRecord *user = metadata_user(m, "alice");
     assert_int_equal(user->created, created);
     assert_int_equal(user->password_changed, metadata_version(m));
     assert_int_equal(password_of(m, "alice"), 2);
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
         char expected[SCRAM_VERIFIER_TEXT_SIZE], found[SCRAM_VERIFIER_TEXT_SIZE];
-        scram_verifier_format(&before.verifiers[i], expected);
-        scram_verifier_format(&user->verifiers[i], found);
+        const struct scram_verifier set = verifier_of(i + 1, i == 0 ? 2 : 1),
+                                    stored = user_verifier(user, i + 1);
+        scram_verifier_format(&set, expected);
+        scram_verifier_format(&stored, found);
         assert_string_equal(found, expected);
     }
     assert_int_equal(metadata_salt_secret(m)[0], 5);

@@ -30,33 +30,34 @@ static void store_salt_secret(struct metadata *m, const Flotilla__MetadataComman
     m->access.has_salt_secret = true;
 }
 
-/* Returns the user as it is after a change with a valid name and valid credentials. */
-static struct user_meta altered_user(const struct metadata *m, const Flotilla__AlterUser *change)
+/* Returns the user as it is after a change with a valid name and valid credentials. `d` is its storage. */
+static const Flotilla__UserRecord *altered_user(const struct metadata *m, const Flotilla__AlterUser *change,
+                                                struct user_draft *d)
 {
     uint64_t version = m->version + 1;
-    const struct user_meta *former = metadata_user(m, change->name);
-    struct user_meta user = {.created = version, .password_changed = version};
-    if (former != NULL && !change->remove_all)
-        user = *former;
-    strcpy(user.name, change->name);
+    const Flotilla__UserRecord *former = change->remove_all ? NULL : metadata_user(m, change->name);
+    Flotilla__UserRecord *user = &d->record;
+    user_draft_init(d, former);
+    user->name = change->name;
+    if (former == NULL)
+        user->created = user->password_changed = version;
     if (change->imported != NULL) {
-        memset(user.verifiers, 0, sizeof(user.verifiers));
-        user.imported = imported_decode(change->imported);
+        user->n_verifiers = 0;
+        user->imported = change->imported;
     }
-    if (!user_has_verifier(&user) && change->converts.len == 0)
-        user.password_changed = version;
+    if (user->n_verifiers == 0 && change->converts.len == 0)
+        user->password_changed = version;
     for (size_t i = 0; i < change->n_remove; i++) {
-        user.verifiers[change->remove[i] - 1] = (struct scram_verifier){0};
-        user.password_changed = version;
+        user_draft_set_verifier(d, change->remove[i], NULL);
+        user->password_changed = version;
     }
     for (size_t i = 0; i < change->n_set; i++) {
-        struct scram_verifier *verifier = &user.verifiers[change->set[i]->mechanism - 1];
-        if (verifier->mechanism != 0)
-            user.password_changed = version;
-        *verifier = verifier_decode(change->set[i]);
+        if (user_verifier(user, change->set[i]->mechanism).mechanism != 0)
+            user->password_changed = version;
+        user_draft_set_verifier(d, change->set[i]->mechanism, change->set[i]);
     }
-    if (change->n_remove > 0 && !user_has_verifier(&user))
-        user.imported = (struct imported_password){0}; /* It must not become valid again. */
+    if (change->n_remove > 0 && user->n_verifiers == 0)
+        user->imported = NULL; /* It must not become valid again. */
     return user;
 }
 
@@ -83,16 +84,15 @@ static int check_credentials(const struct command_check *c, const Flotilla__Alte
     return 0;
 }
 
-static bool has_password(const struct user_meta *user)
+static bool has_password(const Flotilla__UserRecord *user)
 {
-    return user != NULL && (user_has_verifier(user) || user->imported.algorithm > PASSWORD_NONE);
+    return user != NULL && (user->n_verifiers > 0 || user_imported(user).algorithm > PASSWORD_NONE);
 }
 
-static bool uses_imported(const struct user_meta *user, ProtobufCBinaryData stored_key)
+static bool uses_imported(const Flotilla__UserRecord *user, ProtobufCBinaryData stored_key)
 {
-    return has_password(user) && !user_has_verifier(user) &&
-           stored_key.len == scram_key_size(SCRAM_SHA_256) &&
-           memcmp(user->imported.verifier.stored_key, stored_key.data, stored_key.len) == 0;
+    return has_password(user) && user->n_verifiers == 0 && stored_key.len == scram_key_size(SCRAM_SHA_256) &&
+           memcmp(user->imported->verifier->stored_key.data, stored_key.data, stored_key.len) == 0;
 }
 
 static bool is_last_administrator(const struct metadata *m, const Flotilla__AlterUser *change)
@@ -115,7 +115,7 @@ int command_check_alter_user(const struct command_check *c, const Flotilla__Meta
     int rc = check_credentials(c, change);
     if (rc != 0)
         return rc;
-    const struct user_meta *former = metadata_user(c->m, change->name);
+    const Flotilla__UserRecord *former = metadata_user(c->m, change->name);
     if (change->converts.len > 0 && !uses_imported(former, change->converts))
         return command_reject(c, ERR_CONFLICT, "the imported password has been replaced");
     if (former != NULL && change->must_be_new)
@@ -126,11 +126,12 @@ int command_check_alter_user(const struct command_check *c, const Flotilla__Meta
         return command_reject(c, ERR_TOO_LARGE,
                               "the cluster has reached its limit of %d users; delete unused ones", USERS_MAX);
     for (size_t i = 0; i < change->n_remove; i++)
-        if (former->verifiers[change->remove[i] - 1].mechanism == 0)
+        if (user_verifier(former, change->remove[i]).mechanism == 0)
             return command_reject(c, ERR_NOT_FOUND, "the user has no %s credential",
                                   scram_mechanism_name(change->remove[i]));
-    const struct user_meta user = altered_user(c->m, change);
-    if (has_password(former) && !has_password(&user) && is_last_administrator(c->m, change))
+    struct user_draft draft;
+    if (has_password(former) && !has_password(altered_user(c->m, change, &draft)) &&
+        is_last_administrator(c->m, change))
         return command_reject(
             c, ERR_INVALID_ARGUMENT,
             "this is the last super user with a password; first create another user that the "
@@ -141,8 +142,8 @@ int command_check_alter_user(const struct command_check *c, const Flotilla__Meta
 int command_alter_user(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterUser *change = command->alter_user;
-    const struct user_meta user = altered_user(m, change);
-    access_tables_put_user(&m->access, &user);
+    struct user_draft draft;
+    access_tables_put_user(&m->access, altered_user(m, change, &draft));
     store_salt_secret(m, command);
     return 0;
 }
@@ -152,7 +153,7 @@ int command_check_seed_users(const struct command_check *c, const Flotilla__Meta
 {
     const Flotilla__UserList *list = command->seed_users;
     for (size_t i = 0; i < list->n_users; i++)
-        if (!user_record_is_valid(list->users[i]))
+        if (!user_record_is_valid(list->users[i]) || list->users[i]->n_keys > 0)
             return command_reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
     return check_salt_secret(c, command);
 }
@@ -161,7 +162,7 @@ int command_seed_users(struct metadata *m, const Flotilla__MetadataCommand *comm
 {
     const Flotilla__UserList *list = command->seed_users;
     for (size_t i = 0; i < list->n_users; i++) {
-        struct user_meta user = user_decode(list->users[i]);
+        Flotilla__UserRecord user = *list->users[i];
         user.created = user.password_changed = m->version + 1;
         if (!metadata_user_was_seeded(m, user.name) && metadata_user(m, user.name) == NULL)
             access_tables_put_user(&m->access, &user);
@@ -186,7 +187,7 @@ int command_check_alter_key(const struct command_check *c, const Flotilla__Metad
     if (change->key == NULL || (!change->remove && !key_record_is_valid(change->key)))
         return command_reject(c, ERR_INVALID_CREDENTIAL,
                               "the id or the secret of the access key is malformed");
-    const struct user_meta *user = metadata_user(c->m, change->user);
+    const Flotilla__UserRecord *user = metadata_user(c->m, change->user);
     if (user == NULL)
         return command_reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->user);
     const struct user_key *former = metadata_access_key(c->m, change->key->id);
@@ -205,7 +206,7 @@ int command_check_alter_key(const struct command_check *c, const Flotilla__Metad
         return command_reject(c, ERR_TOO_LARGE,
                               "the cluster has reached its limit of %d access keys; delete unused ones",
                               ACCESS_KEYS_MAX);
-    if (user->key_count == USER_KEYS_MAX)
+    if (user->n_keys == USER_KEYS_MAX)
         return command_reject(
             c, ERR_TOO_LARGE,
             "a user has at most %d access keys; first delete one with flotilla user key delete",
@@ -216,12 +217,10 @@ int command_check_alter_key(const struct command_check *c, const Flotilla__Metad
 int command_alter_key(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterKey *change = command->alter_key;
-    if (change->remove) {
-        access_tables_remove_key(&m->access, change->key->id);
-        return 0;
-    }
-    const struct access_key key = key_decode(change->key);
-    (void)access_tables_add_key(&m->access, change->user, &key);
+    if (change->remove)
+        access_tables_replace_key(&m->access, change->key->id, NULL);
+    else
+        (void)access_tables_add_key(&m->access, change->user, change->key);
     return 0;
 }
 

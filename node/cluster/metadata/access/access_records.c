@@ -1,8 +1,6 @@
 /* Encodes, validates and decodes the records of users, ACLs and quotas. */
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/security/names.h"
-#include "proto/util/memory.h"
-#include <stdlib.h>
 #include <string.h>
 
 /* ---- users ---- */
@@ -29,7 +27,7 @@ bool verifier_record_is_valid(const Flotilla__VerifierRecord *record)
            record->server_key.len == key_size;
 }
 
-struct scram_verifier verifier_decode(const Flotilla__VerifierRecord *record)
+static struct scram_verifier verifier_decode(const Flotilla__VerifierRecord *record)
 {
     struct scram_verifier verifier = {
         .mechanism = record->mechanism, .iterations = record->iterations, .salt_size = record->salt.len};
@@ -60,23 +58,22 @@ bool imported_record_is_valid(const Flotilla__ImportedPasswordRecord *record)
             record->verifier->mechanism == SCRAM_SHA_256 && verifier_record_is_valid(record->verifier));
 }
 
-struct imported_password imported_decode(const Flotilla__ImportedPasswordRecord *record)
+struct scram_verifier user_verifier(const Flotilla__UserRecord *user, enum scram_mechanism mechanism)
 {
-    struct imported_password imported = {.algorithm = record->algorithm};
-    if (imported.algorithm != PASSWORD_NONE) {
-        memcpy(imported.salt, record->salt.data, sizeof(imported.salt));
-        imported.verifier = verifier_decode(record->verifier);
-    }
-    return imported;
+    for (size_t i = 0; i < user->n_verifiers; i++)
+        if (user->verifiers[i]->mechanism == mechanism)
+            return verifier_decode(user->verifiers[i]);
+    return (struct scram_verifier){0};
 }
 
-static Flotilla__AccessKeyRecord key_encode(const struct access_key *key)
+struct imported_password user_imported(const Flotilla__UserRecord *user)
 {
-    Flotilla__AccessKeyRecord record = FLOTILLA__ACCESS_KEY_RECORD__INIT;
-    record.id = (char *)key->id;
-    record.secret = (char *)key->secret;
-    record.created_ms = key->created_ms;
-    return record;
+    struct imported_password imported = {.algorithm = user->imported != NULL ? user->imported->algorithm : 0};
+    if (imported.algorithm > PASSWORD_NONE) {
+        memcpy(imported.salt, user->imported->salt.data, sizeof(imported.salt));
+        imported.verifier = verifier_decode(user->imported->verifier);
+    }
+    return imported;
 }
 
 bool key_record_is_valid(const Flotilla__AccessKeyRecord *record)
@@ -86,80 +83,44 @@ bool key_record_is_valid(const Flotilla__AccessKeyRecord *record)
     return access_key_id_is_valid(record->id) && (is_encrypted || access_key_secret_is_valid(record->secret));
 }
 
-struct access_key key_decode(const Flotilla__AccessKeyRecord *record)
-{
-    struct access_key key = {.created_ms = record->created_ms};
-    strcpy(key.id, record->id);
-    strcpy(key.secret, record->secret);
-    return key;
-}
-
-struct user_pack {
-    Flotilla__UserRecord record; /* Must be first, because user_records_close frees it. */
-    Flotilla__VerifierRecord verifiers[SCRAM_MECHANISMS];
-    Flotilla__VerifierRecord *verifier_list[SCRAM_MECHANISMS];
-    Flotilla__ImportedPasswordRecord imported;
-    Flotilla__VerifierRecord imported_verifier;
-    Flotilla__AccessKeyRecord keys[USER_KEYS_MAX];
-    Flotilla__AccessKeyRecord *key_list[USER_KEYS_MAX];
-};
-
-void user_records_add(struct user_records *records, const struct user_meta *user)
-{
-    struct user_pack *pack = memory_alloc(sizeof(*pack));
-    flotilla__user_record__init(&pack->record);
-    pack->record.name = (char *)user->name;
-    pack->record.created = user->created;
-    pack->record.password_changed = user->password_changed;
-    pack->record.verifiers = pack->verifier_list;
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
-        if (user->verifiers[i].mechanism != 0) {
-            pack->verifiers[i] = verifier_encode(&user->verifiers[i]);
-            pack->verifier_list[pack->record.n_verifiers++] = &pack->verifiers[i];
-        }
-    }
-    if (user->imported.algorithm != 0) {
-        pack->imported = imported_encode(&user->imported, &pack->imported_verifier);
-        pack->record.imported = &pack->imported;
-    }
-    pack->record.keys = pack->key_list;
-    for (unsigned i = 0; i < user->key_count; i++) {
-        pack->keys[i] = key_encode(&user->keys[i]);
-        pack->key_list[pack->record.n_keys++] = &pack->keys[i];
-    }
-    if (records->count == records->capacity) {
-        records->capacity = 2 * records->capacity + 8;
-        records->list = memory_realloc(records->list, records->capacity * sizeof(*records->list));
-    }
-    records->list[records->count++] = &pack->record;
-}
-
-void user_records_close(struct user_records *records)
-{
-    for (size_t i = 0; i < records->count; i++)
-        free(records->list[i]);
-    free(records->list);
-}
-
 bool user_record_is_valid(const Flotilla__UserRecord *record)
 {
+    unsigned counts[SCRAM_MECHANISMS] = {0};
     for (size_t i = 0; i < record->n_verifiers; i++)
-        if (!verifier_record_is_valid(record->verifiers[i]))
+        if (!verifier_record_is_valid(record->verifiers[i]) ||
+            ++counts[record->verifiers[i]->mechanism - 1] > 1)
+            return false;
+    for (size_t i = 0; i < record->n_keys; i++)
+        if (i == USER_KEYS_MAX || !key_record_is_valid(record->keys[i]))
             return false;
     return (record->imported != NULL ? imported_record_is_valid(record->imported)
                                      : record->n_verifiers > 0) &&
            user_name_is_valid(record->name);
 }
 
-struct user_meta user_decode(const Flotilla__UserRecord *record)
+void user_draft_init(struct user_draft *d, const Flotilla__UserRecord *from)
 {
-    struct user_meta user = {.created = record->created, .password_changed = record->password_changed};
-    strcpy(user.name, record->name);
-    for (size_t i = 0; i < record->n_verifiers; i++)
-        user.verifiers[record->verifiers[i]->mechanism - 1] = verifier_decode(record->verifiers[i]);
-    if (record->imported != NULL)
-        user.imported = imported_decode(record->imported);
-    return user;
+    flotilla__user_record__init(&d->record);
+    if (from != NULL)
+        d->record = *from;
+    for (size_t i = 0; i < d->record.n_verifiers; i++)
+        d->verifiers[i] = d->record.verifiers[i];
+    for (size_t i = 0; i < d->record.n_keys; i++)
+        d->keys[i] = d->record.keys[i];
+    d->record.verifiers = d->verifiers;
+    d->record.keys = d->keys;
+}
+
+void user_draft_set_verifier(struct user_draft *d, enum scram_mechanism mechanism,
+                             Flotilla__VerifierRecord *verifier)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < d->record.n_verifiers; i++)
+        if (d->verifiers[i]->mechanism != mechanism)
+            d->verifiers[count++] = d->verifiers[i];
+    if (verifier != NULL)
+        d->verifiers[count++] = verifier;
+    d->record.n_verifiers = count;
 }
 
 /* ---- ACLs ---- */

@@ -20,10 +20,8 @@ void access_pack_init(struct access_pack *pack, const struct access_tables *t)
     *pack = (struct access_pack){.snapshot = FLOTILLA__ACCESS_SNAPSHOT__INIT};
     Flotilla__AccessSnapshot *snapshot = &pack->snapshot;
 
-    for (size_t i = 0; i < t->users.count; i++)
-        user_records_add(&pack->users, t->users.items[i]);
-    snapshot->users = pack->users.list;
-    snapshot->n_users = pack->users.count;
+    snapshot->users = (Flotilla__UserRecord **)t->users.items;
+    snapshot->n_users = t->users.count;
     snapshot->seeded_users = (char **)t->seeded.items;
     snapshot->n_seeded_users = t->seeded.count;
     snapshot->permissions = (Flotilla__PermissionRecord **)t->permissions.items;
@@ -50,7 +48,6 @@ void access_pack_init(struct access_pack *pack, const struct access_tables *t)
 
 void access_pack_close(struct access_pack *pack)
 {
-    user_records_close(&pack->users);
     browser_sessions_pack_close(&pack->snapshot);
     free(pack->acls);
     free(pack->snapshot.acls);
@@ -58,28 +55,23 @@ void access_pack_close(struct access_pack *pack)
     free(pack->snapshot.quotas);
 }
 
-static bool restore_keys(struct access_tables *t, const Flotilla__UserRecord *user)
+/* The keys are added one by one, which detects a repeated id. */
+static bool restore_user(struct access_tables *t, const Flotilla__UserRecord *user)
 {
-    for (size_t i = 0; i < user->n_keys; i++) {
-        if (!key_record_is_valid(user->keys[i]))
+    Flotilla__UserRecord keyless = *user;
+    keyless.n_keys = 0;
+    access_tables_put_user(t, &keyless);
+    for (size_t i = 0; i < user->n_keys; i++)
+        if (!access_tables_add_key(t, user->name, user->keys[i]))
             return false;
-        const struct access_key key = key_decode(user->keys[i]);
-        if (!access_tables_add_key(t, user->name, &key))
-            return false;
-    }
     return true;
 }
 
 static bool restore_users(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot)
 {
-    for (size_t i = 0; i < snapshot->n_users; i++) {
-        if (!user_record_is_valid(snapshot->users[i]))
+    for (size_t i = 0; i < snapshot->n_users; i++)
+        if (!user_record_is_valid(snapshot->users[i]) || !restore_user(t, snapshot->users[i]))
             return false;
-        const struct user_meta user = user_decode(snapshot->users[i]);
-        access_tables_put_user(t, &user);
-        if (!restore_keys(t, snapshot->users[i]))
-            return false;
-    }
     for (size_t i = 0; i < snapshot->n_seeded_users; i++)
         access_tables_mark_seeded(t, snapshot->seeded_users[i]);
     t->has_salt_secret = snapshot->salt_secret.len == SALT_SECRET_SIZE;

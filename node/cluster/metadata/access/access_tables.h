@@ -11,7 +11,7 @@ enum { RECENT_CHANGES_MAX = 1024 };
 
 struct access_tables {
     uint64_t version;         /* See metadata_access_version. It is local to the node. */
-    struct sorted_set users;  /* Of struct user_meta, by name. */
+    struct sorted_set users;  /* Of Flotilla__UserRecord, by name. */
     struct sorted_set keys;   /* Of struct user_key, by id. It is an index into `users`. */
     struct sorted_set seeded; /* Of strings; see metadata_user_was_seeded. */
     struct acl_table *acls;
@@ -33,18 +33,17 @@ struct access_tables {
 void access_tables_init(struct access_tables *t);
 void access_tables_close(struct access_tables *t);
 
-bool user_has_verifier(const struct user_meta *user);
-bool user_exists(const struct user_meta *user);
 uint64_t quota_limit(const struct quota_meta *quota, enum quota_kind kind);
 
 /* The arguments of these functions must be valid. */
 
-/* Adds or replaces a user. A user that does not exist by user_exists is deleted. */
-void access_tables_put_user(struct access_tables *t, const struct user_meta *user);
+/* Stores a copy of a user, which may point into the former record. A user without credentials is deleted. No
+ * other user may have one of its keys. */
+void access_tables_put_user(struct access_tables *t, const Flotilla__UserRecord *user);
 /* Adds a key to an existing user. Returns false if the id is in use or the user has USER_KEYS_MAX keys. */
-bool access_tables_add_key(struct access_tables *t, const char *name, const struct access_key *key);
-/* The key must exist. */
-void access_tables_remove_key(struct access_tables *t, const char *id);
+bool access_tables_add_key(struct access_tables *t, const char *name, const Flotilla__AccessKeyRecord *key);
+/* Replaces an existing key, or removes it if `key` is NULL. */
+void access_tables_replace_key(struct access_tables *t, const char *id, Flotilla__AccessKeyRecord *key);
 void access_tables_mark_seeded(struct access_tables *t, const char *name);
 const struct quota_meta *access_tables_quota(const struct access_tables *t,
                                              const struct quota_entity *entity);
@@ -58,7 +57,6 @@ void access_remember(struct access_tables *t, uint64_t id);
 /* Storage for the AccessSnapshot of the tables while it is packed. It points into the tables. */
 struct access_pack {
     Flotilla__AccessSnapshot snapshot;
-    struct user_records users;
     Flotilla__AclRecord *acls;
     Flotilla__QuotaRecord *quotas;
 };

@@ -21,7 +21,7 @@ void access_tables_init(struct access_tables *t)
 
 void access_tables_close(struct access_tables *t)
 {
-    sorted_set_clear(&t->users, free);
+    sorted_set_clear(&t->users, definition_free);
     sorted_set_clear(&t->keys, free);
     sorted_set_clear(&t->seeded, free);
     sorted_set_clear(&t->quotas, quota_destroy);
@@ -39,7 +39,7 @@ uint64_t metadata_access_version(const struct metadata *m)
 
 static int compare_user(const void *name, const void *item)
 {
-    return strcmp(name, ((const struct user_meta *)item)->name);
+    return strcmp(name, ((const Flotilla__UserRecord *)item)->name);
 }
 
 static int compare_key(const void *id, const void *item)
@@ -52,60 +52,50 @@ static int compare_text(const void *text, const void *item)
     return strcmp(text, item);
 }
 
-bool user_has_verifier(const struct user_meta *user)
-{
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
-        if (user->verifiers[i].mechanism != 0)
-            return true;
-    return false;
-}
-
-bool user_exists(const struct user_meta *user)
-{
-    return user_has_verifier(user) || user->imported.algorithm != 0;
-}
-
-static void index_key(struct access_tables *t, const struct user_meta *user, const struct access_key *key)
+static void index_key(struct access_tables *t, const Flotilla__UserRecord *user,
+                      const Flotilla__AccessKeyRecord *key)
 {
     const struct user_key entry = {user, key};
     sorted_set_insert(&t->keys, key->id, compare_key, memory_dup(&entry, sizeof(entry)));
 }
 
-void access_tables_put_user(struct access_tables *t, const struct user_meta *user)
+void access_tables_put_user(struct access_tables *t, const Flotilla__UserRecord *user)
 {
-    struct user_meta *former = sorted_set_remove(&t->users, user->name, compare_user);
-    for (unsigned i = 0; former != NULL && i < former->key_count; i++)
-        free(sorted_set_remove(&t->keys, former->keys[i].id, compare_key));
-    free(former);
-    if (!user_exists(user)) {
+    Flotilla__UserRecord *former = sorted_set_remove(&t->users, user->name, compare_user);
+    for (size_t i = 0; former != NULL && i < former->n_keys; i++)
+        free(sorted_set_remove(&t->keys, former->keys[i]->id, compare_key));
+    if (user->n_verifiers == 0 && user->imported == NULL) {
         permissions_remove_user(t, user->name);
-        return;
+    } else {
+        Flotilla__UserRecord *copy = definition_copy(&user->base);
+        sorted_set_insert(&t->users, copy->name, compare_user, copy);
+        for (size_t i = 0; i < copy->n_keys; i++)
+            index_key(t, copy, copy->keys[i]);
     }
-    struct user_meta *copy = memory_dup(user, sizeof(*user));
-    sorted_set_insert(&t->users, copy->name, compare_user, copy);
-    for (unsigned i = 0; i < copy->key_count; i++)
-        index_key(t, copy, &copy->keys[i]);
+    definition_free(former);
 }
 
-bool access_tables_add_key(struct access_tables *t, const char *name, const struct access_key *key)
+bool access_tables_add_key(struct access_tables *t, const char *name, const Flotilla__AccessKeyRecord *key)
 {
-    struct user_meta *user = sorted_set_find(&t->users, name, compare_user);
-    if (user->key_count == USER_KEYS_MAX || sorted_set_find(&t->keys, key->id, compare_key) != NULL)
+    struct user_draft d;
+    user_draft_init(&d, sorted_set_find(&t->users, name, compare_user));
+    if (d.record.n_keys == USER_KEYS_MAX || sorted_set_find(&t->keys, key->id, compare_key) != NULL)
         return false;
-    user->keys[user->key_count] = *key;
-    index_key(t, user, &user->keys[user->key_count++]);
+    d.keys[d.record.n_keys++] = (Flotilla__AccessKeyRecord *)key;
+    access_tables_put_user(t, &d.record);
     return true;
 }
 
-void access_tables_remove_key(struct access_tables *t, const char *id)
+void access_tables_replace_key(struct access_tables *t, const char *id, Flotilla__AccessKeyRecord *key)
 {
     const struct user_key *found = sorted_set_find(&t->keys, id, compare_key);
-    struct user_meta user = *found->user;
-    user.key_count--;
-    for (size_t i = (size_t)(found->key - found->user->keys); i < user.key_count; i++)
-        user.keys[i] = user.keys[i + 1];
-    user.keys[user.key_count] = (struct access_key){0};
-    access_tables_put_user(t, &user);
+    struct user_draft d;
+    user_draft_init(&d, found->user);
+    d.record.n_keys = 0;
+    for (size_t i = 0; i < found->user->n_keys; i++)
+        if (d.keys[i] != found->key || key != NULL)
+            d.keys[d.record.n_keys++] = d.keys[i] == found->key ? key : d.keys[i];
+    access_tables_put_user(t, &d.record);
 }
 
 void access_tables_mark_seeded(struct access_tables *t, const char *name)
@@ -114,12 +104,12 @@ void access_tables_mark_seeded(struct access_tables *t, const char *name)
         sorted_set_insert(&t->seeded, name, compare_text, memory_strdup(name));
 }
 
-const struct user_meta *metadata_user(const struct metadata *m, const char *name)
+const Flotilla__UserRecord *metadata_user(const struct metadata *m, const char *name)
 {
     return sorted_set_find(&m->access.users, name, compare_user);
 }
 
-void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
+void metadata_each_user(const struct metadata *m, void (*each)(void *data, const Flotilla__UserRecord *user),
                         void *data)
 {
     for (size_t i = 0; i < m->access.users.count; i++)

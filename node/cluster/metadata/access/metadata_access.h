@@ -26,39 +26,19 @@ uint64_t metadata_access_version(const struct metadata *m);
 
 /* ---- users ---- */
 
-struct access_key {
-    char id[ACCESS_KEY_ID_LENGTH + 1];                                /* Unique in the cluster. */
-    char secret[ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH) + 1]; /* See node/cluster/secrets.h. */
-    int64_t created_ms;                                               /* Since the epoch. */
-};
+/* These two return a copy, which is zeroed if the user lacks the credential. */
+struct scram_verifier user_verifier(const Flotilla__UserRecord *user, enum scram_mechanism mechanism);
+struct imported_password user_imported(const Flotilla__UserRecord *user);
 
-/* A user exists while it has at least one verifier or an imported password. */
-struct user_meta {
-    char name[USER_NAME_MAX + 1];
-    /* The metadata version that created the user. It distinguishes a user from a deleted one of the same
-     * name.
-     */
-    uint64_t created;
-    /* The metadata version in which a verifier was last replaced or removed; at first equal to `created`. */
-    uint64_t password_changed;
-    /* Indexed by enum scram_mechanism minus 1. The mechanism of an unused entry is 0. */
-    struct scram_verifier verifiers[SCRAM_MECHANISMS];
-    /* Logins use it only while there is no verifier. Afterwards it only identifies a repeated import of the
-     * same hash, which must not undo a change of the password. */
-    struct imported_password imported;
-    struct access_key keys[USER_KEYS_MAX]; /* From oldest to newest. */
-    unsigned key_count;
-};
-
-const struct user_meta *metadata_user(const struct metadata *m, const char *name); /* NULL if unknown. */
+const Flotilla__UserRecord *metadata_user(const struct metadata *m, const char *name); /* NULL if unknown. */
 /* Calls `each` for every user, in name order. */
-void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
+void metadata_each_user(const struct metadata *m, void (*each)(void *data, const Flotilla__UserRecord *user),
                         void *data);
 size_t metadata_user_count(const struct metadata *m);
 
 struct user_key {
-    const struct user_meta *user;
-    const struct access_key *key;
+    const Flotilla__UserRecord *user;
+    const Flotilla__AccessKeyRecord *key;
 };
 const struct user_key *metadata_access_key(const struct metadata *m, const char *id); /* NULL if unknown. */
 

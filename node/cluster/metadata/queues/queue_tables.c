@@ -13,27 +13,6 @@
 
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
 
-void *definition_copy(const ProtobufCMessage *record)
-{
-    uint8_t *packed = memory_alloc(protobuf_c_message_get_packed_size(record) + 1);
-    size_t size = protobuf_c_message_pack(record, packed);
-    ProtobufCMessage *copy = protobuf_c_message_unpack(record->descriptor, NULL, size, packed);
-    ASSERT(copy != NULL);
-    free(packed);
-    return copy;
-}
-
-void definition_free(void *record)
-{
-    protobuf_c_message_free_unpacked(record, NULL);
-}
-
-size_t definition_size(const ProtobufCMessage *record)
-{
-    enum { FRAMING_BYTES = 4 };
-    return protobuf_c_message_get_packed_size(record) + FRAMING_BYTES;
-}
-
 static void *retain(struct queue_tables *t, const ProtobufCMessage *record)
 {
     t->bytes += definition_size(record);
@@ -640,8 +619,7 @@ int tables_update_vhost(struct queue_tables *t, const Flotilla__VhostRecord *rec
     struct vhost_entry *vhost = tables_vhost(t, record->name);
     if (vhost == NULL)
         return ERR_UNKNOWN_VHOST;
-    definition_free(vhost->record);
-    vhost->record = definition_copy(&record->base);
+    vhost->record = definition_replace(vhost->record, &record->base);
     t->version++;
     return 0;
 }

@@ -15,6 +15,7 @@
 #include "node/base/list.h"
 #include "node/base/sorted_set.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/record.h"
 #include "proto/queue/policy.h"
 
 /* The number of senders whose last batch is remembered. Each core is a sender, and the oldest is evicted. */
@@ -113,12 +114,6 @@ void queue_tables_init(struct queue_tables *t);
 void queue_tables_close(struct queue_tables *t);
 /* Sets the version, and marks every queue as changed in it. */
 void queue_tables_set_version(struct queue_tables *t, uint64_t version);
-
-/* Returns a deep copy, which protobuf_c_message_free_unpacked frees. */
-void *definition_copy(const ProtobufCMessage *record);
-void definition_free(void *record); /* Frees such a copy, or NULL. */
-/* Returns the size that the record counts against DEFINITIONS_BYTES_MAX. */
-size_t definition_size(const ProtobufCMessage *record);
 
 struct vhost_entry *tables_vhost(const struct queue_tables *t, const char *name);
 int tables_add_vhost(struct queue_tables *t, const char *name);

@@ -100,7 +100,7 @@ static void test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_res
     for (size_t i = 0; i < sizeof(findings) / sizeof(findings[0]); i++)
         assert_true(result_has(findings[i]));
     assert_false(result_has("a:pw") || result_has(ZERO_HASH));
-    assert_int_equal(metadata_user(metadata(), "admin")->imported.algorithm, 0);
+    assert_int_equal(user_imported(metadata_user(metadata(), "admin")).algorithm, 0);
     assert_int_equal(declare("/", "q", "{'arguments': {'x-message-ttl': 5}}"), 0);
     assert_int_equal(declare("/", "q", "{}"), ERR_DEFINITION_DIFFERS);
     assert_int_equal(declare("shop", "typed", "{}"), 0);
@@ -114,7 +114,7 @@ static void test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_res
     apply(&admin, exported, false);
     free(exported);
     assert_int_equal(number("create"), 0);
-    assert_int_equal(metadata_user(metadata(), "app")->imported.algorithm, PASSWORD_SHA_256);
+    assert_int_equal(user_imported(metadata_user(metadata(), "app")).algorithm, PASSWORD_SHA_256);
     assert_int_equal(call(&admin, "applyDefinitions", document(quoted(RABBITMQ_FILE(".*", "q")), true)),
                      ERR_INVALID_ARGUMENT);
 }
@@ -131,7 +131,7 @@ static void test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes(v
     apply(&admin, quoted(RABBITMQ_FILE("^q$", "q")), false);
     assert_int_equal(number("done"), 1);
     assert_true(app_may(ACL_READ, ACL_QUEUE, "q") && !app_may(ACL_READ, ACL_QUEUE, "other"));
-    assert_int_not_equal(metadata_user(metadata(), "app")->verifiers[0].mechanism, 0);
+    assert_int_not_equal(user_verifier(metadata_user(metadata(), "app"), SCRAM_SHA_256).mechanism, 0);
     assert_int_equal(call(&admin, "deleteUser", json_pack("{ss}", "user", "app")), 0);
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 0);
 }
@@ -283,10 +283,10 @@ static void test_import_never_changes_the_password_of_a_super_user(void **state)
     apply(&admin, "users: {admin: {password-hash: 'md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA='}}", false);
     assert_int_equal(call(&admin, "setPassword", json_pack("{ss ss}", "user", "admin", "password", "new")),
                      0);
-    assert_int_equal(metadata_user(metadata(), "admin")->imported.algorithm, PASSWORD_MD5);
+    assert_int_equal(user_imported(metadata_user(metadata(), "admin")).algorithm, PASSWORD_MD5);
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     assert_true(result_has("keeps its password"));
-    assert_int_not_equal(metadata_user(metadata(), "admin")->verifiers[0].mechanism, 0);
+    assert_int_not_equal(user_verifier(metadata_user(metadata(), "admin"), SCRAM_SHA_256).mechanism, 0);
 }
 
 static void test_topic_permission_for_the_default_exchange_is_skipped(void **state)

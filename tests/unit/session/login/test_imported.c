@@ -25,8 +25,9 @@ static void import_password(struct local_nodes *cluster, enum password_algorithm
 static bool is_converted(void *data)
 {
     const struct local_nodes *cluster = data;
-    return metadata_user(cluster_metadata(cluster->nodes[0]->cluster), "imported")->verifiers[1].mechanism !=
-           0;
+    return user_verifier(metadata_user(cluster_metadata(cluster->nodes[0]->cluster), "imported"),
+                         SCRAM_SHA_512)
+               .mechanism != 0;
 }
 
 static bool logs_in(struct local_nodes *cluster, int (*log_in)(struct attempt *, const char *, const char *),
@@ -64,9 +65,9 @@ static void test_imported_password_works_with_scram_after_concurrent_plain_login
 static bool is_converted_everywhere(const struct local_nodes *cluster)
 {
     for (unsigned i = 0; i < cluster->count; i++) {
-        const struct user_meta *user =
+        const Flotilla__UserRecord *user =
             metadata_user(cluster_metadata(cluster->nodes[i]->cluster), "imported");
-        if (user == NULL || user->verifiers[1].mechanism == 0)
+        if (user == NULL || user_verifier(user, SCRAM_SHA_512).mechanism == 0)
             return false;
     }
     return true;
@@ -131,7 +132,8 @@ static int log_in_as_guest(struct local_nodes *cluster,
 static bool guest_is_converted(void *data)
 {
     const struct local_nodes *cluster = data;
-    return metadata_user(cluster_metadata(cluster->nodes[0]->cluster), "guest")->verifiers[0].mechanism != 0;
+    return user_verifier(metadata_user(cluster_metadata(cluster->nodes[0]->cluster), "guest"), SCRAM_SHA_256)
+               .mechanism != 0;
 }
 
 static void test_imported_guest_logs_in_only_on_loopback(void **state)
