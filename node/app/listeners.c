@@ -127,7 +127,7 @@ static bool takes_clients(void *data)
     if (n->stopping || n->cluster == NULL || !cluster_access_ready(n->cluster) ||
         cluster_metadata_failed(n->cluster) || cluster_dismisses_clients(n->cluster))
         return false;
-    const struct node_meta *self = metadata_node(cluster_metadata(n->cluster), n->config.node_id);
+    const Flotilla__NodeRecord *self = metadata_node(cluster_metadata(n->cluster), n->config.node_id);
     return self != NULL && self->state == NODE_ACTIVE;
 }
 
@@ -186,30 +186,21 @@ int listeners_open(struct node *n, char *message, size_t message_size)
 
 /* ---- describing ---- */
 
-/* Returns the port of the primary listener of a protocol (see struct node_meta), or 0. */
-static uint16_t primary_port(const struct listener_list *list, const char *protocol)
+void listeners_describe(struct node *n, Flotilla__NodeRecord *self)
 {
-    const struct endpoint *native = &listener_list_first(list, PROTOCOL_NATIVE)->advertised;
-    for (unsigned i = 0; i < list->count; i++) {
-        const struct endpoint *e = &list->items[i].advertised;
-        if (strcmp(e->protocol, protocol) == 0 && strcmp(e->name, native->name) == 0 &&
-            strcmp(e->address.host, native->address.host) == 0)
-            return e->address.port;
+    for (unsigned i = 0; i < n->listeners.count; i++) {
+        struct endpoint *from = &n->listeners.items[i].advertised;
+        Flotilla__ListenerRecord *to = n->listener_record_list[i] = &n->listener_records[i];
+        flotilla__listener_record__init(to);
+        to->name = from->name;
+        to->protocol = from->protocol;
+        to->redirects = from->redirects;
+        to->security = from->security;
+        to->host = from->address.host;
+        to->port = from->address.port;
     }
-    return 0;
-}
-
-void listeners_describe(struct node *n, struct node_meta *self)
-{
-    const struct listener_list *list = &n->listeners;
-    for (unsigned i = 0; i < list->count; i++)
-        n->advertised[i] = list->items[i].advertised;
-    self->listeners = n->advertised;
-    self->listener_count = list->count;
-    self->client_host = n->advertised[listener_list_first(list, PROTOCOL_NATIVE) - list->items].address.host;
-    self->client_port = primary_port(list, PROTOCOL_NATIVE);
-    self->kafka_port = primary_port(list, "kafka");
-    self->http_port = primary_port(list, PROTOCOL_HTTP);
+    self->listeners = n->listener_record_list;
+    self->n_listeners = n->listeners.count;
 }
 
 static void warn_about_open_ports(const struct node *n)

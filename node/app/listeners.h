@@ -5,9 +5,9 @@
 #include "node/config/config.h"
 #include "node/config/listener.h"
 #include "node/env/env.h"
+#include "proto/schema/metadata.pb-c.h"
 
 struct node;
-struct node_meta;
 
 /* Opens every configured listener and fills n->listeners with the ports in use. Returns 0, or an error and a
  * message; node_stop then closes the listeners that were opened. */
@@ -15,7 +15,7 @@ int listeners_open(struct node *n, char *message, size_t message_size);
 /* Ends the node's part in the ports that the cores share, once its listeners and connections are closed. */
 void listeners_leave_host(struct node *n, void (*left)(void *data));
 /* Sets the client addresses in `self`, which then points into `n`. */
-void listeners_describe(struct node *n, struct node_meta *self);
+void listeners_describe(struct node *n, Flotilla__NodeRecord *self);
 /* Logs one line per listener. */
 void listeners_log(const struct node *n);
 /* Writes the error message for a port that cannot be bound, and returns `status`. `label` is the name of the

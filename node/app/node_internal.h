@@ -72,10 +72,10 @@ struct node {
     bool server_open;
     struct cleaner *cleaner;
     struct listener_list listeners; /* The resolved listeners, with the ports in use. */
-    struct endpoint advertised[LISTENERS_MAX];
+    Flotilla__ListenerRecord listener_records[LISTENERS_MAX], *listener_record_list[LISTENERS_MAX];
     struct http *http[LISTENERS_MAX];
     unsigned http_count;
-    struct node_meta self;
+    Flotilla__NodeRecord self;
     char peer_address[ADDRESS_TEXT_SIZE];
 
     size_t modules_started;              /* The rows of the table of modules that the start has reached. */

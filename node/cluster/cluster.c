@@ -1,6 +1,7 @@
 /* Starts and closes the cluster object, and implements the queries that need only local state. */
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/record.h"
 #include "node/cluster/nodes/join.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/consensus/image.h"
@@ -75,18 +76,11 @@ static char *copy_text(const char *text)
     return memory_strdup(text == NULL ? "" : text);
 }
 
-static void copy_self(struct cluster *c, const struct node_meta *self)
+static void copy_self(struct cluster *c, const Flotilla__NodeRecord *self)
 {
-    c->self = *self;
+    c->self_storage = definition_copy(&self->base);
+    c->self = *c->self_storage;
     c->self.cores = core_of_node(self->id) != 0 ? 0 : self->cores > 1 ? self->cores : 1;
-    c->self.peer_address = copy_text(self->peer_address);
-    c->self.listeners = memory_alloc((self->listener_count + 1) * sizeof *self->listeners);
-    for (unsigned i = 0; i < self->listener_count; i++) {
-        c->self.listeners[i] = self->listeners[i];
-    }
-    c->self.client_host = copy_text(self->client_host);
-    c->self.rack = copy_text(self->rack);
-    c->self.software = copy_text(self->software);
     c->options.self = &c->self;
 }
 
@@ -127,11 +121,7 @@ static void destroy(struct cluster *c)
     fair_pool_close(&c->queues.waiting_bytes);
     fair_pool_close(&c->placing_attempts);
     explicit_bzero(&c->secrets.keys, sizeof c->secrets.keys);
-    free(c->self.peer_address);
-    free(c->self.listeners);
-    free(c->self.client_host);
-    free(c->self.rack);
-    free(c->self.software);
+    definition_free(c->self_storage);
     free(c->id);
     free(c->clock);
     if (c->metadata_log.metadata != NULL) {
@@ -331,7 +321,7 @@ const char *cluster_id(const struct cluster *c)
     return c->id;
 }
 
-const struct node_meta *cluster_self_node(const struct cluster *c)
+const Flotilla__NodeRecord *cluster_self_node(const struct cluster *c)
 {
     return &c->self;
 }
@@ -406,6 +396,6 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
 
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id)
 {
-    const struct node_meta *node = metadata_node(c->metadata_log.metadata, node_id);
+    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, node_id);
     return node != NULL && (node->draining || node->state == NODE_LEAVING);
 }

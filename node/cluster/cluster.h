@@ -64,7 +64,7 @@ struct cluster_options {
     struct disk_probe *disk_probe;      /* May be NULL. */
     struct journal *journal;
     const char *cluster_id;
-    const struct node_meta *self; /* The record that this node publishes in the metadata. */
+    const Flotilla__NodeRecord *self; /* The record that this node publishes in the metadata. */
     /* The founders, or only this node if it is none. This node's entry gives its current peer address. A core
      * other than 0 ignores the list and `joins`, and has the address in `self`. */
     const struct cluster_peer *peers;
@@ -147,7 +147,7 @@ bool cluster_metadata_has_room(struct cluster *c, size_t bytes);
 const char *cluster_id(const struct cluster *c);
 uint32_t cluster_self(const struct cluster *c);
 /* Returns this node's description from its configuration. Its record in the metadata may be older. */
-const struct node_meta *cluster_self_node(const struct cluster *c);
+const Flotilla__NodeRecord *cluster_self_node(const struct cluster *c);
 /* Returns the id of the controller (the leader of the metadata log), or 0 if none is known. */
 uint32_t cluster_controller(const struct cluster *c);
 /* Returns the id of the Raft group's leader as known to this node, or 0 if none is known. Stores the leader

@@ -47,7 +47,7 @@ static double read_feature_level_available(void *data)
 static double read_feature_level_supported(void *data)
 {
     const struct cluster *c = data;
-    return c->self.feature_levels.max;
+    return c->self.max_feature_level;
 }
 
 static double read_nodes(void *data)
@@ -61,7 +61,7 @@ struct alive_count {
     unsigned alive;
 };
 
-static void count_alive(void *data, const struct node_meta *node)
+static void count_alive(void *data, const Flotilla__NodeRecord *node)
 {
     struct alive_count *count = data;
     count->alive += cluster_host_alive(count->cluster, node->id) ? 1 : 0;
@@ -82,7 +82,7 @@ struct role_count {
     unsigned voters_alive;
 };
 
-static void count_role(void *data, const struct node_meta *node)
+static void count_role(void *data, const Flotilla__NodeRecord *node)
 {
     struct role_count *count = data;
     bool votes = cluster_node_votes(count->cluster, node->id);

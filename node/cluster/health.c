@@ -129,38 +129,24 @@ static bool has_severity(const struct problem_list *list, enum problem_severity 
     return false;
 }
 
-/* Returns true if the node's record directs native or Kafka clients to this address. */
-static bool advertises(const struct node_meta *node, const char *host, uint16_t port)
-{
-    for (unsigned i = 0; i < node->listener_count; i++) {
-        const struct endpoint *e = &node->listeners[i];
-        if (e->redirects && e->address.port == port && strcasecmp(e->address.host, host) == 0) {
-            return true;
-        }
-    }
-    return (node->client_port == port || node->kafka_port == port) &&
-           strcasecmp(node->client_host, host) == 0;
-}
-
 /* Only the listeners whose clients can be redirected to another node are checked. */
 static void check_listeners(const struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->metadata_log.metadata;
-    for (unsigned i = 0; i < c->self.listener_count; i++) {
-        const struct endpoint *e = &c->self.listeners[i];
+    for (unsigned i = 0; i < c->self.n_listeners; i++) {
+        const Flotilla__ListenerRecord *e = c->self.listeners[i];
         if (!e->redirects) {
             continue;
         }
         const char *protocol = e->protocol;
         for (unsigned k = 0; k < c->peer_count; k++) {
-            const struct node_meta *other = metadata_node(m, c->peers[k].id);
-            if (other != NULL && other->id != c->self.id &&
-                advertises(other, e->address.host, e->address.port)) {
+            const Flotilla__NodeRecord *other = metadata_node(m, c->peers[k].id);
+            if (other != NULL && other->id != c->self.id && node_advertises(other, e->host, e->port)) {
                 char address[ADDRESS_TEXT_SIZE];
                 problem_add(
                     list, PROBLEM_ADDRESS_CONFLICT,
                     "%s listener \"%s\" advertises %s, and so does node %s; clients reach only one of them",
-                    protocol, e->name, address_format(e->address.host, e->address.port, address),
+                    protocol, e->name, address_format(e->host, (uint16_t)e->port, address),
                     NODE_LABEL(other->id));
             }
         }

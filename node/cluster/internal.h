@@ -299,7 +299,8 @@ struct cluster {
     enum cluster_phase phase;
     bool is_opening; /* The metadata log is being opened. */
     bool has_archive;
-    struct node_meta self;
+    Flotilla__NodeRecord self; /* What this node registers. It points into `self_storage` and `secrets`. */
+    Flotilla__NodeRecord *self_storage;
     char *id;
     struct peer_state *peers; /* See nodes/peers.h. */
     unsigned peer_count;

@@ -1,34 +1,32 @@
 /* Keeps this node's record in the metadata (addresses, ports, rack, software version) up to date. Also
  * decides when the metadata is complete enough to be shown to clients. */
 #include "node/cluster/internal.h"
-#include "node/cluster/metadata/node_listeners.h"
+#include "node/cluster/metadata/record.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
-#include <string.h>
 
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
 /* Maximum time to wait for a connected peer's first registration before this node starts serving clients. */
 static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
-static bool publishes_listeners(const struct cluster *c)
+static Flotilla__NodeRecord own_record(const struct cluster *c)
 {
-    return !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
+    Flotilla__NodeRecord record = c->self;
+    if (env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED) && record.n_listeners > 2) {
+        record.n_listeners = 2;
+    }
+    return record;
 }
 
-static bool is_registered(const struct cluster *c, const struct node_meta *self)
+static bool is_registered(const struct cluster *c)
 {
-    const struct node_meta *node = metadata_node(c->metadata_log.metadata, self->id);
-    return node != NULL && strcmp(node->peer_address, self->peer_address) == 0 &&
-           strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
-           strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
-           node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
-           (!publishes_listeners(c) || node_listeners_equal(node, self)) && node->cores == self->cores &&
-           node->replica_capacity == self->replica_capacity &&
-           node->disks_encrypted == self->disks_encrypted &&
-           node->feature_levels.min == self->feature_levels.min &&
-           node->feature_levels.max == self->feature_levels.max &&
-           memcmp(&node->secret_keys, &self->secret_keys, sizeof self->secret_keys) == 0 &&
-           node->address_version == self->address_version;
+    const struct metadata *m = c->metadata_log.metadata;
+    const Flotilla__NodeRecord *node = metadata_node(m, c->self.id);
+    if (node == NULL) {
+        return false;
+    }
+    const Flotilla__NodeRecord own = own_record(c), wanted = node_after_registration(node, &own);
+    return definition_equals(&node->base, &wanted.base);
 }
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
@@ -52,17 +50,23 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 static bool has_own_address(const struct cluster *c)
 {
-    const struct node_meta *node = metadata_node(c->metadata_log.metadata, c->self.id);
-    return node != NULL && strcmp(node->client_host, c->self.client_host) == 0 &&
-           node->client_port == c->self.client_port && node->kafka_port == c->self.kafka_port;
+    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, c->self.id);
+    const Flotilla__NodeRecord own = own_record(c);
+    for (size_t i = 0; node != NULL && i < own.n_listeners; i++) {
+        if (own.listeners[i]->redirects &&
+            !node_advertises(node, own.listeners[i]->host, own.listeners[i]->port)) {
+            return false;
+        }
+    }
+    return node != NULL;
 }
 
 /* Returns true if the peer connected recently and has not registered yet. This is normal in a new cluster,
  * where the nodes register one at a time. */
 static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
 {
-    const struct node_meta *node = metadata_node(c->metadata_log.metadata, peer->id);
-    return core_of_node(peer->id) == 0 && (node == NULL || node->client_port == 0) &&
+    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, peer->id);
+    return core_of_node(peer->id) == 0 && (node == NULL || !node_has_registered(node)) &&
            peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
 }
 
@@ -111,34 +115,14 @@ void membership_step(struct cluster *c)
     if (env_sabotaged(c->env, SABOTAGE_SURPLUS_CORE_KEPT) && listed > c->self.cores) {
         c->self.cores = listed;
     }
-    if (c->membership.is_registering || has_left(c) || cluster_controller(c) == 0 ||
-        is_registered(c, &c->self) || metadata_version(c->metadata_log.metadata) < c->membership.version ||
+    if (c->membership.is_registering || has_left(c) || cluster_controller(c) == 0 || is_registered(c) ||
+        metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;
     }
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
-    Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
-    node.id = c->self.id;
-    node.cores = c->self.cores > 1 ? c->self.cores : 0;
-    node.peer_address = c->self.peer_address;
-    node.client_host = c->self.client_host;
-    node.client_port = c->self.client_port;
-    node.kafka_port = c->self.kafka_port;
-    node.http_port = c->self.http_port;
-    node.rack = c->self.rack;
-    node.disks_encrypted = c->self.disks_encrypted;
-    node.software = c->self.software;
-    node.replica_capacity = c->self.replica_capacity;
-    node.secret_key_ids = c->self.secret_keys.items;
-    node.n_secret_key_ids = c->self.secret_keys.count;
-    struct listener_records listeners;
-    if (publishes_listeners(c)) {
-        node_listeners_encode(&c->self, &listeners, &node);
-    }
-    node.min_feature_level = c->self.feature_levels.min;
-    node.max_feature_level = c->self.feature_levels.max;
-    node.address_version = c->self.address_version;
+    Flotilla__NodeRecord node = own_record(c);
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;

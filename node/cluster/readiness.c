@@ -291,7 +291,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
 /* Metadata that is still being loaded after a restart may show a join that ended long ago. */
 static bool is_joining(struct cluster *c)
 {
-    const struct node_meta *self = metadata_node(c->metadata_log.metadata, c->self.id);
+    const Flotilla__NodeRecord *self = metadata_node(c->metadata_log.metadata, c->self.id);
     /* A surplus core that was removed must not affect its host while it stops. */
     bool is_member =
         self != NULL ? self->state != NODE_JOINING : core_of_node(c->self.id) != 0 && c->membership.is_loaded;

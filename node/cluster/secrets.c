@@ -17,9 +17,9 @@ enum {
 static uint32_t node_without(const struct cluster *c, uint32_t key_id)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        const struct node_meta *node = metadata_node(c->metadata_log.metadata, c->peers[i].id);
+        const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, c->peers[i].id);
         if (node != NULL && node->id != c->self.id && node->software[0] != '\0' &&
-            !secret_key_ids_have(&node->secret_keys, key_id))
+            !node_has_secret_key(node, key_id))
             return node->id;
     }
     return 0;
@@ -28,15 +28,15 @@ static uint32_t node_without(const struct cluster *c, uint32_t key_id)
 /* Returns the first of this node's keys that all nodes have, or else the cluster's key, which may be 0. */
 static uint32_t best_key(const struct cluster *c)
 {
-    for (unsigned i = 0; i < c->self.secret_keys.count; i++)
-        if (node_without(c, c->self.secret_keys.items[i]) == 0)
-            return c->self.secret_keys.items[i];
+    for (unsigned i = 0; i < c->self.n_secret_key_ids; i++)
+        if (node_without(c, c->self.secret_key_ids[i]) == 0)
+            return c->self.secret_key_ids[i];
     return metadata_secrets(c->metadata_log.metadata)->key_id;
 }
 
 static bool has_key(const struct cluster *c, uint32_t key_id)
 {
-    return secret_key_ids_have(&c->self.secret_keys, key_id);
+    return node_has_secret_key(&c->self, key_id);
 }
 
 const char *cluster_encrypt_secret(const struct cluster *c, struct secret_owner owner, const char *clear,
@@ -211,7 +211,8 @@ void secrets_start(struct cluster *c)
     if (keys->failure != NULL)
         LOG(c->logger, LOG_ERROR, "cannot use secrets-key-file; the node runs without a key", "reason=%s",
             logger_quote(reason, sizeof reason, keys->failure));
-    c->self.secret_keys = keys->ids;
+    c->self.secret_key_ids = keys->ids.items;
+    c->self.n_secret_key_ids = keys->ids.count;
 }
 
 void secrets_step(struct cluster *c)

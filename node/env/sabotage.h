@@ -43,7 +43,7 @@
     X(RETENTION_TOO_EARLY, "records are deleted before their retention expires")                             \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
     X(TIME_SET_ALONE, "a starting node or core takes the cluster time from its own clock")                   \
-    X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
+    X(LISTENERS_UNPUBLISHED, "a node registers only its first two listeners")                                \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
     X(ACCESS_READY_EARLY, "a restarted node uses its users and ACLs before it has caught up")                \
     X(ACCESS_CHANGE_REPEATED, "a retried change of a user is applied twice")                                 \

@@ -323,7 +323,7 @@ static void observe_partitions(struct monitor *m, const char *code, uint64_t cou
 static bool is_down(const struct monitor *m, const struct member *member)
 {
     const struct service *s = m->service;
-    const struct node_meta *node = view_node(s, member->id);
+    const Flotilla__NodeRecord *node = view_node(s, member->id);
     if (view_node_is_alive(s, member->id))
         return false;
     bool was_up = rpc_peer_session(s->rpc, member->id) != 0;
@@ -335,7 +335,7 @@ static void observe_down(struct monitor *m, uint32_t node_id)
 {
     char message[64];
     uint32_t host_id = host_of_node(node_id);
-    const struct node_meta *node = view_node(m->service, node_id);
+    const Flotilla__NodeRecord *node = view_node(m->service, node_id);
     if (view_live_core(m->service, host_id) == 0) {
         if (node_id == host_id)
             alert_table_observe(&m->alerts,
@@ -607,7 +607,7 @@ static void add_core(const struct monitor *m, const struct member *member, struc
 
 static struct node_figures figures_of(struct monitor *m, uint32_t host_id)
 {
-    const struct node_meta *node = view_node(m->service, host_id);
+    const Flotilla__NodeRecord *node = view_node(m->service, host_id);
     struct node_figures host = {
         .id = host_id, .wanted_cores = node != NULL ? node->cores : 0, .has_reported = true};
     for (uint32_t core = 0; core < HOST_CORES_MAX; core++)

@@ -37,22 +37,32 @@ void status_report_node(const struct session *session, const struct node_view *n
 static bool add_listeners(const struct session *session, struct arena *arena, Flotilla__NodeStatus *node)
 {
     unsigned count;
-    const struct endpoint *listeners = service_node_listeners(session, node->node->id, &count);
+    Flotilla__ListenerRecord *const *listeners = service_node_listeners(session, node->node->id, &count);
     Flotilla__ListenerInfo *infos = arena_alloc(arena, count * sizeof(*infos));
     node->listeners = arena_alloc(arena, count * sizeof(*node->listeners));
     if (infos == NULL || node->listeners == NULL)
         return false;
     for (unsigned i = 0; i < count; i++) {
         flotilla__listener_info__init(&infos[i]);
-        infos[i].name = (char *)(uintptr_t)listeners[i].name;
-        infos[i].protocol = (char *)(uintptr_t)listeners[i].protocol;
-        infos[i].redirects = listeners[i].redirects;
-        infos[i].security = (char *)(uintptr_t)listener_security_name(listeners[i].security);
-        infos[i].host = (char *)(uintptr_t)listeners[i].address.host;
-        infos[i].port = listeners[i].address.port;
+        infos[i].name = listeners[i]->name;
+        infos[i].protocol = listeners[i]->protocol;
+        infos[i].redirects = listeners[i]->redirects;
+        infos[i].security = (char *)(uintptr_t)listener_security_name(listeners[i]->security);
+        infos[i].host = listeners[i]->host;
+        infos[i].port = listeners[i]->port;
         node->listeners[node->n_listeners++] = &infos[i];
     }
     return true;
+}
+
+static void default_to_native_listener(Flotilla__NodeInfo *info, const Flotilla__NodeRecord *node)
+{
+    for (size_t i = 0; info->port == 0 && i < node->n_listeners; i++) {
+        if (strcmp(node->listeners[i]->protocol, PROTOCOL_NATIVE) == 0) {
+            info->host = node->listeners[i]->host;
+            info->port = node->listeners[i]->port;
+        }
+    }
 }
 
 /* Returns NULL if the arena is full. */
@@ -73,11 +83,8 @@ static Flotilla__NodeStatus *describe_node(const struct session *session, enum s
     if (kind == STATUS_REPORT_BRIEF && !nodes_share_host(view->id, session->service->config->node_id))
         return node;
     status_report_node(session, view, info);
-    if (kind != STATUS_REPORT_NATIVE && info->port == 0 && view->meta != NULL &&
-        view->meta->client_host != NULL) {
-        info->host = view->meta->client_host;
-        info->port = view->meta->client_port;
-    }
+    if (kind != STATUS_REPORT_NATIVE && view->meta != NULL)
+        default_to_native_listener(info, view->meta);
     node->max_feature_level = view_max_feature_level(session->service, view->id);
     node->leads = view->leaders;
     node->replicas = view->replicas;

@@ -1,5 +1,5 @@
-#include "node/security/secret_keys.h"
 #include "node/base/assert.h"
+#include "node/security/secret_keys.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -19,11 +19,6 @@ static int position_of(const struct secret_key_ids *ids, uint32_t id)
         if (ids->items[i] == id)
             return (int)i;
     return -1;
-}
-
-bool secret_key_ids_have(const struct secret_key_ids *ids, uint32_t id)
-{
-    return position_of(ids, id) >= 0;
 }
 
 /* ---- the file ---- */

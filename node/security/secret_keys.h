@@ -22,7 +22,6 @@ struct secret_key_ids {
     uint32_t items[SECRET_KEYS_MAX]; /* In the order of the file. */
     unsigned count;
 };
-bool secret_key_ids_have(const struct secret_key_ids *ids, uint32_t id);
 
 /* A zeroed struct has no key. */
 struct secret_keys {

@@ -5,6 +5,7 @@
 
 #include "node/config/listener.h"
 #include "node/session/session.h"
+#include "proto/schema/metadata.pb-c.h"
 
 struct node_address {
     const char *host; /* Valid until control returns to the event loop. */
@@ -18,7 +19,7 @@ struct node_address service_node_address(const struct session *session, uint32_t
                                          const char *protocol);
 /* Returns all listeners of a node, for administration; none if the node has not published a list. The array
  * is valid until control returns to the event loop. */
-const struct endpoint *service_node_listeners(const struct session *session, uint32_t node_id,
-                                              unsigned *count);
+Flotilla__ListenerRecord *const *service_node_listeners(const struct session *session, uint32_t node_id,
+                                                        unsigned *count);
 
 #endif

@@ -250,12 +250,12 @@ struct setting_view view_setting(const struct service *s, const struct topic_met
 
 /* ---- nodes ---- */
 
-const struct node_meta *view_node(const struct service *s, uint32_t node_id)
+const Flotilla__NodeRecord *view_node(const struct service *s, uint32_t node_id)
 {
     return metadata_node(view_metadata(s), node_id);
 }
 
-void view_each_node(const struct service *s, void (*each)(void *data, const struct node_meta *node),
+void view_each_node(const struct service *s, void (*each)(void *data, const Flotilla__NodeRecord *node),
                     void *data)
 {
     metadata_each_node(view_metadata(s), each, data);
@@ -297,10 +297,10 @@ bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_n
 uint32_t view_max_feature_level(const struct service *s, uint32_t node_id)
 {
     const struct metadata *m = view_metadata(s);
-    const struct node_meta *node = metadata_node(m, node_id);
+    const Flotilla__NodeRecord *node = metadata_node(m, node_id);
     uint32_t level = cluster_node_max_feature_level(s->cluster, node_id);
     if (level == 0 && node != NULL)
-        return node->feature_levels.max;
+        return node->max_feature_level;
     return level;
 }
 
@@ -314,7 +314,7 @@ struct node_list {
     size_t count;
 };
 
-static void add_registered_node(void *data, const struct node_meta *node)
+static void add_registered_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct node_list *list = data;
     list->items[list->count++] = (struct node_view){.id = node->id, .meta = node};

@@ -140,9 +140,9 @@ static inline const char *setting_view_value(const struct setting_view *view)
 /* ---- nodes ---- */
 
 /* Returns the record of a registered node, or NULL. */
-const struct node_meta *view_node(const struct service *s, uint32_t node_id);
+const Flotilla__NodeRecord *view_node(const struct service *s, uint32_t node_id);
 /* Calls `each` for every registered node. There are at most view_max_nodes. */
-void view_each_node(const struct service *s, void (*each)(void *data, const struct node_meta *node),
+void view_each_node(const struct service *s, void (*each)(void *data, const Flotilla__NodeRecord *node),
                     void *data);
 /* Returns this node's settings. Returns 0, or ERR_CLUSTER_DENIED without the right to describe them. */
 int view_node_config(const struct session *session, const struct node_config **config);
@@ -163,8 +163,8 @@ uint32_t view_max_feature_level(const struct service *s, uint32_t node_id);
 
 struct node_view {
     uint32_t id;
-    const struct node_meta *meta; /* NULL for a configured peer that has not registered yet. */
-    const char *peer_host;        /* Host from the peer list. Set only if `meta` is NULL. */
+    const Flotilla__NodeRecord *meta; /* NULL for a configured peer that has not registered yet. */
+    const char *peer_host;            /* Host from the peer list. Set only if `meta` is NULL. */
     bool is_alive;
     bool is_learner; /* The node has no vote on the metadata. */
     /* Partition counts, which only node_health_describe fills. */

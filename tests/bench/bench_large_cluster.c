@@ -171,7 +171,7 @@ static bool are_all_active(struct large_cluster *c)
 {
     const struct metadata *m = cluster_metadata(observer(c));
     for (unsigned i = 0; i < c->count * c->cores; i++) {
-        const struct node_meta *node = metadata_node(m, node_id_of(1 + i % c->count, i / c->count));
+        const Flotilla__NodeRecord *node = metadata_node(m, node_id_of(1 + i % c->count, i / c->count));
         if (node == NULL || node->state != NODE_ACTIVE)
             return false;
     }

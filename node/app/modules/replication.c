@@ -227,14 +227,16 @@ static void describe_self(struct node *n)
         address_format(own->host, own->port, n->peer_address);
     else
         address_format(n->config.advertise_host, node_peer_port(n), n->peer_address);
-    n->self = (struct node_meta){.id = n->config.node_id,
-                                 .cores = n->config.cores,
-                                 .peer_address = n->peer_address,
-                                 .rack = n->config.rack,
-                                 .disks_encrypted = n->config.disks_encrypted,
-                                 .replica_capacity = n->config.max_replicas,
-                                 .feature_levels = {FEATURE_LEVEL_MIN, env_max_feature_level(n->env)},
-                                 .software = (char *)(uintptr_t)SOFTWARE};
+    n->self = (Flotilla__NodeRecord){.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__node_record__descriptor),
+                                     .id = n->config.node_id,
+                                     .cores = n->config.cores,
+                                     .peer_address = n->peer_address,
+                                     .rack = n->config.rack,
+                                     .disks_encrypted = n->config.disks_encrypted,
+                                     .replica_capacity = n->config.max_replicas,
+                                     .min_feature_level = FEATURE_LEVEL_MIN,
+                                     .max_feature_level = env_max_feature_level(n->env),
+                                     .software = (char *)(uintptr_t)SOFTWARE};
     listeners_describe(n, &n->self);
 }
 

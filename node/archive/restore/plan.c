@@ -36,7 +36,7 @@ static void add_topic(void *data, const struct topic_meta *topic)
 }
 
 /* The controller adds the other nodes, and corrects the number of voters, as it does after a join. */
-static void add_voter(void *data, const struct node_meta *node)
+static void add_voter(void *data, const Flotilla__NodeRecord *node)
 {
     struct planning *p = data;
     if (core_of_node(node->id) == 0 &&

@@ -115,7 +115,7 @@ struct census {
     size_t complete;
 };
 
-static void count_complete(void *data, const struct node_meta *node)
+static void count_complete(void *data, const Flotilla__NodeRecord *node)
 {
     struct census *c = data;
     const node_report *report = reports_current(c->restore, c->job, node->id);
@@ -152,7 +152,7 @@ __attribute__((format(printf, 2, 3))) static void note_obstacle(struct restore_s
     va_end(arguments);
 }
 
-static void add_node(void *data, const struct node_meta *node)
+static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     static const node_report none = FLOTILLA__RESTORE__REPORT__INIT;
     struct summary *sum = data;

@@ -13,7 +13,7 @@ struct node_list {
     unsigned count;
 };
 
-static uint32_t rack_number(const struct node_list *list, const struct node_meta *node)
+static uint32_t rack_number(const struct node_list *list, const Flotilla__NodeRecord *node)
 {
     for (unsigned i = 0; i < list->count && node->rack[0] != '\0'; i++)
         if (strcmp(list->racks[i], node->rack) == 0)
@@ -34,7 +34,7 @@ static struct rpc_node_status disk_status(const struct cluster *c, uint32_t node
                                     .disk_used_bytes = disk.size_bytes - disk.free_bytes};
 }
 
-static void add_node(void *data, const struct node_meta *node)
+static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct node_list *list = data;
     struct cluster *c = list->cluster;
@@ -173,7 +173,7 @@ struct asking {
     uint64_t timeout_ms;
 };
 
-static void ask_node(void *data, const struct node_meta *node)
+static void ask_node(void *data, const Flotilla__NodeRecord *node)
 {
     const struct asking *a = data;
     if (cluster_node_alive(a->planning->cluster, node->id))

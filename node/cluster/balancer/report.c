@@ -220,7 +220,7 @@ static void add_nodes(struct report *r, const struct planning *planning)
     r->message.nodes = allocate(r, planning->input.node_count * sizeof *r->message.nodes);
     for (unsigned i = 0; i < planning->input.node_count; i++) {
         const struct balance_node *node = &planning->nodes[i];
-        const struct node_meta *meta = metadata_node(r->metadata, node->id);
+        const Flotilla__NodeRecord *meta = metadata_node(r->metadata, node->id);
         if (node->is_retired && planning->plan.before[i].replicas == 0)
             continue;
         Flotilla__Balance__Node *message = allocate(r, sizeof *message);

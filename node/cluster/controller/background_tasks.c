@@ -93,7 +93,7 @@ static bool knows_layout(const struct cluster *c)
 {
     const struct metadata *m = c->metadata_log.metadata;
     for (unsigned i = 0; i < peers_host_count(c) && (c->self.rack[0] != '\0' || c->self.cores > 1); i++) {
-        const struct node_meta *node = metadata_node(m, c->peers[i].id);
+        const Flotilla__NodeRecord *node = metadata_node(m, c->peers[i].id);
         if (node == NULL || (node->rack[0] == '\0' && node->software[0] == '\0') ||
             (node->cores > 1 && !metadata_host_is_complete(m, node->id))) {
             return false;

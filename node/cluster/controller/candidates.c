@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static void add_candidate(void *data, const struct node_meta *node)
+static void add_candidate(void *data, const Flotilla__NodeRecord *node)
 {
     struct candidates *candidates = data;
     const struct cluster *c = candidates->cluster;
@@ -121,7 +121,7 @@ int candidates_check_factor(struct controller_request *r, const struct candidate
 static const char *obstacle(const struct candidates *candidates, uint32_t id)
 {
     const struct metadata *m = candidates->cluster->metadata_log.metadata;
-    const struct node_meta *node = metadata_node(m, id);
+    const Flotilla__NodeRecord *node = metadata_node(m, id);
     if (node == NULL)
         return metadata_node_is_retired(m, id) ? "has been removed from the cluster"
                                                : "is not in the cluster";

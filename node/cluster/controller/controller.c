@@ -310,7 +310,7 @@ static void serve_register(struct controller_request *r)
 static void serve_raise_level(struct controller_request *r)
 {
     Flotilla__RaiseFeatureLevel *body = r->request->raise_feature_level;
-    if (body->level > r->cluster->self.feature_levels.max) {
+    if (body->level > r->cluster->self.max_feature_level) {
         (void)controller_reject(r, ERR_UPGRADE_BLOCKED,
                                 "node %" PRIu32 " is too old for feature level %" PRIu32, r->cluster->self.id,
                                 body->level);

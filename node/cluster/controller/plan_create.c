@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void count_active(void *data, const struct node_meta *node)
+static void count_active(void *data, const Flotilla__NodeRecord *node)
 {
     *(uint32_t *)data += node->state == NODE_ACTIVE && core_of_node(node->id) == 0;
 }

@@ -7,7 +7,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 
-const struct node_meta *metadata_host(const struct metadata *m, uint32_t host_id)
+const Flotilla__NodeRecord *metadata_host(const struct metadata *m, uint32_t host_id)
 {
     return core_of_node(host_id) == 0 ? tables_node(m, host_id) : NULL;
 }
@@ -17,7 +17,7 @@ size_t metadata_host_count(const struct metadata *m)
     return tables_node_position(m, CORE_ID_STRIDE);
 }
 
-void metadata_each_host(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
+void metadata_each_host(const struct metadata *m, void (*each)(void *data, const Flotilla__NodeRecord *n),
                         void *data)
 {
     for (size_t i = 0, count = metadata_host_count(m); i < count; i++)
@@ -32,18 +32,12 @@ uint32_t metadata_core_count(const struct metadata *m, uint32_t host_id)
     return count;
 }
 
-/* A node registers only once it has copied the metadata log, and may then receive replicas. */
-static bool has_registered(const struct node_meta *node)
-{
-    return node->client_port != 0;
-}
-
 bool metadata_host_is_complete(const struct metadata *m, uint32_t host_id)
 {
-    const struct node_meta *host = metadata_host(m, host_id);
+    const Flotilla__NodeRecord *host = metadata_host(m, host_id);
     for (uint32_t core = 0; host != NULL && core < host->cores; core++) {
-        const struct node_meta *node = tables_node(m, node_id_of(host_id, core));
-        if (node != NULL && !has_registered(node))
+        const Flotilla__NodeRecord *node = tables_node(m, node_id_of(host_id, core));
+        if (node != NULL && !node_has_registered(node))
             return false;
     }
     return host != NULL;
@@ -60,7 +54,7 @@ bool hosts_are_valid(const struct metadata *m)
 /* ---- adding and removing ---- */
 
 /* Adds records until the host has `count` cores or the cluster is full. Returns the number that it has. */
-static uint32_t add_cores(struct metadata *m, const struct node_meta *host, uint32_t count)
+static uint32_t add_cores(struct metadata *m, const Flotilla__NodeRecord *host, uint32_t count)
 {
     Flotilla__NodeRecord record = FLOTILLA__NODE_RECORD__INIT;
     uint32_t listed = metadata_core_count(m, host->id);
@@ -68,7 +62,7 @@ static uint32_t add_cores(struct metadata *m, const struct node_meta *host, uint
     record.disks_encrypted = host->disks_encrypted;
     for (; listed < count && m->node_count < CLUSTER_NODES_MAX; listed++) {
         record.id = node_id_of(host->id, listed);
-        (void)tables_put_node(m, &record, false);
+        (void)tables_put_node(m, &record);
     }
     return listed;
 }
@@ -105,12 +99,12 @@ int command_remove_core(struct metadata *m, const Flotilla__MetadataCommand *mes
 
 /* ---- deriving ---- */
 
-static void derive_core(struct node_meta *node, const struct node_meta *host)
+static void derive_core(Flotilla__NodeRecord *node, const Flotilla__NodeRecord *host)
 {
     if (core_of_node(node->id) >= host->cores)
         node->state = NODE_LEAVING;
     else
-        node->state = host->state == NODE_ACTIVE && !has_registered(node) ? NODE_JOINING : host->state;
+        node->state = host->state == NODE_ACTIVE && !node_has_registered(node) ? NODE_JOINING : host->state;
     node->may_shrink = host->may_shrink;
     node->draining = host->draining;
     node->replaces = host->replaces;
@@ -118,13 +112,13 @@ static void derive_core(struct node_meta *node, const struct node_meta *host)
 
 /* A surplus core that has never registered is removed without its consent, because it may be unable to start.
  */
-static void derive_host(struct metadata *m, const struct node_meta *host)
+static void derive_host(struct metadata *m, const Flotilla__NodeRecord *host)
 {
     uint32_t count = add_cores(m, host, host->cores);
     for (uint32_t core = count - 1; core > 0; core--) {
-        struct node_meta *node = tables_node(m, node_id_of(host->id, core));
+        Flotilla__NodeRecord *node = tables_node(m, node_id_of(host->id, core));
         derive_core(node, host);
-        if (!has_registered(node) && is_removable(m, node->id))
+        if (!node_has_registered(node) && is_removable(m, node->id))
             remove_core(m, node->id);
     }
 }

@@ -55,7 +55,7 @@ int command_add_node(struct metadata *m, const Flotilla__MetadataCommand *messag
         return ERR_TOO_LARGE;
     Flotilla__NodeRecord joining = *record;
     joining.state = NODE_JOINING;
-    int rc = tables_put_node(m, &joining, false);
+    int rc = tables_put_node(m, &joining);
     if (rc == 0 && retires)
         tables_retire_node(m, record->replaces);
     if (rc == 0)
@@ -66,31 +66,29 @@ int command_add_node(struct metadata *m, const Flotilla__MetadataCommand *messag
 int command_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__ReadmitNode *command = message->readmit_node;
-    struct node_meta *node = tables_node(m, command->node_id);
+    Flotilla__NodeRecord *node = tables_node(m, command->node_id);
     if (node == NULL || core_of_node(node->id) != 0)
         return ERR_NOT_FOUND;
-    if (strlen(command->peer_address) > NODE_TEXT_MAX)
-        return ERR_INVALID_ARGUMENT;
-    free(node->peer_address);
-    node->peer_address = memory_strdup(command->peer_address);
-    node->address_version = command->address_version;
-    node->directory_id = command->directory_id;
-    node->feature_levels =
-        (struct feature_range){tables_level(command->min_feature_level), command->max_feature_level};
-    return 0;
+    Flotilla__NodeRecord record = *node;
+    record.peer_address = command->peer_address;
+    record.address_version = command->address_version;
+    record.directory_id = command->directory_id;
+    record.min_feature_level = command->min_feature_level;
+    record.max_feature_level = command->max_feature_level;
+    return tables_put_node(m, &record);
 }
 
 int command_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__SetNodeState *command = message->set_node_state;
-    struct node_meta *node = tables_node(m, command->node_id);
+    Flotilla__NodeRecord *node = tables_node(m, command->node_id);
     if (node == NULL || core_of_node(node->id) != 0)
         return ERR_NOT_FOUND;
     if (command->state >= NODE_STATES)
         return ERR_INVALID_ARGUMENT;
     if (command->expected_state != node->state)
         return ERR_CONFLICT;
-    node->state = (enum node_state)command->state;
+    node->state = command->state;
     node->may_shrink = command->may_shrink && node->state == NODE_LEAVING;
     hosts_derive_cores(m);
     return 0;
@@ -113,7 +111,7 @@ static void find_replica(void *data, const struct topic_meta *topic)
 
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
 {
-    const struct node_meta *node = metadata_node(m, id);
+    const Flotilla__NodeRecord *node = metadata_node(m, id);
     struct node_search search = {.id = id};
     if (node == NULL || node->state != NODE_LEAVING)
         return false;

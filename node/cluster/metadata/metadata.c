@@ -1,7 +1,6 @@
 /* Stores the nodes, topics and partitions of the cluster metadata, and implements the lookups. */
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/node_listeners.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -49,109 +48,103 @@ size_t tables_node_position(const struct metadata *m, uint32_t id)
     return low;
 }
 
-struct node_meta *tables_node(const struct metadata *m, uint32_t id)
+Flotilla__NodeRecord *tables_node(const struct metadata *m, uint32_t id)
 {
     size_t i = tables_node_position(m, id);
     return i < m->node_count && m->nodes[i]->id == id ? m->nodes[i] : NULL;
 }
 
-static void node_clear(struct node_meta *node)
+bool node_has_registered(const Flotilla__NodeRecord *node)
 {
-    free(node->peer_address);
-    free(node->listeners);
-    free(node->client_host);
-    free(node->rack);
-    free(node->software);
+    return node->n_listeners > 0;
+}
+
+bool node_advertises(const Flotilla__NodeRecord *node, const char *host, uint32_t port)
+{
+    for (size_t i = 0; i < node->n_listeners; i++) {
+        const Flotilla__ListenerRecord *l = node->listeners[i];
+        if (l->redirects && l->port == port && strcasecmp(l->host, host) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool node_has_secret_key(const Flotilla__NodeRecord *node, uint32_t key_id)
+{
+    for (size_t i = 0; i < node->n_secret_key_ids; i++) {
+        if (node->secret_key_ids[i] == key_id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+Flotilla__NodeRecord node_after_registration(const Flotilla__NodeRecord *former,
+                                             const Flotilla__NodeRecord *sent)
+{
+    Flotilla__NodeRecord record = *sent;
+    record.state = former->state;
+    record.draining = former->draining;
+    record.may_shrink = former->may_shrink;
+    record.replaces = former->replaces;
+    record.directory_id = former->directory_id;
+    return record;
+}
+
+static bool listener_record_ok(const Flotilla__ListenerRecord *r)
+{
+    return strlen(r->name) < LISTENER_NAME_SIZE && strlen(r->protocol) < PROTOCOL_NAME_SIZE &&
+           r->security < LISTENER_SECURITIES && strlen(r->host) < ADDRESS_HOST_SIZE && r->port <= UINT16_MAX;
 }
 
 static bool node_record_ok(const Flotilla__NodeRecord *r)
 {
-    return host_of_node(r->id) != 0 && core_of_node(r->id) < HOST_CORES_MAX && r->cores <= HOST_CORES_MAX &&
-           strlen(r->peer_address) <= NODE_TEXT_MAX && strlen(r->client_host) <= NODE_TEXT_MAX &&
-           strlen(r->rack) <= NODE_TEXT_MAX && strlen(r->software) <= NODE_TEXT_MAX &&
-           r->client_port <= UINT16_MAX && r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX &&
-           r->state < NODE_STATES && r->n_secret_key_ids <= SECRET_KEYS_MAX;
-}
-
-static struct secret_key_ids key_ids_of(const Flotilla__NodeRecord *r)
-{
-    struct secret_key_ids ids = {.count = (unsigned)r->n_secret_key_ids};
-    for (unsigned i = 0; i < ids.count; i++) {
-        ids.items[i] = r->secret_key_ids[i];
+    for (size_t i = 0; i < r->n_listeners; i++) {
+        if (i == LISTENERS_MAX || !listener_record_ok(r->listeners[i])) {
+            return false;
+        }
     }
-    return ids;
+    return host_of_node(r->id) != 0 && core_of_node(r->id) < HOST_CORES_MAX && r->cores <= HOST_CORES_MAX &&
+           strlen(r->peer_address) <= NODE_TEXT_MAX && strlen(r->rack) <= NODE_TEXT_MAX &&
+           strlen(r->software) <= NODE_TEXT_MAX && r->state < NODE_STATES &&
+           r->n_secret_key_ids <= SECRET_KEYS_MAX;
 }
 
-static struct node_meta *node_insert(struct metadata *m, uint32_t id)
+int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record)
 {
-    size_t at = tables_node_position(m, id);
-    m->nodes = memory_realloc(m->nodes, (m->node_count + 1) * sizeof *m->nodes);
-    memmove(m->nodes + at + 1, m->nodes + at, (m->node_count - at) * sizeof *m->nodes);
-    m->nodes[at] = memory_zalloc(sizeof **m->nodes);
-    m->node_count++;
-    return m->nodes[at];
-}
-
-int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration)
-{
-    if (!node_record_ok(record) || !node_listeners_are_valid(record)) {
+    if (!node_record_ok(record)) {
         return ERR_INVALID_ARGUMENT;
     }
-    struct node_meta *node = tables_node(m, record->id);
-    struct node_meta kept = {.draining = record->draining,
-                             .state = (enum node_state)record->state,
-                             .may_shrink = record->may_shrink,
-                             .directory_id = record->directory_id,
-                             .replaces = record->replaces};
-    if (node == NULL) {
-        node = node_insert(m, record->id);
-    } else {
-        kept = is_registration ? *node : kept;
-        node_clear(node);
+    size_t at = tables_node_position(m, record->id);
+    Flotilla__NodeRecord *former = tables_node(m, record->id);
+    if (former == NULL) {
+        m->nodes = memory_realloc(m->nodes, (m->node_count + 1) * sizeof *m->nodes);
+        memmove(m->nodes + at + 1, m->nodes + at, (m->node_count++ - at) * sizeof *m->nodes);
     }
-    *node = (struct node_meta){
-        .id = record->id,
-        .cores = core_of_node(record->id) == 0 ? (uint32_t)max_u64(record->cores, 1) : 0,
-        .peer_address = memory_strdup(record->peer_address),
-        .client_host = memory_strdup(record->client_host),
-        .client_port = (uint16_t)record->client_port,
-        .kafka_port = (uint16_t)record->kafka_port,
-        .http_port = (uint16_t)record->http_port,
-        .rack = memory_strdup(record->rack),
-        .software = memory_strdup(record->software),
-        .replica_capacity = record->replica_capacity,
-        .secret_keys = key_ids_of(record),
-        .disks_encrypted = record->disks_encrypted,
-        .draining = kept.draining,
-        .feature_levels = {tables_level(record->min_feature_level), record->max_feature_level},
-        .state = kept.state,
-        .may_shrink = kept.may_shrink,
-        .directory_id = kept.directory_id,
-        .replaces = kept.replaces,
-        .address_version = record->address_version,
-    };
-    node_listeners_decode(record, node);
+    Flotilla__NodeRecord *node = m->nodes[at] = definition_replace(former, &record->base);
+    node->cores = core_of_node(node->id) == 0 ? (uint32_t)max_u64(node->cores, 1) : 0;
+    node->min_feature_level = tables_level(node->min_feature_level);
     return 0;
 }
 
 void tables_remove_node(struct metadata *m, uint32_t id)
 {
-    struct node_meta *node = tables_node(m, id);
+    Flotilla__NodeRecord *node = tables_node(m, id);
     if (node == NULL) {
         return;
     }
     size_t at = tables_node_position(m, id);
     memmove(m->nodes + at, m->nodes + at + 1, (--m->node_count - at) * sizeof *m->nodes);
-    node_clear(node);
-    free(node);
+    definition_free(node);
 }
 
-const struct node_meta *metadata_node(const struct metadata *m, uint32_t id)
+const Flotilla__NodeRecord *metadata_node(const struct metadata *m, uint32_t id)
 {
     return tables_node(m, id);
 }
 
-void metadata_each_node(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
+void metadata_each_node(const struct metadata *m, void (*each)(void *data, const Flotilla__NodeRecord *n),
                         void *data)
 {
     for (size_t i = 0; i < m->node_count; i++) {
@@ -435,8 +428,7 @@ void metadata_destroy(struct metadata *m)
     HASH_CLEAR(by_id, m->topics_by_id);
     sorted_set_clear(&m->stored_topics, topic_destroy);
     for (size_t i = 0; i < m->node_count; i++) {
-        node_clear(m->nodes[i]);
-        free(m->nodes[i]);
+        definition_free(m->nodes[i]);
     }
     free(m->topics);
     free(m->nodes);

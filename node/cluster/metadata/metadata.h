@@ -138,36 +138,13 @@ enum node_state {
     NODE_STATES
 };
 
-/* The record of core 0 also describes its host. The fields `state`, `may_shrink`, `replaces` and `draining`
- * of the other cores are derived from it (hosts/host_tables.c). */
-struct node_meta {
-    uint32_t id;
-    uint32_t cores; /* The number of cores that the host wants to run; 0 unless this is core 0. */
-    enum node_state state;
-    bool may_shrink; /* The node is leaving, and replication factors may be lowered to the remaining nodes. */
-    uint64_t directory_id;    /* The random id of the data directory with which it joined; 0 for a founder. */
-    uint32_t replaces;        /* The retired host whose replicas this one takes over, or 0. */
-    char *peer_address;       /* Empty for a further core that has not registered yet. */
-    uint64_t address_version; /* The node raises it whenever its peer address changes. */
-    /* All of the node's listeners. The list is empty until the node has registered. */
-    struct endpoint *listeners;
-    unsigned listener_count;
-    /* The node's primary listeners: its first native listener, plus the Kafka and HTTP listeners with the
-     * same name and advertised host. A port is 0 if there is no such listener. */
-    char *client_host;
-    uint16_t client_port;
-    uint16_t kafka_port;
-    uint16_t http_port;
-    char *rack;
-    char *software;
-    /* Maximum number of replicas on the node; 0 if it has not reported one. */
-    uint32_t replica_capacity;
-    bool draining;
-    /* The feature levels that the node supports. `max` is 0 until the node has registered. */
-    struct feature_range feature_levels;
-    struct secret_key_ids secret_keys; /* Those in its secrets-key-file. */
-    bool disks_encrypted;              /* Its setting disks-encrypted. */
-};
+bool node_has_registered(const Flotilla__NodeRecord *node);
+/* Returns true if the node has a listener at this address to which clients are redirected. */
+bool node_advertises(const Flotilla__NodeRecord *node, const char *host, uint32_t port);
+bool node_has_secret_key(const Flotilla__NodeRecord *node, uint32_t key_id);
+/* Returns a shallow copy of `sent` with those fields of `former` that the controller sets. */
+Flotilla__NodeRecord node_after_registration(const Flotilla__NodeRecord *former,
+                                             const Flotilla__NodeRecord *sent);
 
 struct metadata;
 
@@ -220,9 +197,9 @@ bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id
 int64_t metadata_recovered_producer_id(const struct metadata *m);
 /* Returns a count that rises before any node opens a partition that --force-recover has marked. */
 uint64_t metadata_forced_recoveries(const struct metadata *m);
-const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
+const Flotilla__NodeRecord *metadata_node(const struct metadata *m, uint32_t id);
 /* Returns the record of the host's core 0. Returns NULL for the id of any other core. */
-const struct node_meta *metadata_host(const struct metadata *m, uint32_t host_id);
+const Flotilla__NodeRecord *metadata_host(const struct metadata *m, uint32_t host_id);
 /* Returns the number of the host's cores that have a record, or 0 for an unknown host. They are always the
  * cores from 0 up. The number exceeds the host's `cores` while surplus ones are leaving, and is lower only if
  * the cluster has CLUSTER_NODES_MAX nodes. */
@@ -252,10 +229,10 @@ void metadata_each_stored_topic(const struct metadata *m,
 void metadata_each_changed_topic(const struct metadata *m, uint64_t since,
                                  void (*each)(void *data, const struct topic_meta *t), void *data);
 bool metadata_has_deleted_topics(const struct metadata *m, uint64_t since);
-void metadata_each_node(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
+void metadata_each_node(const struct metadata *m, void (*each)(void *data, const Flotilla__NodeRecord *n),
                         void *data);
 /* Visits core 0 of each host, in id order. */
-void metadata_each_host(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
+void metadata_each_host(const struct metadata *m, void (*each)(void *data, const Flotilla__NodeRecord *n),
                         void *data);
 size_t metadata_host_count(const struct metadata *m);
 size_t metadata_topic_count(const struct metadata *m); /* Without the private topics. */

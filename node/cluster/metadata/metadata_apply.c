@@ -36,7 +36,10 @@ int command_register_node(struct metadata *m, const Flotilla__MetadataCommand *m
     if (core_of_node(command->node->id) != 0 && tables_node(m, command->node->id) == NULL) {
         return ERR_NOT_FOUND;
     }
-    int rc = tables_put_node(m, command->node, true);
+    const Flotilla__NodeRecord *former = tables_node(m, command->node->id);
+    const Flotilla__NodeRecord record =
+        node_after_registration(former != NULL ? former : command->node, command->node);
+    int rc = tables_put_node(m, &record);
     if (rc == 0) {
         hosts_derive_cores(m);
     }
@@ -239,7 +242,7 @@ int command_allocate_producer_ids(struct metadata *m, const Flotilla__MetadataCo
 static bool has_node_below(const struct metadata *m, uint32_t level)
 {
     for (size_t i = 0; i < m->node_count; i++) {
-        if (m->nodes[i]->directory_id != 0 && m->nodes[i]->feature_levels.max < level) {
+        if (m->nodes[i]->directory_id != 0 && m->nodes[i]->max_feature_level < level) {
             return true;
         }
     }

@@ -2,37 +2,10 @@
  * equal metadata produces equal bytes. */
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
-
-static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node)
-{
-    flotilla__node_record__init(record);
-    record->id = node->id;
-    record->cores = node->cores > 1 ? node->cores : 0;
-    record->peer_address = node->peer_address;
-    record->client_host = node->client_host;
-    record->client_port = node->client_port;
-    record->kafka_port = node->kafka_port;
-    record->http_port = node->http_port;
-    record->rack = node->rack;
-    record->software = node->software;
-    record->replica_capacity = node->replica_capacity;
-    record->secret_key_ids = (uint32_t *)node->secret_keys.items;
-    record->n_secret_key_ids = node->secret_keys.count;
-    record->disks_encrypted = node->disks_encrypted;
-    record->draining = node->draining;
-    record->state = node->state;
-    record->may_shrink = node->may_shrink;
-    record->directory_id = node->directory_id;
-    record->replaces = node->replaces;
-    record->address_version = node->address_version;
-    record->min_feature_level = node->feature_levels.min;
-    record->max_feature_level = node->feature_levels.max;
-}
 
 /* The protobuf structs for one topic. They point into the metadata. */
 struct topic_pack {
@@ -129,16 +102,8 @@ static size_t fill_topics(const struct metadata *m, struct topic_pack *packs)
 
 void metadata_snapshot(const struct metadata *m, struct bytes *out)
 {
-    Flotilla__NodeRecord *nodes = memory_alloc((m->node_count + 1) * sizeof *nodes);
-    Flotilla__NodeRecord **node_list = memory_alloc((m->node_count + 1) * sizeof *node_list);
-    struct listener_records *listeners = memory_alloc((m->node_count + 1) * sizeof *listeners);
     struct topic_pack *topics = memory_alloc((m->stored_topics.count + 1) * sizeof *topics);
     Flotilla__TopicRecord **topic_list = memory_alloc((m->stored_topics.count + 1) * sizeof *topic_list);
-    for (size_t i = 0; i < m->node_count; i++) {
-        fill_node(&nodes[i], m->nodes[i]);
-        node_listeners_encode(m->nodes[i], &listeners[i], &nodes[i]);
-        node_list[i] = &nodes[i];
-    }
     size_t topic_count = fill_topics(m, topics);
     for (size_t i = 0; i < topic_count; i++) {
         topic_list[i] = &topics[i].record;
@@ -149,7 +114,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.next_group_id = m->next_group_id;
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
-    snapshot.nodes = node_list;
+    snapshot.nodes = m->nodes;
     snapshot.n_retired_nodes = m->retired.count;
     snapshot.retired_nodes = m->retired.ids;
     snapshot.cluster = m->cluster;
@@ -187,9 +152,6 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     free(snapshot.defaults);
     free(topic_list);
     free(topics);
-    free(listeners);
-    free(node_list);
-    free(nodes);
 }
 
 /* Checks that the topic's Raft group ids are valid and unused. Their order across topics cannot be checked,
@@ -223,8 +185,7 @@ static int read_deleted(struct deleted_topics *deleted, const Flotilla__Metadata
 static int read_nodes(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
     for (size_t i = 0; i < snapshot->n_nodes; i++) {
-        if (tables_node(m, snapshot->nodes[i]->id) != NULL ||
-            tables_put_node(m, snapshot->nodes[i], false) != 0) {
+        if (tables_node(m, snapshot->nodes[i]->id) != NULL || tables_put_node(m, snapshot->nodes[i]) != 0) {
             return ERR_CORRUPT;
         }
     }

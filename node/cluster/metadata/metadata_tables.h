@@ -78,7 +78,7 @@ struct metadata {
     uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */
     int64_t next_producer_id;
     struct deleted_topics deleted_topics;
-    struct node_meta **nodes; /* Sorted by id. */
+    Flotilla__NodeRecord **nodes; /* Sorted by id. */
     size_t node_count;
     struct id_set retired; /* The ids of the retired nodes. */
     size_t move_count;
@@ -103,13 +103,12 @@ struct metadata {
 /* Replaces m->cluster with a copy of `record`, which may point into it. */
 void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record);
 
-/* Adds or replaces a node. If `is_registration` is true, an existing node keeps the fields that the
- * controller sets: draining, state, directory_id and replaces. Returns 0 or ERR_INVALID_ARGUMENT. */
-int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration);
+/* Stores a copy of the record, and frees the former one. Returns 0 or ERR_INVALID_ARGUMENT. */
+int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record);
 void tables_remove_node(struct metadata *m, uint32_t id);
 /* Returns the node's index in m->nodes, or the index at which to insert it. */
 size_t tables_node_position(const struct metadata *m, uint32_t id);
-struct node_meta *tables_node(const struct metadata *m, uint32_t id);
+Flotilla__NodeRecord *tables_node(const struct metadata *m, uint32_t id);
 struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id, size_t size);
 
 /* Validates a new topic and adds it. The caller must check that its Raft group ids are unused. On an error,

@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+#include <string.h>
 
 void *definition_copy(const ProtobufCMessage *record)
 {
@@ -16,6 +17,19 @@ void *definition_copy(const ProtobufCMessage *record)
 void definition_free(void *record)
 {
     protobuf_c_message_free_unpacked(record, NULL);
+}
+
+bool definition_equals(const ProtobufCMessage *a, const ProtobufCMessage *b)
+{
+    size_t size = protobuf_c_message_get_packed_size(a);
+    if (size != protobuf_c_message_get_packed_size(b))
+        return false;
+    uint8_t *packed = memory_alloc(2 * size + 1);
+    protobuf_c_message_pack(a, packed);
+    protobuf_c_message_pack(b, packed + size);
+    bool is_equal = memcmp(packed, packed + size, size) == 0;
+    free(packed);
+    return is_equal;
 }
 
 size_t definition_size(const ProtobufCMessage *record)

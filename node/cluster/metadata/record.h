@@ -4,6 +4,7 @@
 #define CLUSTER_METADATA_RECORD_H
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
 
 /* Returns a deep copy. */
 void *definition_copy(const ProtobufCMessage *record);
@@ -11,6 +12,7 @@ void *definition_copy(const ProtobufCMessage *record);
 void definition_free(void *record);
 /* Returns a copy of `record`, which may point into `former`, and frees `former`. */
 void *definition_replace(void *former, const ProtobufCMessage *record);
+bool definition_equals(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /* Returns the bytes that the record takes in a snapshot. */
 size_t definition_size(const ProtobufCMessage *record);
 

@@ -230,10 +230,11 @@ bool reassign_propose_moves(struct controller_request *r)
 
 /* ---- changing the replication factor ---- */
 
-static bool shares_rack(const struct metadata *m, const struct node_set *nodes, const struct node_meta *node)
+static bool shares_rack(const struct metadata *m, const struct node_set *nodes,
+                        const Flotilla__NodeRecord *node)
 {
     for (unsigned i = 0; i < nodes->count && node->rack != NULL && node->rack[0] != '\0'; i++) {
-        const struct node_meta *other = metadata_node(m, nodes->ids[i]);
+        const Flotilla__NodeRecord *other = metadata_node(m, nodes->ids[i]);
         if (other != NULL && other != node && other->rack != NULL && strcmp(other->rack, node->rack) == 0)
             return true;
     }
@@ -245,7 +246,7 @@ static uint64_t dispensability(const struct reassignment *a, const struct partit
                                const struct node_set *target, uint32_t id)
 {
     const struct cluster *c = a->request->cluster;
-    const struct node_meta *node = metadata_node(a->metadata, id);
+    const Flotilla__NodeRecord *node = metadata_node(a->metadata, id);
     if (node == NULL)
         return UINT64_MAX;
     const struct placement_node *candidate = candidates_find(&a->candidates, id);

@@ -15,13 +15,13 @@ static const uint64_t lost_after_ns = 2000 * NS_PER_MS;
 struct matches {
     const struct cluster *cluster;
     const Flotilla__JoinRequest *join;
-    const struct node_meta *same_directory;
-    const struct node_meta *same_address; /* Only a node that is up. */
-    const struct node_meta *down_at_address;
+    const Flotilla__NodeRecord *same_directory;
+    const Flotilla__NodeRecord *same_address; /* Only a node that is up. */
+    const Flotilla__NodeRecord *down_at_address;
     uint32_t highest_id;
 };
 
-static void match_node(void *data, const struct node_meta *node)
+static void match_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct matches *m = data;
     bool is_host = core_of_node(node->id) == 0;
@@ -77,7 +77,7 @@ static int check_lost(struct controller_request *r, uint32_t id, const char *adv
     return 0;
 }
 
-static int check_address(struct controller_request *r, const struct node_meta *owner)
+static int check_address(struct controller_request *r, const Flotilla__NodeRecord *owner)
 {
     if (owner == NULL)
         return 0;
@@ -129,7 +129,7 @@ static int check_new_id(struct controller_request *r, uint32_t id, uint32_t repl
 /* An empty directory at another address is more often a new machine with a mistaken id than a replaced one.
  * Readmitting it would empty the partitions whose only replica is on the absent node. */
 static int check_readmission(struct controller_request *r, const Flotilla__JoinRequest *join,
-                             const struct node_meta *node)
+                             const Flotilla__NodeRecord *node)
 {
     if (join->replaces == node->id || join->directory_id == node->directory_id ||
         strcasecmp(join->peer_address, node->peer_address) == 0)
@@ -182,7 +182,7 @@ static bool add_node(struct controller_request *r, const struct matches *found)
 /* All cores of the host keep their states and their replicas, which they refill as wiped ones (decision 15).
  */
 static bool readmit_node(struct controller_request *r, const struct matches *found,
-                         const struct node_meta *node)
+                         const Flotilla__NodeRecord *node)
 {
     const Flotilla__JoinRequest *join = found->join;
     Flotilla__ReadmitNode body = FLOTILLA__READMIT_NODE__INIT;
@@ -204,14 +204,15 @@ static bool readmit_node(struct controller_request *r, const struct matches *fou
 }
 
 /* Returns true if the request repeats the one that gave the node its record. */
-static bool is_retry(const struct cluster *c, const Flotilla__JoinRequest *join, const struct node_meta *node)
+static bool is_retry(const struct cluster *c, const Flotilla__JoinRequest *join,
+                     const Flotilla__NodeRecord *node)
 {
     return node->directory_id == join->directory_id && strcmp(node->peer_address, join->peer_address) == 0 &&
            !cluster_node_alive(c, node->id);
 }
 
 static bool serve_known_node(struct controller_request *r, const struct matches *found,
-                             const struct node_meta *node)
+                             const Flotilla__NodeRecord *node)
 {
     const Flotilla__JoinRequest *join = found->join;
     if (join->node_id != 0 && join->node_id != node->id) {
@@ -236,7 +237,7 @@ static bool serve_known_node(struct controller_request *r, const struct matches 
 
 /* Returns the member that sent the request, or NULL for a new node. A node that has lost its disk may not
  * know its id, and is then recognized by its address. */
-static const struct node_meta *find_sender(const struct metadata *m, const struct matches *found)
+static const Flotilla__NodeRecord *find_sender(const struct metadata *m, const struct matches *found)
 {
     if (found->same_directory != NULL)
         return found->same_directory;
@@ -252,7 +253,7 @@ bool admit_propose(struct controller_request *r)
     if (check_feature_level(r, found.join) != 0 || check_encryption(r, found.join) != 0)
         return respond(r);
     metadata_each_node(m, match_node, &found);
-    const struct node_meta *node = find_sender(m, &found);
+    const Flotilla__NodeRecord *node = find_sender(m, &found);
     return node != NULL ? serve_known_node(r, &found, node) : add_node(r, &found);
 }
 
@@ -264,7 +265,7 @@ struct activation {
 };
 
 /* Without its other cores, core 0 would receive all of the host's replicas, only to pass them on. */
-static void find_registered(void *data, const struct node_meta *host)
+static void find_registered(void *data, const Flotilla__NodeRecord *host)
 {
     struct activation *a = data;
     if (host->state == NODE_JOINING && metadata_host_is_complete(a->metadata, host->id))

@@ -6,9 +6,9 @@
 static const uint64_t check_pause_ns = 200 * NS_PER_MS;
 
 /* Returns this node's record if it is core 0, and the metadata has the number of cores that it wants. */
-static const struct node_meta *registered_host(const struct cluster *c)
+static const Flotilla__NodeRecord *registered_host(const struct cluster *c)
 {
-    const struct node_meta *host = metadata_host(cluster_metadata(c), c->self.id);
+    const Flotilla__NodeRecord *host = metadata_host(cluster_metadata(c), c->self.id);
     return host != NULL && host->cores == c->self.cores ? host : NULL;
 }
 
@@ -49,7 +49,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 static bool is_last_surplus_core(const struct cluster *c)
 {
-    const struct node_meta *host = metadata_host(cluster_metadata(c), host_of_node(c->self.id));
+    const Flotilla__NodeRecord *host = metadata_host(cluster_metadata(c), host_of_node(c->self.id));
     uint32_t core = core_of_node(c->self.id);
     return host != NULL && core >= host->cores &&
            core + 1 == metadata_core_count(cluster_metadata(c), host->id);

@@ -34,7 +34,7 @@ bool partition_lost_majority(const struct metadata *m, const struct partition_me
     return 2 * remaining <= voters.count;
 }
 
-static void inspect_node(void *data, const struct node_meta *node)
+static void inspect_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct inspection *in = data;
     in->may_shrink |= node->may_shrink;
@@ -52,7 +52,7 @@ static bool has_successor(const struct inspection *in, const struct node_set *ta
 {
     unsigned taken = 0;
     for (unsigned i = 0; i < target->count; i++) {
-        const struct node_meta *node =
+        const Flotilla__NodeRecord *node =
             metadata_host(cluster_metadata(in->cluster), host_of_node(target->ids[i]));
         taken += node != NULL && node->state == NODE_ACTIVE && cluster_node_alive(in->cluster, node->id);
     }
@@ -124,7 +124,7 @@ static void inspect_topic(void *data, const struct topic_meta *topic)
 int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct departure *d)
 {
     const struct metadata *m = cluster_metadata(c);
-    const struct node_meta *node = metadata_host(m, node_id);
+    const Flotilla__NodeRecord *node = metadata_host(m, node_id);
     struct inspection in = {.cluster = c, .node_id = node_id, .result = d};
     *d = (struct departure){.is_leaving = node != NULL && node->state == NODE_LEAVING,
                             .is_retired = metadata_node_is_retired(m, node_id),

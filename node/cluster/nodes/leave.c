@@ -55,18 +55,18 @@ struct remainder {
 };
 
 /* A host holds at most one replica of each partition. */
-static uint64_t host_capacity(const struct metadata *m, const struct node_meta *host)
+static uint64_t host_capacity(const struct metadata *m, const Flotilla__NodeRecord *host)
 {
     uint64_t most = metadata_partition_count(m), sum = 0;
     for (uint32_t core = 0; core < host->cores; core++) {
-        const struct node_meta *node = metadata_node(m, node_id_of(host->id, core));
+        const Flotilla__NodeRecord *node = metadata_node(m, node_id_of(host->id, core));
         if (node != NULL && node->state == NODE_ACTIVE)
             sum += node->replica_capacity != 0 ? node->replica_capacity : most;
     }
     return sum < most ? sum : most;
 }
 
-static void add_host(void *data, const struct node_meta *node)
+static void add_host(void *data, const Flotilla__NodeRecord *node)
 {
     struct remainder *rest = data;
     if (node->id == rest->without || node->state != NODE_ACTIVE)
@@ -138,10 +138,10 @@ static int check_remainder(struct controller_request *r, uint32_t node_id, bool 
 /* ---- serving ---- */
 
 /* Returns the node's record, or NULL if it is retired. Rejects the request if the id is unknown. */
-static const struct node_meta *find_node(struct controller_request *r, uint32_t node_id)
+static const Flotilla__NodeRecord *find_node(struct controller_request *r, uint32_t node_id)
 {
     const struct metadata *m = cluster_metadata(r->cluster);
-    const struct node_meta *node = metadata_host(m, node_id);
+    const Flotilla__NodeRecord *node = metadata_host(m, node_id);
     if (node == NULL && !metadata_node_is_retired(m, node_id))
         (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, node_id);
     return node;
@@ -149,7 +149,7 @@ static const struct node_meta *find_node(struct controller_request *r, uint32_t 
 
 /* Returns true if the node's state must change. Otherwise the request is rejected or has no effect. */
 static bool check_decommission(struct controller_request *r, const Flotilla__DecommissionPlan *plan,
-                               const struct node_meta *node)
+                               const Flotilla__NodeRecord *node)
 {
     if (node == NULL) {
         if (plan->cancel && r->reply.error == 0)
@@ -178,7 +178,7 @@ static bool check_decommission(struct controller_request *r, const Flotilla__Dec
 bool leave_serve_decommission(struct controller_request *r)
 {
     const Flotilla__DecommissionPlan *plan = r->request->decommission;
-    const struct node_meta *node = find_node(r, plan->node_id);
+    const Flotilla__NodeRecord *node = find_node(r, plan->node_id);
     if (!check_decommission(r, plan, node)) {
         controller_respond(r);
         return false;
@@ -196,7 +196,7 @@ bool leave_serve_decommission(struct controller_request *r)
 void leave_serve_remove_dead(struct controller_request *r)
 {
     uint32_t id = r->request->remove_dead_node;
-    const struct node_meta *node = find_node(r, id);
+    const Flotilla__NodeRecord *node = find_node(r, id);
     if (node != NULL && cluster_host_alive(r->cluster, id))
         (void)controller_reject(r, ERR_UNSAFE,
                                 "node %" PRIu32 " is up: use flotilla cluster decommission %" PRIu32

@@ -1,7 +1,7 @@
 /* Describes the nodes to voter_plan.c, and starts the step that it returns. Nothing is remembered between the
  * steps, so a new controller continues where the previous one stopped. */
-#include "node/cluster/nodes/metadata_members.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/metadata_members.h"
 #include "node/env/sabotage.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -29,7 +29,7 @@ static struct member_view *add_view(struct survey *s, uint32_t id)
     return view;
 }
 
-static void add_node(void *data, const struct node_meta *node)
+static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct survey *s = data;
     uint64_t delay_ms = s->cluster->options.voter_replace_delay_ms;

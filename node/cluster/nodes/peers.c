@@ -318,7 +318,7 @@ bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id)
            cluster_has_peer(c, node_id);
 }
 
-static void follow_node(void *data, const struct node_meta *node)
+static void follow_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct cluster *c = data;
     struct peer_state *peer = cluster_peer_state(c, node->id);

@@ -17,7 +17,7 @@ struct scan {
     uint32_t vacated;
 };
 
-static void count_node(void *data, const struct node_meta *node)
+static void count_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct scan *scan = data;
     scan->active += node->state == NODE_ACTIVE;
@@ -43,7 +43,7 @@ static struct node_set narrow(const struct metadata *m, const struct node_set *t
         if (metadata_node(m, target->ids[i]) == NULL)
             node_set_remove(&rest, target->ids[i]);
     for (unsigned i = 0; i < target->count && rest.count > size; i++) {
-        const struct node_meta *host = metadata_host(m, host_of_node(target->ids[i]));
+        const Flotilla__NodeRecord *host = metadata_host(m, host_of_node(target->ids[i]));
         if (host != NULL && host->state != NODE_ACTIVE)
             node_set_remove(&rest, target->ids[i]);
     }
@@ -93,7 +93,7 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
 
 /* ---- retiring ---- */
 
-static void find_vacated(void *data, const struct node_meta *node)
+static void find_vacated(void *data, const Flotilla__NodeRecord *node)
 {
     struct scan *scan = data;
     if (scan->vacated == 0 && !cluster_node_votes(scan->cluster, node->id) &&

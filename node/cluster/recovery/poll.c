@@ -1,6 +1,6 @@
 /* Sends the requests of a recovery, and collects their responses. */
-#include "node/cluster/recovery/poll.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/poll.h"
 #include "proto/node_id.h"
 #include <stdlib.h>
 
@@ -53,14 +53,14 @@ struct listing {
     unsigned count;
 };
 
-static void list_unless_lost(void *data, const struct node_meta *node)
+static void list_unless_lost(void *data, const Flotilla__NodeRecord *node)
 {
     struct listing *l = data;
     for (size_t i = 0; i < l->lost_count; i++)
         if (l->lost[i] == host_of_node(node->id))
             return;
     /* A core that has never registered has no address, and no replicas. */
-    if (l->count < CLUSTER_NODES_MAX && (core_of_node(node->id) == 0 || node->client_port != 0))
+    if (l->count < CLUSTER_NODES_MAX && (core_of_node(node->id) == 0 || node_has_registered(node)))
         l->ids[l->count++] = node->id;
 }
 

@@ -50,7 +50,7 @@ static uint32_t next_replica(const struct metadata *host, const struct node_set 
     uint32_t best = 0;
     unsigned best_in_rack = UINT32_MAX;
     for (size_t i = 0; i < host->node_count; i++) {
-        const struct node_meta *node = host->nodes[i];
+        const Flotilla__NodeRecord *node = host->nodes[i];
         if (node->state != NODE_ACTIVE || node_set_on_host(chosen, node->id) != 0)
             continue;
         unsigned in_rack = chosen_in_rack(host, chosen, node->rack);

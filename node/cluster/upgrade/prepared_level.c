@@ -11,7 +11,7 @@ static void raise_target_level(struct cluster *c, uint32_t level)
         return;
     }
     c->prepared.wanted = level;
-    rpc_set_feature_levels(c->options.rpc, (struct feature_range){level, c->self.feature_levels.max});
+    rpc_set_feature_levels(c->options.rpc, (struct feature_range){level, c->self.max_feature_level});
 }
 
 static void on_backoff_over(struct env_timer *timer)
@@ -62,7 +62,7 @@ void prepared_level_stop(struct cluster *c)
 
 int prepared_level_raise(struct cluster *c, uint32_t level)
 {
-    if (level > c->self.feature_levels.max) {
+    if (level > c->self.max_feature_level) {
         return ERR_UNSUPPORTED_VERSION;
     }
     if (data_dir_feature_level(c->options.data_dir) >= level) {

@@ -39,14 +39,14 @@ struct upgrade {
 
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id)
 {
-    return node_id == c->self.id ? c->self.feature_levels.max
+    return node_id == c->self.id ? c->self.max_feature_level
                                  : rpc_peer_max_feature_level(c->options.rpc, node_id);
 }
 
 uint32_t cluster_available_feature_level(const struct cluster *c)
 {
     uint32_t current = metadata_feature_level(c->metadata_log.metadata);
-    uint32_t common = c->self.feature_levels.max;
+    uint32_t common = c->self.max_feature_level;
     for (unsigned i = 0; i < c->peer_count; i++) {
         uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
         common = max < common ? max : common;

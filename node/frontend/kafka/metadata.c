@@ -1,6 +1,6 @@
 /* Handles Metadata, which returns the brokers and the partitions and leaders of topics. Missing topics are
- * first created or looked up at the controller (service/discovery/auto_create.h), and then the request waits for
- * pending elections (service/discovery/discovery.h). */
+ * first created or looked up at the controller (service/discovery/auto_create.h), and then the request waits
+ * for pending elections (service/discovery/discovery.h). */
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
@@ -35,7 +35,7 @@ struct brokers {
     struct kafka_metadata_response *response;
 };
 
-static void add_broker(void *data, const struct node_meta *node)
+static void add_broker(void *data, const Flotilla__NodeRecord *node)
 {
     struct brokers *b = data;
     struct request *r = b->call->request;

@@ -101,12 +101,12 @@ static void check_quorum(struct api_call *call)
 static void check_port(struct api_call *call)
 {
     uint32_t count;
-    const struct endpoint *listeners =
+    Flotilla__ListenerRecord *const *listeners =
         service_node_listeners(call->session, host_of_node(call->service->config->node_id), &count);
     json_int_t port = api_integer(call, "port", 0);
     bool is_found = false;
     for (size_t i = 0; i < count; i++)
-        is_found |= listeners[i].address.port == port;
+        is_found |= listeners[i]->port == port;
     report(call, is_found, "no listener has this port",
            json_pack("{sI}", is_found ? "port" : "missing", port));
 }
@@ -114,7 +114,7 @@ static void check_port(struct api_call *call)
 static void check_protocol(struct api_call *call)
 {
     uint32_t count;
-    const struct endpoint *listeners =
+    Flotilla__ListenerRecord *const *listeners =
         service_node_listeners(call->session, host_of_node(call->service->config->node_id), &count);
     const char *given = api_string(call, "protocol", "");
     const char *wanted = strcasecmp(given, "amqp091") == 0 || strcasecmp(given, "amqp0-9-1") == 0 ? "amqp"
@@ -124,7 +124,7 @@ static void check_protocol(struct api_call *call)
     bool is_found = false;
     for (size_t i = 0; i < count; i++) {
         const char *name =
-            management_protocol_name(listeners[i].protocol, listeners[i].security != LISTENER_PLAINTEXT);
+            management_protocol_name(listeners[i]->protocol, listeners[i]->security != LISTENER_PLAINTEXT);
         is_found |= strcasecmp(name, wanted) == 0;
         json_array_append_new(names, json_string(name));
     }

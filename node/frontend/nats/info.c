@@ -16,16 +16,16 @@
 
 enum { POLL_INTERVAL_MS = 1000 };
 
-static void digest_node(void *data, const struct node_meta *node)
+static void digest_node(void *data, const Flotilla__NodeRecord *node)
 {
     uint32_t *digest = data;
-    for (unsigned i = 0; core_of_node(node->id) == 0 && i < node->listener_count; i++) {
-        const struct endpoint *e = &node->listeners[i];
+    for (unsigned i = 0; core_of_node(node->id) == 0 && i < node->n_listeners; i++) {
+        const Flotilla__ListenerRecord *e = node->listeners[i];
         if (strcmp(e->protocol, "nats") != 0)
             continue;
         *digest = crc32c(*digest, e->name, strlen(e->name) + 1);
-        *digest = crc32c(*digest, e->address.host, strlen(e->address.host) + 1);
-        *digest = crc32c(*digest, &e->address.port, sizeof(e->address.port));
+        *digest = crc32c(*digest, e->host, strlen(e->host) + 1);
+        *digest = crc32c(*digest, &e->port, sizeof(e->port));
     }
 }
 
@@ -44,7 +44,7 @@ struct url_list {
 };
 
 /* A node that is down stays in the list. It may be the only one running when the client next reconnects. */
-static void add_url(void *data, const struct node_meta *node)
+static void add_url(void *data, const Flotilla__NodeRecord *node)
 {
     struct url_list *list = data;
     char url[ADDRESS_TEXT_SIZE];

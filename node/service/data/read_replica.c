@@ -8,7 +8,7 @@
 /* Leaders and followers both take the racks from the metadata, so that they agree. */
 static bool is_in_rack(const struct service *s, uint32_t node_id, struct client_rack rack)
 {
-    const struct node_meta *node = view_node(s, node_id);
+    const Flotilla__NodeRecord *node = view_node(s, node_id);
     return node != NULL && node->rack != NULL && strlen(node->rack) == rack.size &&
            memcmp(node->rack, rack.name, rack.size) == 0;
 }

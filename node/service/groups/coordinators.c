@@ -99,7 +99,7 @@ static bool in_rack(void *data, const struct engine_topic *topic, uint32_t parti
         return false;
     const struct partition_meta *p = &meta->partitions[partition];
     for (unsigned i = 0; i < p->replica_count; i++) {
-        const struct node_meta *node = metadata_node(m, p->replicas[i]);
+        const Flotilla__NodeRecord *node = metadata_node(m, p->replicas[i]);
         if (node != NULL && node->rack != NULL && strcmp(node->rack, rack) == 0)
             return true;
     }

@@ -187,11 +187,11 @@ static void list_cluster_hosts(const struct webhooks *w, uint16_t port, struct b
         add_host(hosts, "127.0.0.1");
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
         struct cluster_peer peer = cluster_peer_at(s->cluster, i);
-        const struct node_meta *node = metadata_node(cluster_metadata(s->cluster), peer.id);
+        const Flotilla__NodeRecord *node = metadata_node(cluster_metadata(s->cluster), peer.id);
         bool has_port = is_own || peer.port == port;
-        for (unsigned k = 0; node != NULL && k < node->listener_count; k++) {
-            if (node->listeners[k].address.port == port) {
-                add_host(hosts, node->listeners[k].address.host);
+        for (unsigned k = 0; node != NULL && k < node->n_listeners; k++) {
+            if (node->listeners[k]->port == port) {
+                add_host(hosts, node->listeners[k]->host);
                 has_port = true;
             }
         }
@@ -387,7 +387,7 @@ static void hook_retire(struct hook *h)
 static bool has_key_for(const struct service *s, const char *setting)
 {
     uint32_t key_id = setting != NULL ? encrypted_text_key_id(setting) : 0;
-    return key_id == 0 || secret_key_ids_have(&cluster_self_node(s->cluster)->secret_keys, key_id);
+    return key_id == 0 || node_has_secret_key(cluster_self_node(s->cluster), key_id);
 }
 
 static bool runs_here(const struct webhooks *w, const struct queue_meta *q)

@@ -1,8 +1,8 @@
 /* Compares the nodes and their replicas with the cluster metadata; see placement_checks.h. */
-#include "tests/sim/checkers/placement_checks.h"
 #include "node/cluster/internal.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/configuration_probe.h"
+#include "tests/sim/checkers/placement_checks.h"
 #include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
@@ -136,7 +136,7 @@ static bool has_enough_voters(const struct sim_cluster *c, uint32_t voters)
 
 static void survey_node(struct survey *s, const struct sim_node *n)
 {
-    const struct node_meta *meta = metadata_node(s->metadata, n->id);
+    const Flotilla__NodeRecord *meta = metadata_node(s->metadata, n->id);
     struct probed_configuration c = configuration_on(n, METADATA_GROUP_ID);
     if (meta == NULL || meta->state != NODE_ACTIVE || n->expelled_status != 0)
         object(s, "node %u is not active", n->id);
@@ -152,7 +152,7 @@ static void survey_balance(struct survey *s, uint32_t nodes)
 {
     unsigned min = UINT_MAX, max = 0;
     CLUSTER_FOR_EACH_NODE (n, s->cluster) {
-        const struct node_meta *node = metadata_node(s->metadata, n->id);
+        const Flotilla__NodeRecord *node = metadata_node(s->metadata, n->id);
         /* A delayed request can leave a node drained. */
         if ((nodes & cluster_node_bit(n)) == 0 || node == NULL || node->draining)
             continue;

@@ -126,7 +126,7 @@ uint32_t operator_nodes_in_state(const struct cluster_operator *o, const struct 
 {
     uint32_t mask = 0;
     for (unsigned i = 0; i < o->cluster->count; i++) {
-        const struct node_meta *node = metadata_node(m, i + 1);
+        const Flotilla__NodeRecord *node = metadata_node(m, i + 1);
         mask |= (uint32_t)(node != NULL && node->state == state) << i;
     }
     return mask & cluster_members(o->cluster);

@@ -268,9 +268,9 @@ static void test_node_stays_joining_until_it_has_copied_the_metadata(void **stat
     sim_disk_latency(h->host, NS_PER_S, NS_PER_S);
     assert_int_equal(start(h), 0);
     do {
-        const struct node_meta *record = metadata_node(metadata_of(w, 1), 4);
+        const Flotilla__NodeRecord *record = metadata_node(metadata_of(w, 1), 4);
         assert_int_equal(record->state, NODE_JOINING);
-        assert_int_equal(record->client_port, 0);
+        assert_int_equal(record->n_listeners, 0);
         assert_false(cluster_ready(h->node->cluster, reason, sizeof reason));
         run_for(w, 10 * NS_PER_MS);
     } while (strstr(reason, "it copies the metadata") == NULL);
@@ -307,7 +307,7 @@ static void test_node_with_lost_disk_at_a_new_address_needs_replaces(void **stat
     assert_string_equal(metadata_node(metadata_of(w, 1), 3)->peer_address, "n3:9292");
     h->config.replaces = 3;
     assert_int_equal(join(w, h), 3);
-    const struct node_meta *record = metadata_node(metadata_of(w, 4), 3);
+    const Flotilla__NodeRecord *record = metadata_node(metadata_of(w, 4), 3);
     assert_string_equal(record->peer_address, "n4:9292");
     assert_int_equal(record->directory_id, data_dir_directory_id(w->hosts[4].node->data_dir));
     assert_int_equal(metadata_node_count(metadata_of(w, 4)), 3);

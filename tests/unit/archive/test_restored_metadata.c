@@ -32,7 +32,7 @@ static void add_node(struct metadata *m, uint32_t id, const char *rack)
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     node.id = id;
     node.rack = (char *)rack;
-    assert_int_equal(tables_put_node(m, &node, false), 0);
+    assert_int_equal(tables_put_node(m, &node), 0);
 }
 
 static struct metadata *with_nodes(uint32_t first, uint32_t count)

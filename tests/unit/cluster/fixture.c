@@ -112,11 +112,17 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
 {
     struct test_node *n = &f->nodes[id - 1];
     struct consensus *consensus = fake_node(&f->world, id);
-    const struct node_meta self = {.id = id,
-                                   .peer_address = "peer",
-                                   .client_host = "host",
-                                   .client_port = 9192,
-                                   .feature_levels = {FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX}};
+    Flotilla__ListenerRecord listener = FLOTILLA__LISTENER_RECORD__INIT, *listeners = &listener;
+    listener.redirects = true;
+    listener.host = "host";
+    listener.port = 9192;
+    const Flotilla__NodeRecord self = {.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__node_record__descriptor),
+                                       .id = id,
+                                       .peer_address = "peer",
+                                       .listeners = &listeners,
+                                       .n_listeners = 1,
+                                       .min_feature_level = FEATURE_LEVEL_MIN,
+                                       .max_feature_level = FEATURE_LEVEL_MAX};
     const struct cluster_options options = {
         .env = &f->world.env.env,
         .rpc = &consensus->rpc,

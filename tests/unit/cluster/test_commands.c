@@ -1,4 +1,5 @@
-/* Tests the tables of commands and of controller requests. The cases come from the protobuf descriptors. */
+/* Tests the tables of commands and of controller requests, and the encoding of topics. The cases come from
+ * the protobuf descriptors. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
@@ -114,6 +115,66 @@ static void test_every_request_has_one_function(void **state)
     }
 }
 
+/* Changes each number and text of `part` in turn. The snapshot must be rejected, or survive as it is. Returns
+ * how many have survived. */
+static unsigned count_surviving_fields(const Flotilla__MetadataSnapshot *snapshot, ProtobufCMessage *part)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < part->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &part->descriptor->fields[i];
+        if (field->label == PROTOBUF_C_LABEL_REPEATED || field->type > PROTOBUF_C_TYPE_STRING)
+            continue;
+        uint8_t packed[512], *value = (uint8_t *)part + field->offset;
+        void *former = memory_dup(part, part->descriptor->sizeof_message);
+        if (field->type == PROTOBUF_C_TYPE_STRING)
+            memcpy(value, &(const char *){"other"}, sizeof(char *));
+        else
+            ++*value;
+        struct metadata *m = metadata_create();
+        if (metadata_restore(m, packed, flotilla__metadata_snapshot__pack(snapshot, packed)) == 0) {
+            struct bytes out = {0};
+            metadata_snapshot(m, &out);
+            Flotilla__MetadataSnapshot *stored =
+                flotilla__metadata_snapshot__unpack(NULL, out.size, out.data);
+            if (!definition_equals(&stored->topics[0]->base, &snapshot->topics[0]->base))
+                fail_msg("a snapshot loses %s.%s", part->descriptor->short_name, field->name);
+            definition_free(stored);
+            bytes_close(&out);
+            count++;
+        }
+        metadata_destroy(m);
+        memcpy(part, former, part->descriptor->sizeof_message);
+        free(former);
+    }
+    return count;
+}
+
+/* The tables do not keep the records of topics (decision 170), so a field can be forgotten. */
+static void test_scalar_fields_of_a_topic_survive_a_snapshot(void **state)
+{
+    (void)state;
+    uint32_t nodes[] = {1, 2};
+    Flotilla__MoveRecord move = FLOTILLA__MOVE_RECORD__INIT;
+    Flotilla__PartitionRecord partition = FLOTILLA__PARTITION_RECORD__INIT, *partitions = &partition;
+    Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT, *topics = &topic;
+    Flotilla__MetadataSnapshot snapshot = FLOTILLA__METADATA_SNAPSHOT__INIT;
+    move.origin = move.voters = &nodes[0];
+    move.n_origin = move.n_voters = partition.n_replicas = topic.n_partitions = snapshot.n_topics = 1;
+    partition.raft_group_id = 1;
+    partition.replicas = &nodes[1];
+    partition.move = &move;
+    topic.name = "t";
+    topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)"0123456789abcdef"};
+    topic.partitions = &partitions;
+    snapshot.topics = &topics;
+    snapshot.next_group_id = 3;
+    snapshot.retired_nodes = nodes;
+    snapshot.n_retired_nodes = 2;
+    assert_true(count_surviving_fields(&snapshot, &topic.base) >= 6);
+    assert_true(count_surviving_fields(&snapshot, &partition.base) >= 6);
+    assert_true(count_surviving_fields(&snapshot, &move.base) >= 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +182,7 @@ int main(void)
         cmocka_unit_test(test_command_is_accepted_only_in_the_way_of_its_kind),
         cmocka_unit_test(test_standby_applies_only_the_commands_for_any_role),
         cmocka_unit_test(test_every_request_has_one_function),
+        cmocka_unit_test(test_scalar_fields_of_a_topic_survive_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

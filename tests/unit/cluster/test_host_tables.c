@@ -24,7 +24,12 @@ static int register_node(struct metadata *m, uint32_t id, uint32_t cores)
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
     node.id = id;
     node.cores = cores;
-    node.client_port = 9090;
+    Flotilla__ListenerRecord listener = FLOTILLA__LISTENER_RECORD__INIT, *listeners = &listener;
+    listener.redirects = true;
+    listener.host = "host";
+    listener.port = 9090;
+    node.listeners = &listeners;
+    node.n_listeners = 1;
     body.node = &node;
     return APPLY(m, REGISTER_NODE, register_node, &body);
 }

@@ -33,9 +33,13 @@ static int register_node(struct metadata *m, uint32_t id, const char *host, bool
 {
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     node.id = id;
-    node.client_host = (char *)host;
     node.peer_address = "127.0.0.1:9292";
-    node.client_port = 9192;
+    Flotilla__ListenerRecord listener = FLOTILLA__LISTENER_RECORD__INIT, *listeners = &listener;
+    listener.redirects = true;
+    listener.host = (char *)host;
+    listener.port = 9192;
+    node.listeners = &listeners;
+    node.n_listeners = 1;
     node.draining = draining;
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
     body.node = &node;
@@ -476,7 +480,7 @@ static void test_node_keeps_draining_flag_when_it_registers_again(void **state)
     assert_int_equal(drain(m, 2, true), 0);
     assert_int_equal(register_node(m, 2, "elsewhere", false), 0);
     assert_true(metadata_node(m, 2)->draining);
-    assert_string_equal(metadata_node(m, 2)->client_host, "elsewhere");
+    assert_string_equal(metadata_node(m, 2)->listeners[0]->host, "elsewhere");
     assert_int_equal(drain(m, 2, false), 0);
     assert_false(metadata_node(m, 2)->draining);
     assert_int_equal(drain(m, 9, true), ERR_NOT_FOUND);

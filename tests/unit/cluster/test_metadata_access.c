@@ -376,7 +376,7 @@ static void test_tls_listener_survives_a_snapshot(void **state)
     command.register_node = &body;
     assert_int_equal(apply(m, &command), 0);
     restore(m);
-    assert_int_equal(metadata_node(m, 1)->listeners[0].security, LISTENER_TLS);
+    assert_int_equal(metadata_node(m, 1)->listeners[0]->security, LISTENER_TLS);
     metadata_destroy(m);
 }
 

@@ -308,7 +308,7 @@ static void test_target_with_two_cores_of_a_host_is_rejected(void **state)
     struct metadata *m = *state;
     Flotilla__NodeRecord core = FLOTILLA__NODE_RECORD__INIT;
     core.id = 100001;
-    assert_int_equal(tables_put_node(m, &core, false), 0);
+    assert_int_equal(tables_put_node(m, &core), 0);
     assert_int_equal(set_target(m, SET(1, 2, 100001)), ERR_INVALID_REPLICATION);
     assert_int_equal(set_target(m, SET(3, 2, 100001)), 0);
 }

@@ -14,7 +14,7 @@ static void test_new_cluster_registers_nodes_and_creates_offsets_topic_once(void
     for (uint32_t id = 1; id <= NODES; id++) {
         const struct metadata *m = cluster_metadata(cluster_of(f, id));
         assert_int_equal(metadata_node_count(m), NODES);
-        assert_int_equal(metadata_node(m, 3)->client_port, 9192);
+        assert_int_equal(metadata_node(m, 3)->listeners[0]->port, 9192);
         const struct topic_meta *topic = metadata_topic(m, OFFSETS_TOPIC);
         assert_true(topic->internal);
         assert_int_equal(topic->partition_count, OFFSETS_PARTITIONS);

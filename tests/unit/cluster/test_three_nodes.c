@@ -306,11 +306,17 @@ static void open_cluster(struct fixture *f, struct test_node *n)
         peers[i] = (struct cluster_peer){i + 1, "127.0.0.1", f->nodes[i].port};
     }
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", n->port);
-    const struct node_meta self = {.feature_levels = {FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX},
-                                   .id = n->id,
-                                   .peer_address = address,
-                                   .client_host = "h",
-                                   .client_port = 1};
+    Flotilla__ListenerRecord listener = FLOTILLA__LISTENER_RECORD__INIT, *listeners = &listener;
+    listener.redirects = true;
+    listener.host = "host";
+    listener.port = 9192;
+    const Flotilla__NodeRecord self = {.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__node_record__descriptor),
+                                       .min_feature_level = FEATURE_LEVEL_MIN,
+                                       .max_feature_level = FEATURE_LEVEL_MAX,
+                                       .id = n->id,
+                                       .peer_address = address,
+                                       .listeners = &listeners,
+                                       .n_listeners = 1};
     const struct cluster_options options = {
         .env = n->env,
         .logger = n->logger,

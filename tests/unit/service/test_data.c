@@ -39,8 +39,8 @@ static void open_cluster(void **state, unsigned nodes)
     sim_run_for(cluster.sim, 100 * NS_PER_MS); /* Wait until every replica knows the leader. */
     partition = partition_id_of(id, 0);
     for (unsigned i = 0; i < nodes; i++)
-        session_init(&sessions[i], &cluster.nodes[i]->service.sessions, &cluster.nodes[i]->advertised[0],
-                     "127.0.0.1:1");
+        session_init(&sessions[i], &cluster.nodes[i]->service.sessions,
+                     &cluster.nodes[i]->listeners.items[0].advertised, "127.0.0.1:1");
 }
 
 static int one_node(void **state)

@@ -42,7 +42,7 @@ struct session access_node_session(struct access_node *n, const char *user, cons
 {
     struct node *node = n->cluster.nodes[0];
     struct session session;
-    session_init(&session, &node->service.sessions, &node->advertised[0], peer);
+    session_init(&session, &node->service.sessions, &node->listeners.items[0].advertised, peer);
     if (user != NULL)
         session_set_user(&session, user);
     return session;

@@ -128,7 +128,7 @@ static void start_host(struct local_nodes *cluster, unsigned index)
 static bool knows_cores(const struct local_nodes *cluster, const struct node *n, unsigned index)
 {
     for (uint32_t core = 1; core < LOCAL_NODES_CORES_MAX; core++) {
-        const struct node_meta *meta =
+        const Flotilla__NodeRecord *meta =
             metadata_node(cluster_metadata(n->cluster), node_id_of(index + 1, core));
         bool runs = cluster->cores[index][core] != NULL;
         if (core < cluster->configs[index].cores ? !runs || meta == NULL || meta->state != NODE_ACTIVE

@@ -61,7 +61,7 @@ void visitor_init(struct visitor *v, struct local_nodes *cluster, unsigned node,
     struct node *n = cluster->nodes[node];
     v->cluster = cluster;
     AWAIT(cluster_access_ready(n->cluster));
-    session_init(&v->session, &n->service.sessions, &n->advertised[0], "127.0.0.1:1");
+    session_init(&v->session, &n->service.sessions, &n->listeners.items[0].advertised, "127.0.0.1:1");
     if (user != NULL)
         session_set_user(&v->session, user);
 }

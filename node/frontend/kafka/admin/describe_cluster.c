@@ -11,7 +11,7 @@ struct listing {
     struct kafka_describe_cluster_response *response;
 };
 
-static void add_node(void *data, const struct node_meta *node)
+static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct listing *l = data;
     bool alive = !view_node_is_down(l->request->server->service, node->id, 0);

@@ -30,7 +30,7 @@ static void add_group(void *data, const char *group)
     add(data, CONFIG_RESOURCE_GROUP, group);
 }
 
-static void add_node(void *data, const struct node_meta *node)
+static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     char id[16];
     snprintf(id, sizeof(id), "%" PRIu32, node->id);

@@ -7,7 +7,7 @@ void leader_hints_init(struct leader_hints *h, struct request *r)
 }
 
 /* Adds the node to the list unless it is already there. Returns false if the arena is full. */
-static bool add_node(struct leader_hints *h, const struct node_meta *node)
+static bool add_node(struct leader_hints *h, const Flotilla__NodeRecord *node)
 {
     for (size_t i = 0; i < h->count; i++)
         if (h->nodes[i] == node)
@@ -30,7 +30,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
     if (!led_elsewhere || route->kind == ROUTE_UNKNOWN)
         return false;
     uint32_t leader = route->leader_id;
-    const struct node_meta *node = view_node_is_alive(s, leader) ? view_node(s, leader) : NULL;
+    const Flotilla__NodeRecord *node = view_node_is_alive(s, leader) ? view_node(s, leader) : NULL;
     bool stale_self = leader == s->config->node_id && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !add_node(h, node))
         return false;

@@ -11,7 +11,7 @@
 struct leader_hints {
     struct request *request;
     /* The distinct nodes that the hints refer to, allocated in the arena. */
-    const struct node_meta **nodes;
+    const Flotilla__NodeRecord **nodes;
     size_t count, capacity;
 };
 

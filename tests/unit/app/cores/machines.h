@@ -132,7 +132,7 @@ static inline bool is_settled_at(struct world *w, struct cluster *c)
         return false;
     (void)raft_group_replicas(c->metadata_log.group, &members);
     for (unsigned i = 0; i < cluster_peer_count(c); i++) {
-        const struct node_meta *node = metadata_node(m, cluster_peer_at(c, i).id);
+        const Flotilla__NodeRecord *node = metadata_node(m, cluster_peer_at(c, i).id);
         if (node == NULL || node->state != NODE_ACTIVE || !cluster_node_alive(c, node->id))
             return false;
         assert_false(core_of_node(node->id) != 0 && cluster_node_votes(c, node->id));

@@ -41,8 +41,10 @@ static unsigned http_status(struct access_node *node, const char *path, const ch
                                   .logins = &n->server.http_logins,
                                   .api = &(struct api){.monitoring = &n->monitoring},
                                   .access_control = ACCESS_ENFORCE};
-    struct http_request request = {
-        .method = "GET", .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
+    struct http_request request = {.method = "GET",
+                                   .peer = "10.0.0.7:4000",
+                                   .listener = &n->listeners.items[0].advertised,
+                                   .is_encrypted = true};
     struct http_response response = {.status = 200, .max_body_bytes = SIZE_MAX};
     bytes_init(&response.body);
     snprintf(request.path, sizeof(request.path), "%s", path);

@@ -198,7 +198,7 @@ static struct http_login *start_login(unsigned host, const char *user, const cha
     base64_encode(text, size, header + strlen(header));
     struct node *n = node.cluster.nodes[0];
     struct http_request request = {
-        .listener = &n->advertised[0], .authorization = header, .is_encrypted = true};
+        .listener = &n->listeners.items[0].advertised, .authorization = header, .is_encrypted = true};
     snprintf(request.peer, sizeof(request.peer), "10.0.0.%u:%u", host, attempt_count);
     struct attempt *a = &attempts[attempt_count++];
     a->response = (struct http_response){.resume = on_resume};

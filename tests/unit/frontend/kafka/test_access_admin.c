@@ -86,7 +86,7 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     const struct acl rules[] = {{ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
                                 {ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
                                 {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
-    session_init(&session, &node->service.sessions, &node->advertised[0], "127.0.0.1:1");
+    session_init(&session, &node->service.sessions, &node->listeners.items[0].advertised, "127.0.0.1:1");
     admin_create_acls(&session, &req, rules, COUNT(rules), on_rule_created);
     run_until(n->cluster.env, is_set, &is_done, 20000);
 

@@ -62,8 +62,8 @@ static int set_up_cores(void **state)
     run(1000);
     for (unsigned i = 0; i < 2 * CORES; i++) {
         struct node *n = f.cluster.cores[i / CORES][i % CORES];
-        session_init(&at_core[i / CORES][i % CORES].session, &n->service.sessions, &n->advertised[0],
-                     "127.0.0.1:1");
+        session_init(&at_core[i / CORES][i % CORES].session, &n->service.sessions,
+                     &n->listeners.items[0].advertised, "127.0.0.1:1");
     }
     memset(subscribers, 0, sizeof subscribers);
     subscriber_count = 0;

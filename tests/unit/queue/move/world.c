@@ -318,8 +318,7 @@ struct world *world_start(uint64_t seed)
     w->metadata = metadata_create();
     prng_init(&w->prng, seed);
     list_init(&w->frames);
-    Flotilla__NodeRecord node = RECORD(NodeRecord, node_record, .id = NODE, .peer_address = "node:1",
-                                       .client_host = "node", .client_port = 2);
+    Flotilla__NodeRecord node = RECORD(NodeRecord, node_record, .id = NODE, .peer_address = "node:1");
     apply(w, COMMAND(REGISTER_NODE, register_node, &RECORD(RegisterNode, register_node, .node = &node)));
     return w;
 }

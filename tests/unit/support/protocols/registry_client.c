@@ -59,8 +59,9 @@ void registry_client_send(struct registry_client *c, const char *line)
 {
     ASSERT(c->line == NULL);
     c->line = memory_strdup(line);
-    c->request = (struct http_request){
-        .peer = "10.0.0.7:4000", .listener = &c->cluster->nodes[0]->advertised[0], .is_encrypted = true};
+    c->request = (struct http_request){.peer = "10.0.0.7:4000",
+                                       .listener = &c->cluster->nodes[0]->listeners.items[0].advertised,
+                                       .is_encrypted = true};
     c->response = (struct http_response){.status = 200, .max_body_bytes = SIZE_MAX, .resume = resume};
     parse_line(&c->request, c->line);
     if (c->user != NULL) {
