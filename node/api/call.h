@@ -23,8 +23,8 @@ enum {
 
 struct api_call;
 
-/* What an operation does while its node cannot confirm that its metadata is current (names/gate.h). If it
- * runs after a failed wait, a 404 becomes a 503. */
+/* What an operation does while its node cannot confirm that its metadata is current (service/name_gate.h). If
+ * it runs after a failed wait, a 404 becomes a 503. */
 enum api_gate {
     /* A read runs after a wait, as does a part of another operation. Any other operation fails. */
     API_GATE_DEFAULT,

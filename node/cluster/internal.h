@@ -220,7 +220,7 @@ struct readiness {
 
 enum { SERVED_GAPS_MAX = 64 };
 
-/* See nodes/served_time.h. Times other than readings are those of env_now_ms. */
+/* See cluster/clock/served_time.h. Times other than readings are those of env_now_ms. */
 struct served_stopwatch {
     struct env_timer timer;
     uint64_t reading_ms;

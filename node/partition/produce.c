@@ -236,7 +236,7 @@ static bool gets_append_time(const struct partition *p, const struct produce_req
 }
 
 /* Returns true if an earlier batch was rejected and its callback has not run yet. The service layer may queue
- * and resubmit that batch (service/data/router.h), so later batches must neither overtake it nor fail with a
+ * and resubmit that batch (service/router.h), so later batches must neither overtake it nor fail with a
  * sequence gap. */
 static bool follows_rejected_batch(const struct partition *p)
 {

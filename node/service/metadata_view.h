@@ -33,7 +33,7 @@ int view_whole_cluster(const struct session *session, enum acl_operation operati
  * empty or stale, and must not be shown to clients. */
 bool view_is_loaded(const struct service *s);
 /* Returns true if this node is in contact with a controller, and has applied every change of definitions that
- * has completed (names/gate.h) and all other committed entries that it knows of. */
+ * has completed (name_gate.h) and all other committed entries that it knows of. */
 bool view_is_current(const struct service *s);
 /* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
 bool view_has_failed(const struct service *s);

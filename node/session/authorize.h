@@ -10,8 +10,8 @@
  *   4. An internal topic or queue may only be described.
  *   5. The ACLs decide (security/acl_table.h). As in Kafka, the right to create on the cluster covers every
  *      topic, and the right to write to any topic includes idempotent-write on the cluster.
- *   6. If no rule matches, an inbox may be read and written; subjects/subject_access.c keeps it private.
- *      A user with RabbitMQ's tag monitoring may then describe the virtual hosts in which it has a
+ *   6. If no rule matches, an inbox may be read and written; frontend/nats/subjects/subscriber_access.c keeps
+ * it private. A user with RabbitMQ's tag monitoring may then describe the virtual hosts in which it has a
  * permission.
  *
  * With access-control off, nothing is evaluated. With permissive, a denial is recorded but not applied. */

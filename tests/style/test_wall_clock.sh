@@ -8,8 +8,8 @@ allowed=(
     'env/.*' 'cluster/clock/clock'                    # These provide the clock and the cluster time.
     'app/(join|node|repair_command)' 'security/audit' # Log lines must match the host's other logs.
     # Credentials are issued outside the cluster, and some are needed to reach it.
-    'rpc/security' 'security/(keyring|oauth)' 'service/access/login' 'bucket/(credentials|s3_store|file_store)'
-    'monitor/clients'       # The time of a connection is only shown, and may precede the cluster time.
+    'rpc/security' 'security/(keyring|oauth)' 'session/login/login' 'bucket/(credentials|s3_store|file_store)'
+    'service/admin/clients'         # The time of a connection is only shown, and may precede the cluster time.
     'storage/log/log_append'        # Rolling a segment deletes nothing.
     'partition/cleaner/leader'      # It only finds segments that are due to roll. The minimum lag is in cluster time.
     'cluster/metadata/metadata_log' # No rule reads the timestamps of its batches.

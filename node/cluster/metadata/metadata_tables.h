@@ -145,7 +145,7 @@ int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *
  * nothing changed. */
 int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count);
 
-/* ---- hosts/host_tables.c ---- */
+/* ---- host_tables.c ---- */
 
 /* Derives the records of all further cores from those of their hosts. Call it after any change of a node. */
 void hosts_derive_cores(struct metadata *m);

@@ -88,7 +88,8 @@ struct connection_protocol {
     void (*announce_stop)(struct connection *c);
     /* Optional. Called when another node is considered frozen or cut off. Must not close `c`. */
     void (*announce_silent_node)(struct connection *c, uint32_t node_id);
-    /* Optional. Called when the input begins to wait at names/gate.h, which also delays the client's pings.
+    /* Optional. Called when the input begins to wait at service/name_gate.h, which also delays the client's
+     * pings.
      */
     void (*input_delayed)(struct connection *c);
     /* Optional, for a protocol without `needs_routing`. Returns true if this connection needs it now. */

@@ -5,7 +5,7 @@
 #include "node/frontend/kafka/kafka_request.h"
 
 enum kafka_metadata_need {
-    /* The request changes definitions, and must see all that have completed (names/gate.h). */
+    /* The request changes definitions, and must see all that have completed (service/name_gate.h). */
     METADATA_CURRENT,
     /* The request describes the cluster, and needs view_is_loaded. Its response cannot express "not known
      * yet": a client takes an empty list of brokers or topics as a fact, and librdkafka then drops every

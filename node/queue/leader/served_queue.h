@@ -63,7 +63,7 @@ struct carry_waits {
     struct bytes producers; /* Of int64_t: the ids of those that have an open transaction from this term. */
 };
 
-/* Only delivery/inactivity.c changes it. The times are readings of served time. */
+/* Only inactivity.c changes it. The times are readings of served time. */
 struct inactivity_state {
     enum { USE_ONGOING, USE_COMMITTING, USE_ENDED } phase;
     uint64_t last_entry;      /* USE_COMMITTING ends with its commit. */
@@ -108,7 +108,7 @@ struct served_queue {
         uint64_t doomed_entry;
         uint64_t since_ns, next_report_ns; /* Both are 0 while the queue is in use. */
         uint64_t asked_ns, retried_ns;     /* The first and last try of a client that awaits a check, or 0. */
-    } unused;                              /* Private to delivery/unused.c. */
+    } unused;                              /* Private to unused.c. */
     struct {
         bool is_active;
         int64_t end;          /* The queue's end at the start. */

@@ -75,7 +75,7 @@ struct queue_state {
     struct queue_marks marks;
     struct fence fence;
 
-    struct sorted_set consumers; /* struct holder_id. See leader/delivery/inactivity.h. */
+    struct sorted_set consumers; /* struct holder_id. See queue/leader/inactivity.h. */
     struct holder_id owner;      /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
     struct range_set assignments; /* The consumers of keys. leader/delivery/affinity.c defines the entries. */

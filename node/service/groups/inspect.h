@@ -11,7 +11,7 @@ enum group_kind {
     GROUP_KIND_OFFSETS_ONLY, /* Offsets are committed under the name, but no member has ever joined. */
     GROUP_KIND_NATIVE,
     GROUP_KIND_CLASSIC,
-    GROUP_KIND_SHARE, /* See share/share_groups.h. Its members have the fields of native ones. */
+    GROUP_KIND_SHARE, /* See share_groups.h. Its members have the fields of native ones. */
 };
 
 enum group_phase {

@@ -59,7 +59,7 @@ struct queue_router {
         struct fair_pool pool;        /* The memory of their messages. */
         struct list idle_producers;
         unsigned producer_count;
-        struct transaction_scope *scopes; /* See transactions/pauses.h. */
+        struct transaction_scope *scopes; /* See queues/consume/pauses.h. */
         struct env_timer pause_check;
         struct log_limit log;
     } transactions;

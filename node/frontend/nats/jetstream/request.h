@@ -1,8 +1,8 @@
 /* One request to $JS.API, from its dispatch (api.c) to its JSON response.
  *
- * A handler runs after the request has passed names/gate.h, so whatever it does not find does not exist. It
- * ends the request exactly once, which frees it. A request has its own copy of the session and outlives its
- * connection, so a handler never cancels a call. Its callbacks begin with js_request_failed. */
+ * A handler runs after the request has passed service/name_gate.h, so whatever it does not find does not
+ * exist. It ends the request exactly once, which frees it. A request has its own copy of the session and
+ * outlives its connection, so a handler never cancels a call. Its callbacks begin with js_request_failed. */
 #ifndef FRONTEND_NATS_JETSTREAM_REQUEST_H
 #define FRONTEND_NATS_JETSTREAM_REQUEST_H
 

@@ -51,7 +51,7 @@ struct receiver {
         uint64_t checks, last_checks; /* The lengths of the current pause, and of the latest one. */
         uint64_t patience_checks;
         bool has_committed, is_reported;
-    } pause; /* Belongs to transactions/pauses.c. */
+    } pause; /* Belongs to pauses.c. */
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;

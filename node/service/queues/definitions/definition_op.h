@@ -66,7 +66,7 @@ struct definition_op {
     struct audited_change *audit;
 };
 
-/* Copies `call`, and runs its function once it has passed names/gate.h, which is usually before returning. */
+/* Copies `call`, and runs its function once it has passed name_gate.h, which is usually before returning. */
 void definition_op_start(const struct session *session, struct definition_req *req,
                          const struct definition_op *call, definition_cb cb);
 const struct metadata *op_metadata(const struct definition_op *op);

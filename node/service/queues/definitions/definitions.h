@@ -1,7 +1,7 @@
 /* Creates, changes and deletes virtual hosts, queues, exchanges and bindings.
  *
  * Each call checks the session's rights (docs/reference/permissions.md), and writes a change to the audit
- * log. A call that changes nothing writes nothing to the metadata log. A call first passes names/gate.h, and
+ * log. A call that changes nothing writes nothing to the metadata log. A call first passes name_gate.h, and
  * can fail with its errors. No call reports that something is missing before this node has also caught up
  * with the changes that are still completing.
  *

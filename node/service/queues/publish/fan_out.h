@@ -1,4 +1,4 @@
-/* The part of placement (router/placement.h) that serves notification exchanges. It chooses each
+/* The part of placement (placement.h) that serves notification exchanges. It chooses each
  * subscription's queue or dead-letter queue, and wraps the message in the notifier's envelope unless the
  * subscription is raw. Internal to the service. */
 #ifndef SERVICE_QUEUES_PUBLISH_FAN_OUT_H
