@@ -19,6 +19,14 @@ enum {
 
 struct selector;
 
+/* Nodes exchange these values. */
+enum selector_syntax {
+    SELECTOR_FILTER,
+    /* Exactly the rules of JMS: an identifier is an application header with its type, or one of JMS's own
+     * fields, such as JMSPriority. */
+    SELECTOR_JMS,
+};
+
 /* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. An
  * empty text matches every record. */
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
@@ -31,9 +39,9 @@ int selector_check(const char *text, const char *advice, char *message, size_t m
  * log depends on which terms are valid, so that is part of the format. */
 int selector_compile_term(const char *text, size_t size, struct selector **selector, char *message,
                           size_t message_size);
-/* Works like selector_compile, with exactly the rules of JMS: an identifier is an application header with its
- * type, or one of JMS's own fields, such as JMSPriority. */
-int selector_compile_jms(const char *text, struct selector **selector, char *message, size_t message_size);
+/* Works like selector_compile for either syntax. */
+int selector_compile_as(enum selector_syntax syntax, const char *text, struct selector **selector,
+                        char *message, size_t message_size);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);

@@ -530,8 +530,11 @@ int selector_compile(const char *text, struct selector **selector, char *message
     return compile(text, DIALECT_FILTER, selector, message, message_size);
 }
 
-int selector_compile_jms(const char *text, struct selector **selector, char *message, size_t message_size)
+int selector_compile_as(enum selector_syntax syntax, const char *text, struct selector **selector,
+                        char *message, size_t message_size)
 {
+    if (syntax != SELECTOR_JMS)
+        return selector_compile(text, selector, message, message_size);
     /* The limit on the length includes the prefix. */
     bool converts = strncmp(text, CONVERTING_PREFIX, strlen(CONVERTING_PREFIX)) == 0 &&
                     strnlen(text, SELECTOR_TEXT_MAX + 1) <= SELECTOR_TEXT_MAX;

@@ -3,7 +3,8 @@
 #ifndef PROTO_QUEUE_BINDING_FILTER_H
 #define PROTO_QUEUE_BINDING_FILTER_H
 
-#define BINDING_JMS_SELECTOR "x-flotilla-selector" /* In the syntax of JMS. */
+#define BINDING_FILTER        "x-flotilla-selector"
+#define BINDING_FILTER_SYNTAX SELECTOR_JMS /* That of its value. */
 /* The binding skips the messages whose HEADER_ORIGIN begins with this value. */
 #define BINDING_NO_LOCAL "x-flotilla-no-local"
 /* Precedes the name of an attribute (proto/management.h). The binding is added only if its queue has the

@@ -578,7 +578,7 @@ static void open_receiver(struct amqp1_link *l)
                                                            .hands_over_on_cancel = true,
                                                            .affinity = KEY_AFFINITY_STICKY,
                                                            .selector = k->subscription->selector,
-                                                           .selector_is_jms = true,
+                                                           .selector_syntax = SELECTOR_JMS,
                                                            .has_credit = true,
                                                            .pool = k->pool,
                                                            .lease = LEASE_FIXED,

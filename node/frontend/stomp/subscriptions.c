@@ -363,7 +363,7 @@ static void open_receiver(struct stomp_subscription *s, const struct stomp_frame
                                              .is_failover = s->is_failover,
                                              .affinity = KEY_AFFINITY_STICKY,
                                              .selector = s->source->selector,
-                                             .selector_is_jms = true,
+                                             .selector_syntax = SELECTOR_JMS,
                                              .priority = (int32_t)wanted->priority,
                                              .has_credit = s->mode != ACK_AUTO,
                                              .prefetch = s->prefetch,

@@ -40,20 +40,14 @@ struct filter {
     struct evaluator *evaluator;
 };
 
-int filter_create(const char *text, struct filter **filter, char *message, size_t message_size)
+int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, char *message,
+                  size_t message_size)
 {
     struct filter f = {0};
-    int status =
-        text != NULL && *text != '\0' ? selector_compile(text, &f.selector, message, message_size) : 0;
+    int status = text != NULL && *text != '\0'
+                     ? selector_compile_as(syntax, text, &f.selector, message, message_size)
+                     : 0;
     *filter = status == 0 && f.selector != NULL ? memory_dup(&f, sizeof(f)) : NULL;
-    return status;
-}
-
-int filter_create_jms(const char *text, struct filter **filter, char *message, size_t message_size)
-{
-    struct filter f = {0};
-    int status = selector_compile_jms(text, &f.selector, message, message_size);
-    *filter = status == 0 ? memory_dup(&f, sizeof(f)) : NULL;
     return status;
 }
 

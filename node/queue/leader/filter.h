@@ -4,15 +4,15 @@
 #define QUEUE_LEADER_FILTER_H
 
 #include "node/queue/leader/leader.h"
+#include "node/selector/selector.h"
 #include "proto/queue/subjects.h"
 
 struct filter;
 
 /* Has the results of selector_compile. An empty or NULL text gives the filter NULL, which all functions
  * accept, and which matches every record. */
-int filter_create(const char *text, struct filter **filter, char *message, size_t message_size);
-/* Works like filter_create, with the results of selector_compile_jms. */
-int filter_create_jms(const char *text, struct filter **filter, char *message, size_t message_size);
+int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, char *message,
+                  size_t message_size);
 /* May be called while a worker is busy for the filter. */
 void filter_destroy(struct filter *f);
 /* Replaces the filter's second condition with a valid value of the setting `subjects`, or removes it with

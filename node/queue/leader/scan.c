@@ -1,7 +1,7 @@
-#include "node/queue/leader/scan.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/scan.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
@@ -47,7 +47,7 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
         return ERR_INVALID_ARGUMENT;
     }
     struct filter *filter;
-    int status = filter_create(request->selector, &filter, message, message_size);
+    int status = filter_create(SELECTOR_FILTER, request->selector, &filter, message, message_size);
     if (status != 0)
         return status;
     size_t name_size = strlen(request->dead_queue) + 1;

@@ -103,7 +103,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     struct filter *filter;
     char message[160], quoted[200];
     const char *text = l->log->is_private ? NULL : meta->settings.filter;
-    if (filter_create(text, &filter, message, sizeof(message)) != 0) {
+    if (filter_create(SELECTOR_FILTER, text, &filter, message, sizeof(message)) != 0) {
         LOG(l->replica->host->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
             "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
             logger_quote(quoted, sizeof(quoted), message));

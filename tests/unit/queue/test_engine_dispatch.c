@@ -1,6 +1,7 @@
 /* Consumers with selectors, key affinity and failover. */
 #include "node/base/prng.h"
 #include "node/queue/leader/served_queue.h"
+#include "node/selector/selector.h"
 #include "proto/marker.h"
 #include "tests/unit/queue/helper_engine.h"
 #include <malloc.h>
@@ -13,7 +14,7 @@ static void consume(struct rig *r, uint64_t holder, const char *selector, enum k
                     uint32_t credit)
 {
     rig_attach(r, holder,
-               ATTACH(.is_consumer = true, .selector = (char *)selector, .selector_is_jms = true,
+               ATTACH(.is_consumer = true, .selector = (char *)selector, .selector_syntax = SELECTOR_JMS,
                       .affinity = affinity));
     assert_int_equal(rig_await(r)->error, 0);
     rig_credit(r, holder, credit);
@@ -108,7 +109,7 @@ static void test_later_requesters_do_not_read_the_backlog_again(void **state)
         snprintf(expected, sizeof expected, "%u", 50000 + i);
         rig_publish(r, 1, MESSAGE(.correlation_id = id));
         rig_await(r);
-        rig_attach(r, 1 + i, ATTACH(.selector = selector, .selector_is_jms = true));
+        rig_attach(r, 1 + i, ATTACH(.selector = selector, .selector_syntax = SELECTOR_JMS));
         rig_poll(r, 1 + i, 1, false);
         /* One pass reads at most 4096 records. */
         const struct served_queue *q = queue_engine_probe(r->leader->engine).served->items[0];

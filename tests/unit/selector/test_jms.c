@@ -33,7 +33,7 @@ static struct selector *compile(const char *text)
 {
     struct selector *selector;
     char message[160];
-    if (selector_compile_jms(text, &selector, message, sizeof message) != 0)
+    if (selector_compile_as(SELECTOR_JMS, text, &selector, message, sizeof message) != 0)
         fail_msg("%s: %s", text, message);
     return selector;
 }
@@ -87,7 +87,7 @@ static void test_invalid_selectors_are_rejected(void **state)
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         struct selector *selector;
         char message[160];
-        assert_int_equal(selector_compile_jms(texts[i], &selector, message, sizeof message),
+        assert_int_equal(selector_compile_as(SELECTOR_JMS, texts[i], &selector, message, sizeof message),
                          ERR_INVALID_SELECTOR);
     }
 }

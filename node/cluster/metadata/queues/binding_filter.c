@@ -20,7 +20,7 @@ static bool is_text(const struct record_header *h)
 int binding_compile_filter(enum exchange_type source, const struct binding_meta *binding,
                            struct selector **selector, char *message, size_t message_size)
 {
-    const struct record_header *text = argument(binding, BINDING_JMS_SELECTOR),
+    const struct record_header *text = argument(binding, BINDING_FILTER),
                                *origin = argument(binding, BINDING_NO_LOCAL);
     *selector = NULL;
     if (text == NULL && origin == NULL)
@@ -31,13 +31,13 @@ int binding_compile_filter(enum exchange_type source, const struct binding_meta 
     }
     if ((text != NULL && !is_text(text)) || (origin != NULL && !is_text(origin))) {
         snprintf(message, message_size,
-                 BINDING_JMS_SELECTOR " and " BINDING_NO_LOCAL " must be text that is not empty");
+                 BINDING_FILTER " and " BINDING_NO_LOCAL " must be text that is not empty");
         return ERR_INVALID_SELECTOR;
     }
     if (text == NULL)
         return 0;
     char *terminated = memory_checked(strndup((const char *)text->value, text->value_size));
-    int rc = selector_compile_jms(terminated, selector, message, message_size);
+    int rc = selector_compile_as(BINDING_FILTER_SYNTAX, terminated, selector, message, message_size);
     free(terminated);
     return rc;
 }

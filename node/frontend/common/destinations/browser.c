@@ -1,5 +1,4 @@
 /* Lists a queue with queue_scan, and applies the selector on this node; see browser.h. */
-#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/frontend/common/destinations/browser.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
@@ -150,7 +149,8 @@ struct browser *browser_open(const struct session *session, const struct browser
     b->scan = (struct scan){SCAN_LIST, .each = on_listed};
     list_init(&b->page);
     if (options->selector != NULL)
-        b->status = selector_compile_jms(options->selector, &b->selector, b->req.text, sizeof b->req.text);
+        b->status = selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->req.text,
+                                        sizeof b->req.text);
     env_timer_start(b->env, &b->timer, 0, advance);
     env_timer_start(b->env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return b;

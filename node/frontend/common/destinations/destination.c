@@ -259,7 +259,7 @@ static void bind_queue(struct destination_op *op, step_cb next)
     op->binding = (struct binding_meta){destination_binding(&op->destination, op->key), op->queue,
                                         .routing_key = op->key, .arguments = op->arguments};
     if (!destination_is_queue(&op->destination) && op->selector[0] != '\0')
-        add_argument(op, BINDING_JMS_SELECTOR, op->selector);
+        add_argument(op, BINDING_FILTER, op->selector);
     if (op->is_no_local) {
         memcpy(op->origin, op->all->origin, op->is_durable ? ORIGIN_PART_SIZE : 2 * ORIGIN_PART_SIZE);
         add_argument(op, BINDING_NO_LOCAL, op->origin);
@@ -668,7 +668,7 @@ static bool take_selector(struct destination_op *op, const char *text)
     char reason[256];
     if (text == NULL || text[strspn(text, " \t\r\n")] == '\0')
         return true;
-    int rc = selector_compile_jms(text, &selector, reason, sizeof reason);
+    int rc = selector_compile_as(SELECTOR_JMS, text, &selector, reason, sizeof reason);
     selector_destroy(selector);
     if (rc != 0)
         fail(op, rc, "invalid selector: %s", reason);

@@ -1,6 +1,5 @@
 /* An index of the queues that have a deliver subject, which follows the metadata and the interests. */
 #include "node/base/id_map.h"
-#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/config/config.h"
 #include "node/frontend/nats/subjects/audiences.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"

@@ -585,7 +585,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     char message[200];
     struct search *search = NULL;
     int status = check_attach(q, h, attach, &reason);
-    if (status == 0 && (status = search_acquire(q, attach->selector, attach->selector_is_jms, &search,
+    if (status == 0 && (status = search_acquire(q, attach->selector, attach->selector_syntax, &search,
                                                 message, sizeof(message))) != 0)
         reason = message;
     if (status != 0) {

@@ -6,11 +6,11 @@
  *
  * The first two are served in offset order, and before the third. A candidate is only a hint, which is
  * checked against the queue's state, and dropped when its message has been taken. */
-#include "node/queue/leader/delivery/search.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/correlations.h"
+#include "node/queue/leader/delivery/search.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/retention.h"
 #include "node/selector/selector.h"
@@ -64,7 +64,7 @@ struct search {
     unsigned reads_left;
     bool is_waiting, is_exhausted, must_return;
 
-    bool is_jms;
+    enum selector_syntax syntax;
     char *text;
 };
 
@@ -195,20 +195,19 @@ void searches_destroy(struct served_queue *q)
 static int compare_selector(const void *key, const void *item)
 {
     const struct search *a = key, *b = item;
-    return a->is_jms != b->is_jms ? a->is_jms - b->is_jms : strcmp(a->text, b->text);
+    return a->syntax != b->syntax ? (a->syntax < b->syntax ? -1 : 1) : strcmp(a->text, b->text);
 }
 
-int search_acquire(struct served_queue *q, const char *selector, bool is_jms, struct search **search,
-                   char *message, size_t message_size)
+int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
+                   struct search **search, char *message, size_t message_size)
 {
     struct searches *all = q->searches;
-    struct search new = {.is_jms = is_jms, .text = (char *)selector};
+    struct search new = {.syntax = syntax, .text = (char *)selector};
     struct search *s = selector == NULL || *selector == '\0'
                            ? &all->plain
                            : sorted_set_find(&all->selective, &new, compare_selector);
     if (s == NULL) {
-        int status =
-            (is_jms ? filter_create_jms : filter_create)(selector, &new.filter, message, message_size);
+        int status = filter_create(syntax, selector, &new.filter, message, message_size);
         if (status != 0)
             return status;
         s = memory_dup(&new, sizeof(new));
@@ -216,7 +215,7 @@ int search_acquire(struct served_queue *q, const char *selector, bool is_jms, st
         struct message_facts facts;
         message_facts_of(
             &(struct record){.key = (const unsigned char *)selector, .key_size = strlen(selector)}, &facts);
-        s->scope = facts.key_hash << 2 | 2 | is_jms;
+        s->scope = facts.key_hash << 2 | 2 | (syntax != SELECTOR_FILTER);
         size_t size;
         const unsigned char *id = selector_correlation_id(filter_selector(s->filter), &size);
         s->fingerprint = id != NULL ? correlation_fingerprint(id, size) : 0;

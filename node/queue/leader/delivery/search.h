@@ -7,6 +7,7 @@
 #define QUEUE_LEADER_DELIVERY_SEARCH_H
 
 #include "node/queue/leader/backlog.h"
+#include "node/selector/selector.h"
 
 struct holder;
 struct search;
@@ -15,8 +16,8 @@ struct searches *searches_create(void);
 void searches_destroy(struct served_queue *q); /* Also frees the searches that are not released. */
 
 /* Returns 0 and a reference, or ERR_INVALID_SELECTOR. The selector may be NULL or empty. */
-int search_acquire(struct served_queue *q, const char *selector, bool is_jms, struct search **search,
-                   char *message, size_t message_size);
+int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
+                   struct search **search, char *message, size_t message_size);
 /* Drops the holder's reference, if it has one. */
 void search_release(struct served_queue *q, struct holder *h);
 /* Returns a hash of the selector that is the same on every node, or 0 without one. */

@@ -690,7 +690,7 @@ static void on_connected(struct log_client *c)
     attach.priority = h->owner->priority;
     if (h->owner->selector != NULL)
         attach.selector = h->owner->selector;
-    attach.selector_is_jms = h->owner->selector_is_jms;
+    attach.selector_syntax = h->owner->selector_syntax;
     attach.affinity = h->owner->affinity;
     attach.is_failover = h->owner->is_failover;
     attach.is_evictable = h->owner->is_topic_consumer;

@@ -10,6 +10,7 @@
 #ifndef SERVICE_QUEUES_CONSUME_HOLDER_H
 #define SERVICE_QUEUES_CONSUME_HOLDER_H
 
+#include "node/selector/selector.h"
 #include "node/service/queue_router/log_client.h"
 #include "node/service/queue_router/queue_logs.h"
 #include "node/service/queues/consume/delivery_times.h"
@@ -25,7 +26,8 @@ struct holder_owner {
     bool is_lost;    /* As in struct session. */
     bool prefetches; /* The client has not asked for each poll. */
     bool is_consumer, is_exclusive, hands_over_on_cancel;
-    bool is_failover, selector_is_jms;
+    bool is_failover;
+    enum selector_syntax selector_syntax;
     enum key_affinity affinity;
     char *selector; /* Owned by the receiver; may be NULL. */
     int32_t priority;

@@ -565,8 +565,10 @@ static void set_selector(struct receiver *r, const char *text)
     char message[300];
     if (text == NULL || *text == '\0')
         return;
-    int status = r->options.selector_is_jms ? selector_compile_jms(text, &selector, message, sizeof message)
-                                            : selector_check(text, "", message, sizeof message);
+    int status =
+        r->options.selector_syntax != SELECTOR_FILTER
+            ? selector_compile_as(r->options.selector_syntax, text, &selector, message, sizeof message)
+            : selector_check(text, "", message, sizeof message);
     selector_destroy(selector);
     if (status == 0)
         r->owner.selector = memory_strdup(text);
@@ -609,7 +611,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .is_exclusive = options->is_exclusive,
                                      .hands_over_on_cancel = options->hands_over_on_cancel,
                                      .is_failover = options->is_failover,
-                                     .selector_is_jms = options->selector_is_jms,
+                                     .selector_syntax = options->selector_syntax,
                                      .affinity = options->affinity,
                                      .priority = options->priority,
                                      .is_topic_consumer = options->is_topic_consumer,

@@ -8,6 +8,7 @@
 
 #include "node/base/buf.h"
 #include "node/env/async.h"
+#include "node/selector/selector.h"
 #include "node/service/service.h"
 #include "proto/queue/settings.h"
 
@@ -71,8 +72,8 @@ struct receiver_options {
     /* If not NULL, the receiver gets only the matching messages, and the others stay for other receivers. It
      * is copied. An invalid one ends the receiver with ERR_INVALID_SELECTOR. */
     const char *selector;
-    bool selector_is_jms; /* See selector_compile_jms. */
-    bool has_credit;      /* receiver_set_credit limits the consumer, and `prefetch` is only shown. */
+    enum selector_syntax selector_syntax;
+    bool has_credit; /* receiver_set_credit limits the consumer, and `prefetch` is only shown. */
     /* Its acknowledgements count even if another receiver has the message by then, and queue_seek_evicting
      * ends it with ERR_LEASE_LOST. */
     bool is_topic_consumer;
