@@ -1,4 +1,5 @@
 /* The table of a node's shared pools; see pools.h. */
+#include "node/base/assert.h"
 #include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
 #include "node/session/authorize.h"
@@ -17,12 +18,12 @@ enum {
     LARGE_OUTPUT_BYTES = 128 * 1024,
     SMALL_PARSED_BYTES = 16 * 1024,
     OUTPUT_AWAITED_MS = 1000,
-    /* The capacity of a pool of HTTP or SQS requests, until a listener derives it from its connections. */
-    UNLISTED_REQUESTS = 4096,
 };
 
 struct pools {
-    struct fair_pool items[POOL_KINDS];
+    struct fair_pool items[POOLS_MAX];
+    bool drops_holds[POOLS_MAX];
+    unsigned count;
     struct log_limit log;
     struct fair_pool *output;
     uint64_t output_awaited_until_ms;
@@ -31,54 +32,60 @@ struct pools {
 void pools_open(struct sessions *s)
 {
     const struct node_config *c = s->config;
-    const struct {
-        const char *name;
-        uint64_t capacity;
-    } table[POOL_KINDS] = {
-        [POOL_CONNECTIONS] = {"connections", core_budget_part(c, c->max_connections, 1)},
-        [POOL_HTTP_REQUESTS] = {"http_requests", UNLISTED_REQUESTS},
-        [POOL_HTTP_WAITS] = {"http_waits", UNLISTED_REQUESTS},
-        [POOL_SQS_REQUESTS] = {"sqs_requests", UNLISTED_REQUESTS},
-        [POOL_SQS_RECEIVES] = {"sqs_receives", UNLISTED_REQUESTS},
+    const struct pool_spec table[POOL_KINDS] = {
+        [POOL_CONNECTIONS] = {"connections", .capacity = core_budget_part(c, c->max_connections, 1)},
+        [POOL_HTTP_REQUESTS] = {"http_requests", .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
+        [POOL_HTTP_WAITS] = {"http_waits", .capacity = POOL_UNLISTED_REQUESTS, .drops_holds = true},
         /* The reserve holds the largest body of the HTTP API. */
-        [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", max_u64(c->requests_bytes / 2, 32 * MIB)},
-        [POOL_SQS_UNVERIFIED_BYTES] = {"sqs_unverified_bytes", max_u64(c->requests_bytes / 4, 16 * MIB)},
-        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", core_budget_part(c, 64 * MIB, 32 * MIB)},
-        [POOL_PUBLISH_BYTES] = {"publish_bytes", c->queue_publish_bytes},
-        [POOL_CONSUMERS] = {"consumers", 65536},
-        [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", c->subscriptions_bytes},
-        [POOL_RECEIVES] = {"receives", 16384},
-        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", memory_budget_table_bytes(c)},
-        [POOL_JETSTREAM_REQUESTS] = {"jetstream_requests", 1024},
-        [POOL_JETSTREAM_PULLS] = {"jetstream_pulls", 16384},
-        [POOL_SHARE_SESSIONS] = {"share_sessions", 16384},
-        [POOL_SHARE_PARTITIONS] = {"share_partitions", 131072},
+        [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", .capacity = max_u64(c->requests_bytes / 2, 32 * MIB),
+                                  .drops_holds = true},
+        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes",
+                                      .capacity = core_budget_part(c, 64 * MIB, 32 * MIB)},
+        [POOL_PUBLISH_BYTES] = {"publish_bytes", .capacity = c->queue_publish_bytes},
+        [POOL_CONSUMERS] = {"consumers", .capacity = 65536},
+        [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", .capacity = c->subscriptions_bytes},
+        [POOL_RECEIVES] = {"receives", .capacity = 16384},
+        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", .capacity = memory_budget_table_bytes(c)},
+        [POOL_SHARE_SESSIONS] = {"share_sessions", .capacity = 16384},
+        [POOL_SHARE_PARTITIONS] = {"share_partitions", .capacity = 131072},
         /* This is below the limit of rpc/rpc.h for one peer, which the node's own requests need too. */
-        [POOL_RELAYED_BYTES] = {"relayed_bytes", 28 * MIB},
-        [POOL_PARTITION_QUERIES] = {"partition_queries", 4096},
-        [POOL_SCHEMA_BYTES] = {"schema_bytes", 32 * MIB},
-        [POOL_TRACES] = {"traces", 4},
-        [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", memory_budget_table_bytes(c)},
-        [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", 16 * MIB},
-        [POOL_JETSTREAM_ACKS] = {"jetstream_acks", 32768},
-        [POOL_DECODER_BYTES] = {"decoder_bytes", core_budget_part(c, 64 * MIB, 16 * MIB)},
-        [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", 128}, /* Until webhooks_create sets it. */
-        [POOL_DEFINITION_JOBS] = {"definition_jobs", 4},
-        [POOL_STREAM_BYTES] = {"stream_bytes", memory_budget_table_bytes(c)},
+        [POOL_RELAYED_BYTES] = {"relayed_bytes", .capacity = 28 * MIB},
+        [POOL_PARTITION_QUERIES] = {"partition_queries", .capacity = 4096},
+        [POOL_SCHEMA_BYTES] = {"schema_bytes", .capacity = 32 * MIB},
+        [POOL_TRACES] = {"traces", .capacity = 4},
+        [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", .capacity = memory_budget_table_bytes(c)},
+        [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", .capacity = 16 * MIB},
+        [POOL_DECODER_BYTES] = {"decoder_bytes", .capacity = core_budget_part(c, 64 * MIB, 16 * MIB)},
+        [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", .capacity = 128}, /* Until webhooks_create sets it. */
+        [POOL_DEFINITION_JOBS] = {"definition_jobs", .capacity = 4},
+        [POOL_STREAM_BYTES] = {"stream_bytes", .capacity = memory_budget_table_bytes(c)},
     };
     s->pools = memory_zalloc(sizeof(*s->pools));
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
-        fair_pool_init(&s->pools->items[kind], s->env, s->metrics, table[kind].name, table[kind].capacity);
+        pools_add(s, table[kind]);
+}
+
+enum pool_kind pools_add(struct sessions *s, struct pool_spec spec)
+{
+    struct pools *p = s->pools;
+    ASSERT(p->count < POOLS_MAX);
+    fair_pool_init(&p->items[p->count], s->env, s->metrics, spec.name, spec.capacity);
+    p->drops_holds[p->count] = spec.drops_holds;
+    return p->count++;
+}
+
+unsigned pools_count(const struct sessions *s)
+{
+    return s->pools->count;
 }
 
 void pools_close(struct sessions *s)
 {
-    /* A listener waits for its requests, but the simulator calls the handlers itself and abandons them. */
-    for (unsigned kind = POOL_HTTP_REQUESTS; kind <= POOL_SQS_RECEIVES; kind++)
-        fair_pool_drop_holds(&s->pools->items[kind]);
-    fair_pool_drop_holds(&s->pools->items[POOL_HTTP_BODY_BYTES]);
-    for (unsigned kind = 0; kind < POOL_KINDS; kind++)
+    for (unsigned kind = 0; kind < s->pools->count; kind++) {
+        if (s->pools->drops_holds[kind])
+            fair_pool_drop_holds(&s->pools->items[kind]);
         fair_pool_close(&s->pools->items[kind]);
+    }
     free(s->pools);
     s->pools = NULL;
 }

@@ -14,18 +14,13 @@ enum pool_kind {
     POOL_CONNECTIONS,
     POOL_HTTP_REQUESTS,
     POOL_HTTP_WAITS,
-    POOL_SQS_REQUESTS,
-    POOL_SQS_RECEIVES,
     POOL_HTTP_BODY_BYTES,
-    POOL_SQS_UNVERIFIED_BYTES,
     POOL_HTTP_RESPONSE_BYTES,
     POOL_PUBLISH_BYTES,
     POOL_CONSUMERS,
     POOL_CLIENT_STATE_BYTES,
     POOL_RECEIVES,
     POOL_SUBSCRIPTION_BYTES,
-    POOL_JETSTREAM_REQUESTS,
-    POOL_JETSTREAM_PULLS,
     POOL_SHARE_SESSIONS,
     POOL_SHARE_PARTITIONS,
     POOL_RELAYED_BYTES,
@@ -34,17 +29,31 @@ enum pool_kind {
     POOL_TRACES,
     POOL_SHARE_MEMBER_BYTES,
     POOL_SETTLEMENT_BYTES,
-    POOL_JETSTREAM_ACKS,
     POOL_DECODER_BYTES,
     POOL_WEBHOOK_REQUESTS,
     POOL_DEFINITION_JOBS,
     POOL_STREAM_BYTES,
-    POOL_KINDS
+    POOL_KINDS, /* The kinds from here on are those of pools_add. */
+    POOLS_MAX = POOL_KINDS + 16
+};
+
+/* The capacity of a pool of HTTP requests, unless a listener derives it from its connections. */
+enum { POOL_UNLISTED_REQUESTS = 4096 };
+
+struct pool_spec {
+    const char *name; /* Static. */
+    uint64_t capacity;
+    /* Holds may be open when the pool closes. A listener waits for its HTTP requests, but the simulator calls
+     * the handlers itself and abandons them. */
+    bool drops_holds;
 };
 
 /* sessions_init and sessions_close call these. */
 void pools_open(struct sessions *s);
 void pools_close(struct sessions *s);
+/* Adds a frontend's own pool, which lasts until pools_close. */
+enum pool_kind pools_add(struct sessions *s, struct pool_spec spec);
+unsigned pools_count(const struct sessions *s);
 struct fair_pool *sessions_pool(const struct sessions *s, enum pool_kind kind);
 
 /* Returns the name under which the session's holdings count. */

@@ -17,15 +17,13 @@ static void stop(struct server *s, void *state)
 static void configure_http(struct server *s, void *state, struct http_options *options)
 {
     struct sqs_server *sqs = state;
-    sqs->has_listener = true;
+    sqs->connections_max = options->connections_max;
     options->handler = sqs_server_handle;
     options->admit_body = sqs_server_admit_body;
     options->data = sqs;
     options->is_writable = http_is_any_path;
     options->body_max_bytes = SQS_REQUEST_MAX_BYTES;
     options->metrics = s->metrics;
-    http_size_pools(options->connections_max, sessions_pool(&s->service->sessions, POOL_SQS_REQUESTS),
-                    sessions_pool(&s->service->sessions, POOL_SQS_RECEIVES));
 }
 
 extern const struct protocol sqs_listening;

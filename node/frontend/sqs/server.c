@@ -12,6 +12,7 @@
 #include "node/session/login/login.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 
 /* A worker thread hashes, parses or writes JSON above this size, which takes more than half a millisecond. */
@@ -74,8 +75,8 @@ static struct sqs_counter *counter_of(struct sqs_server *server, const struct sq
 
 static double read_receives(void *data)
 {
-    return (double)sessions_pool(&((const struct sqs_server *)data)->service->sessions, POOL_SQS_RECEIVES)
-        ->used;
+    const struct sqs_server *server = data;
+    return (double)sessions_pool(&server->service->sessions, server->receives)->used;
 }
 
 /* ---- responses ---- */
@@ -178,7 +179,7 @@ static const char *admit(struct sqs_request *r)
 {
     if (strcmp(r->action->name, "ReceiveMessage") != 0)
         return NULL;
-    if (!take_slot(r, POOL_SQS_RECEIVES, &r->receive))
+    if (!take_slot(r, r->server->receives, &r->receive))
         return "The user has its share of this node's long polls. Use another node, or raise max-connections "
                "and the limit of open files.";
     return r->response->max_body_bytes == 0 ? "Unread responses have used up the user's share of memory."
@@ -300,7 +301,7 @@ static bool take_shares(struct sqs_request *r)
         if (!session_take(&r->session, POOL_HTTP_BODY_BYTES, request->body.size, &request->connection->body))
             return false;
     }
-    return take_slot(r, POOL_SQS_REQUESTS, &r->slot);
+    return take_slot(r, r->server->requests, &r->slot);
 }
 
 /* The body is parsed only after the login. */
@@ -348,7 +349,8 @@ static int set_channel(struct login *login, const struct http_request *request)
  * false after closing the login if that exceeds its share. */
 static bool take_login_slot(struct sqs_request *r)
 {
-    r->awaits_login = session_take_as(&r->session, SESSION_ANONYMOUS, false, POOL_SQS_REQUESTS, 1, &r->slot);
+    r->awaits_login =
+        session_take_as(&r->session, SESSION_ANONYMOUS, false, r->server->requests, 1, &r->slot);
     if (!r->awaits_login)
         login_close(&r->login);
     return r->awaits_login;
@@ -489,7 +491,8 @@ static void request_finish(struct sqs_request *r)
 /* The signature covers the body, so only the id of the access key can be checked before. The id is no secret.
  * Unless the connection has proven that user already, the body therefore waits in a pool of its own, where it
  * competes only with the same claim from the same address. Returns 0 or the reason to discard it. */
-static int take_body(struct login *login, const struct session *session, const struct http_request *request)
+static int take_body(const struct sqs_server *server, struct login *login, const struct session *session,
+                     const struct http_request *request)
 {
     struct fair_hold *hold = &request->connection->body;
     struct sigv4_claim claim;
@@ -508,8 +511,8 @@ static int take_body(struct login *login, const struct session *session, const s
         return session_take_as(session, user, false, POOL_HTTP_BODY_BYTES, size, hold) ? 0 : ERR_OVERLOADED;
     session_peer_host(session, host);
     snprintf(claimant, sizeof(claimant), "%s@%s", user, host);
-    return session_take_as(session, claimant, false, POOL_SQS_UNVERIFIED_BYTES, size, hold) ? 0
-                                                                                            : ERR_OVERLOADED;
+    return session_take_as(session, claimant, false, server->unverified_bytes, size, hold) ? 0
+                                                                                           : ERR_OVERLOADED;
 }
 
 bool sqs_server_admit_body(void *data, const struct http_request *request, struct http_response *response)
@@ -524,7 +527,7 @@ bool sqs_server_admit_body(void *data, const struct http_request *request, struc
     session_init(&session, &server->service->sessions, request->listener, request->peer);
     login_init(&login, &session, &no_callbacks);
     int rv = set_channel(&login, request);
-    response->body_verdict = rv != 0 ? rv : take_body(&login, &session, request);
+    response->body_verdict = rv != 0 ? rv : take_body(server, &login, &session, request);
     login_close(&login);
     return true;
 }
@@ -572,8 +575,18 @@ bool sqs_server_handle(void *data, const struct http_request *request, struct ht
 void sqs_server_start(struct sqs_server *server, struct service *service)
 {
     server->service = service;
-    if (!server->has_listener)
+    struct sessions *all = &service->sessions;
+    server->requests =
+        pools_add(all, (struct pool_spec){"sqs_requests", POOL_UNLISTED_REQUESTS, .drops_holds = true});
+    server->receives =
+        pools_add(all, (struct pool_spec){"sqs_receives", POOL_UNLISTED_REQUESTS, .drops_holds = true});
+    uint64_t unverified_bytes = max_u64(service->config->requests_bytes / 4, 16 * 1024 * 1024);
+    server->unverified_bytes =
+        pools_add(all, (struct pool_spec){"sqs_unverified_bytes", .capacity = unverified_bytes});
+    if (server->connections_max == 0)
         return;
+    http_size_pools(server->connections_max, sessions_pool(all, server->requests),
+                    sessions_pool(all, server->receives));
     for (const struct sqs_service *const *s = sqs_services; *s != NULL; s++)
         for (const struct sqs_action *const *action = (*s)->actions; *action != NULL; action++)
             (void)counter_of(server, *s, *action, NULL);
@@ -584,7 +597,7 @@ void sqs_server_start(struct sqs_server *server, struct service *service)
 
 void sqs_server_stop(struct sqs_server *server)
 {
-    if (server->service != NULL && server->has_listener)
+    if (server->service != NULL && server->connections_max > 0)
         metrics_remove(&server->receives_metric);
     while (server->counters != NULL) {
         struct sqs_counter *counter = server->counters;

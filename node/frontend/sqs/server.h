@@ -8,17 +8,19 @@
 
 #include "node/frontend/common/http/http.h"
 #include "node/service/service.h"
+#include "node/session/pools.h"
 
 /* A message has up to 1 MiB, and JSON may use six bytes for each of its bytes: Go escapes "<" like that. */
 enum { SQS_REQUEST_MAX_BYTES = 6 * 1024 * 1024 + 64 * 1024 };
 
 /* A zeroed server is stopped, and responds with ServiceUnavailable. */
 struct sqs_server {
-    bool has_listener; /* Set before sqs_server_start. */
+    unsigned connections_max; /* Set before sqs_server_start; 0 without a listener. */
 
     /* Private. */
     struct metric receives_metric;
     struct service *service;
+    enum pool_kind requests, receives, unverified_bytes;
     struct sqs_counter *counters; /* A hash table, by action and result. */
 };
 

@@ -6,6 +6,7 @@
 #include "node/base/log_limit.h"
 #include "node/env/env.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
+#include "node/session/pools.h"
 
 /* Limits on pending API requests. A connection stops reading at the first, and gets errors at the second. */
 enum { JS_CLIENT_REQUESTS_MAX = 32 };
@@ -26,6 +27,7 @@ struct jetstream {
     struct js_pulls *pulls;
     struct js_pushers *pushers;
     struct js_acks *acks;
+    enum pool_kind request_pool, pull_pool, ack_pool;
     struct bytes record_headers; /* The buffer for js_message_to_record. */
     struct list requests;
     struct session session; /* The node's own. */

@@ -32,6 +32,9 @@ struct jetstream *jetstream_create(struct service *s)
 {
     struct jetstream *js = memory_zalloc(sizeof *js);
     js->service = s;
+    js->request_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_requests", .capacity = 1024});
+    js->pull_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_pulls", .capacity = 16384});
+    js->ack_pool = pools_add(&s->sessions, (struct pool_spec){"jetstream_acks", .capacity = 32768});
     js->captures = captures_create(s);
     js->pulls = js_pulls_create(s);
     js->pushers = js_pushers_create(s);

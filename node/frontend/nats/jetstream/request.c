@@ -215,7 +215,7 @@ void js_request_start(struct jetstream_client *client, const struct js_operation
     client->request_count++;
 
     struct js_error error;
-    if (!session_take(&r->session, POOL_JETSTREAM_REQUESTS, 1, &r->slot))
+    if (!session_take(&r->session, js->request_pool, 1, &r->slot))
         js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: the user has its share of this node's");
     else if (split_arguments(r, &error) && parse_body(r, message, &error))
         run(r);

@@ -97,7 +97,7 @@ static bool every_pool_leaves_room(void)
     struct prng prng;
     bool holds = true;
     prng_init(&prng, seed);
-    for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
+    for (enum pool_kind kind = 0; kind < pools_count(&node.cluster.nodes[0]->service.sessions); kind++) {
         uint64_t capacity = sessions_pool(&node.cluster.nodes[0]->service.sessions, kind)->capacity;
         struct fair_hold taken[USERS] = {0};
         if (capacity == 0) /* The node has no webhooks. */

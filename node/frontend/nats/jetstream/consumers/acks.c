@@ -146,7 +146,7 @@ static bool settle(struct jetstream_client *client, const struct queue_meta *q,
     struct fair_hold slot = {0};
     bool samples = is_sampled(acks->service, q, ack->kind);
     bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE || samples;
-    if (!awaits || !session_take(client->session, POOL_JETSTREAM_ACKS, 1, &slot))
+    if (!awaits || !session_take(client->session, client->js->ack_pool, 1, &slot))
         return inbox == NULL && lease_settle(client->session, &settlement, NULL, NULL) == 0;
 
     inbox = inbox != NULL ? inbox : "";

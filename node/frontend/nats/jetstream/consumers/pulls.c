@@ -474,7 +474,7 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
     } else if (!set_names(p, target)) {
         end_with(p, "503");
     } else if (client->pull_count > CLIENT_PULLS_MAX ||
-               !session_take(client->session, POOL_JETSTREAM_PULLS, 1, &p->slot)) {
+               !session_take(client->session, client->js->pull_pool, 1, &p->slot)) {
         end_with(p, "409 Exceeded MaxWaiting");
     } else {
         queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);
