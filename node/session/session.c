@@ -19,6 +19,7 @@ void session_init(struct session *session, struct sessions *sessions, const stru
                                 .user = SESSION_ANONYMOUS,
                                 .frontend = listener->protocol,
                                 .listener = listener->name,
+                                .listener_protocol = listener->protocol,
                                 .is_plaintext = listener->security == LISTENER_PLAINTEXT};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }

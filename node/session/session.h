@@ -31,11 +31,12 @@ struct session {
     bool is_internal;             /* See session_init_internal. */
     bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
     bool is_leaving; /* Set by the frontend if the client has disconnected, while its requests still run. */
-    const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
-    const char *listener;         /* Name of the listener that accepted the connection. */
-    char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
-    bool is_plaintext;            /* True if the client uses a listener without TLS. */
-    bool is_local;                /* True if the client runs on this node's machine. */
+    const char *frontend;          /* Name of the client's protocol, such as "kafka". */
+    const char *listener;          /* Name of the listener that accepted the connection. */
+    const char *listener_protocol; /* Differs from `frontend` on a shared port. NULL without a listener. */
+    char peer[SESSION_PEER_SIZE];  /* The client's address, as host:port. */
+    bool is_plaintext;             /* True if the client uses a listener without TLS. */
+    bool is_local;                 /* True if the client runs on this node's machine. */
     /* If not empty, this host is reported for this node instead of the advertised one; see
      * session_set_local_host. */
     char local_host[SESSION_PEER_SIZE];

@@ -5,7 +5,7 @@
 
 struct sqs_connection {
     struct client_entry entry;
-    struct session session; /* Only for display. No call uses it. */
+    struct session session; /* Only for display. Each request has a session of its own. */
     struct http_connection *http;
 };
 
@@ -28,8 +28,8 @@ static struct sqs_connection *connection_create(const struct http_request *reque
     const char *agent = http_header(request, "User-Agent");
     struct sqs_connection *c = memory_alloc(sizeof(*c));
     *c = (struct sqs_connection){.entry = {&c->session, request->is_encrypted, .disconnect = on_disconnect},
-                                 .session = *session,
                                  .http = request->connection};
+    session_init(&c->session, session->sessions, request->listener, request->peer);
     if (agent != NULL) /* Its first word is the SDK's name and version. */
         session_set_client_id(&c->session, agent, strcspn(agent, " "));
     clients_add(&c->entry);

@@ -35,8 +35,7 @@ static void add_connection(void *data, const struct client_entry *entry)
     char id[CLIENTS_ID_SIZE];
     const struct session *session = entry->session;
     uint32_t node_id = session->service->config->node_id;
-    struct node_address address =
-        service_node_address(session, node_id, strcmp(session->frontend, "stomp") == 0 ? "stomp" : "amqp");
+    struct node_address address = service_node_address(session, node_id, session->listener_protocol);
     clients_format_id(session->service, session->id, id);
     json_t *item =
         json_pack("{ss sI so si so so sb sI sI sI}", "id", id, "node", (json_int_t)node_id, "host",

@@ -33,11 +33,9 @@ static int compare_ids(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
-/* Over HTTP, a session lasts for one request. Any other connection may have closed since the take. */
+/* Returns false if the connection has closed since the take, or the session was that of one request. */
 static bool is_connected(struct listing *l, const struct taker *t)
 {
-    if (strcmp(t->protocol, "sqs") == 0 || strcmp(t->protocol, "http") == 0)
-        return false;
     if (l->sessions == NULL) {
         const struct list *clients = &l->session->service->clients;
         size_t count = 0;
