@@ -2,7 +2,7 @@
 
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"
-#include "proto/nats/advisory.h"
+#include "proto/queue/advisory.h"
 #include "proto/subject.h"
 
 bool subject_list_parse(struct subject_list *list, const char *setting)

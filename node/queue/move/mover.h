@@ -12,7 +12,7 @@
 #define QUEUE_MOVE_MOVER_H
 
 #include "node/queue/engine.h"
-#include "proto/nats/advisory.h"
+#include "proto/queue/advisory.h"
 #include "proto/queue/death.h"
 #include "proto/queue/obstacle.h"
 

@@ -2,7 +2,7 @@
 
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/transform.h"
-#include "proto/nats/advisory.h"
+#include "proto/queue/advisory.h"
 #include "proto/util/memory.h"
 
 static const struct js_field transform_fields[] = {

@@ -5,7 +5,7 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
-#include "proto/nats/advisory.h"
+#include "proto/queue/advisory.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>

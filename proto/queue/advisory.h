@@ -1,6 +1,6 @@
 /* The advisories of JetStream consumers (docs/reference/nats.md#advisories). All functions are pure. */
-#ifndef PROTO_NATS_ADVISORY_H
-#define PROTO_NATS_ADVISORY_H
+#ifndef PROTO_QUEUE_ADVISORY_H
+#define PROTO_QUEUE_ADVISORY_H
 
 #include "proto/bytes.h"
 

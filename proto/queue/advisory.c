@@ -1,4 +1,4 @@
-#include "proto/nats/advisory.h"
+#include "proto/queue/advisory.h"
 #include "proto/subject.h"
 #include "proto/util/units.h"
 #include "proto/util/utf8.h"
