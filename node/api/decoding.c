@@ -5,6 +5,7 @@
 #include "node/api/values.h"
 #include "node/service/schemas/decoder.h"
 #include "proto/contract.h"
+#include "proto/queue/message.h"
 #include "proto/security/base64.h"
 
 enum { PARTS = 2, PREFIX_BASE64_SIZE = BASE64_TEXT_SIZE(SCHEMA_PREFIX_SIZE) - 1 };
@@ -42,12 +43,12 @@ static bool has_prefix(const json_t *base64)
 }
 
 /* The body of a JMS map or stream is a section of AMQP 1.0, which also starts with a zero. */
-static bool is_amqp1_section(const json_t *message, const unsigned char *data)
+static bool is_encoded_section(const json_t *message, const unsigned char *data)
 {
     const json_t *headers = json_object_get(message, "headers");
     for (size_t i = 0; data[1] == 0x53 && i < json_array_size(headers); i++) {
         const char *name = json_string_value(json_object_get(json_array_get(headers, i), "name"));
-        if (name != NULL && strcmp(name, "flotilla-amqp1") == 0)
+        if (name != NULL && strcmp(name, HEADER_BODY_FORM) == 0)
             return true;
     }
     return false;
@@ -75,7 +76,7 @@ static void add_item(struct decoding *d, json_t *message, const struct message_p
     size_t length = json_string_length(base64);
     unsigned char *data = api_allocate(d->call, length);
     ssize_t size = base64_decode(json_string_value(base64), length, data, length);
-    if (size < 0 || is_amqp1_section(message, data))
+    if (size < 0 || is_encoded_section(message, data))
         return;
     d->destinations[d->count] = (struct destination){message, part};
     d->items[d->count++] = (struct decoder_item){

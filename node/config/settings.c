@@ -158,7 +158,8 @@ static const struct setting table[] = {
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
     {"disks-encrypted", SETTING_SWITCH, FIELD(disks_encrypted), 0, 1, "false", NULL,
-     "Declares that this node's disks, and the bucket of the backup, are encrypted. SqsManagedSseEnabled "
+     "Declares that this node's disks, and the bucket of the backup, are encrypted. A queue that requires "
+     "encryption "
      "needs it on every node."},
     {"reset-cluster-time", SETTING_SWITCH, FIELD(reset_cluster_time), 0, 1, "false", NULL,
      "Ignores the cluster time that this node has saved. If all nodes stop and then start with it, the "

@@ -213,8 +213,8 @@
     X(AMQP1_ACCEPTED_EARLY, "an AMQP 1.0 transfer is accepted before it is stored")                          \
     X(STOMP_RECEIPT_EARLY, "a STOMP receipt precedes the storing of its message")                            \
     X(PULSAR_RECEIPT_EARLY, "a Pulsar receipt precedes the storing of its message")                          \
-    X(PULSAR_SEQUENCE_IGNORED, "a message that a Pulsar producer repeats is stored again")                   \
-    X(PULSAR_NAME_UNCHECKED, "two Pulsar producers whose names have one hash share their sequence ids")      \
+    X(CHAIN_MARK_IGNORED, "a message that a Pulsar producer repeats is stored again")                        \
+    X(CHAIN_NAME_UNCHECKED, "two Pulsar producers whose names have one hash share their sequence ids")       \
     X(PULSAR_SEEK_FORGOTTEN, "the seek of a Pulsar reader applies only to its next connection")              \
     X(PULSAR_READER_UNPACED, "a reader of Pulsar's client for Go prefetches several entries")                \
     X(PULSAR_ABANDONED_CONSUMER_STAYS,                                                                       \

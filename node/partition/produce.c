@@ -569,7 +569,7 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
         return produce_fail(req, ERR_EARLIER_BATCH_MISSING, "the producer's last batch is not committed yet");
     uint64_t name_check = producer_table_chain_owner(p->producers, header->producer_id).name_check;
     if (end.offset >= 0 && name_check != req->chain_owner.name_check &&
-        !env_sabotaged(p->broker->env, SABOTAGE_PULSAR_NAME_UNCHECKED))
+        !env_sabotaged(p->broker->env, SABOTAGE_CHAIN_NAME_UNCHECKED))
         return produce_fail(req, ERR_FENCED_PRODUCER,
                             "the hash of this producer's name equals that of another in the partition; "
                             "choose a different name");

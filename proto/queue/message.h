@@ -30,6 +30,8 @@
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
 #define HEADER_TYPES "flotilla-types"
+/* The value may be in an encoding of AMQP 1.0, which this header then describes. */
+#define HEADER_BODY_FORM "flotilla-amqp1"
 /* The original timestamp of a message that its queue has appended again. It is the last header. A run reader
  * removes it and restores the timestamp. */
 #define HEADER_CARRIED "flotilla-carried"

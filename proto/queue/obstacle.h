@@ -24,7 +24,7 @@
     X(SOURCE_DENIES, "this queue's Policy denies reading", "change that Policy")                             \
     X(ROUTE_TOO_COSTLY, "routing a message takes too long",                                                  \
       "simplify the bindings of the dead-letter exchange")                                                   \
-    X(ROUTE_TO_SNS, "the dead-letter exchange leads to an SNS topic",                                        \
+    X(ROUTE_TO_SUBSCRIPTION, "the dead-letter exchange leads to an SNS topic",                               \
       "remove that binding, or choose another exchange")                                                     \
     X(NOT_ROUTED, "the leader cannot read or route them yet",                                                \
       "run flotilla cluster status, and resolve the other alerts")

@@ -101,7 +101,7 @@ expect 1 'set it to compact,delete' topic trim keys --before end
 
 # ---- the subjects of a stream. A record without a routing key has the topic's name. ----
 
-expect 1 'not a JetStream stream' topic subjects notes
+expect 1 'no index of subjects' topic subjects notes
 flotilla topic create stream --partitions 1 --config 'subjects=s.>' >/dev/null
 flotilla produce stream a b c d
 expect 0 'RECORDS stream 4 ' topic subjects stream

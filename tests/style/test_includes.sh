@@ -127,5 +127,7 @@ only "the client's private headers" '#include "client/(core|driver|api)/' client
     client/cli/migrate/kafka/target.c client/cli/migrate/kafka/scram_login.c
 only "the client's headers" '#include "client/' client/ tests/
 
+tests/style/protocol_names.py || fail "only node/frontend and node/app may name these protocols"
+
 [ "$failures" -eq 0 ] && echo "the layers are in order"
 exit $((failures > 0))

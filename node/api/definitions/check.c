@@ -159,8 +159,9 @@ static void check_exchange_property(struct mistakes *m, const struct property *p
     if (strcmp(p->name, "type") == 0) {
         if (exchange_type_parse(p->value) == 0)
             mistake(m, p->line,
-                    "type=%s is invalid; allowed: direct, fanout, topic, headers, x-jms-topic, "
-                    "x-consistent-hash, x-sns",
+                    "type=%s is invalid; allowed: direct, fanout, topic, headers, " EXCHANGE_SELECTOR_NAME
+                    ", "
+                    "x-consistent-hash, " EXCHANGE_NOTIFICATION_NAME,
                     p->value);
     } else if (strcmp(p->name, "alternate") == 0) {
         if (strlen(p->value) > QUEUE_NAME_MAX)
@@ -186,7 +187,7 @@ static void check_exchange(struct mistakes *m, struct definitions *set, struct d
             mistake(m, d->properties[i].line, "%s is predefined and takes only bindings; remove %s", d->name,
                     d->properties[i].name);
         else if (!managed_is_property(d->properties[i].name) &&
-                 (!exchange_setting_exists(d->properties[i].name) || !has_type(d, EXCHANGE_SNS)))
+                 (!exchange_setting_exists(d->properties[i].name) || !has_type(d, EXCHANGE_NOTIFICATION)))
             check_exchange_property(m, &d->properties[i]);
     }
     const char *type = definition_get(d, "type");
@@ -210,7 +211,8 @@ static void check_selector(struct mistakes *m, const struct definition *binding)
     struct selector *selector = NULL;
     const char *term = definition_get(binding, BINDING_SELECTOR);
     if (term == NULL)
-        mistake(m, binding->line, "a binding of an x-jms-topic exchange needs " BINDING_SELECTOR);
+        mistake(m, binding->line,
+                "a binding of an " EXCHANGE_SELECTOR_NAME " exchange needs " BINDING_SELECTOR);
     else if (selector_compile_term(term, strlen(term), &selector, reason, sizeof(reason)) != 0)
         mistake(m, definition_line(binding, BINDING_SELECTOR), "invalid " BINDING_SELECTOR ": %s", reason);
     selector_destroy(selector);
@@ -242,9 +244,9 @@ static void check_binding(struct mistakes *m, const struct definitions *set, con
     if (strlen(d->destination.routing_key) > QUEUE_NAME_MAX)
         mistake(m, d->line, "routing-key is too long; allowed: %d bytes", QUEUE_NAME_MAX);
     const struct definition *source = definitions_find_name(set, KIND_EXCHANGE, d->vhost, d->name);
-    if (has_type(source, EXCHANGE_JMS_TOPIC))
+    if (has_type(source, EXCHANGE_SELECTOR))
         check_selector(m, d);
-    if (has_type(source, EXCHANGE_SNS))
+    if (has_type(source, EXCHANGE_NOTIFICATION))
         check_subscription(m, d);
     if (has_type(source, EXCHANGE_CONSISTENT_HASH) && binding_weight(d->destination.routing_key) == 0)
         mistake(m, d->line, "routing-key is the binding's weight; allowed: 1 to %d", BINDING_WEIGHT_MAX);

@@ -7,6 +7,7 @@
 #include "node/config/webhook_hosts.h"
 #include "node/selector/selector.h"
 #include "proto/amqp/arguments.h"
+#include "proto/queue/exchange_type.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -312,7 +313,7 @@ static void check_dependencies(struct planner *p)
     const struct definition *d = p->step->definition;
     if (d->kind == KIND_BINDING) {
         const struct definition *source = definitions_find_name(p->wanted, KIND_EXCHANGE, d->vhost, d->name);
-        if (source != NULL && strcmp(value_or(source, "type", ""), "x-sns") == 0)
+        if (source != NULL && strcmp(value_or(source, "type", ""), EXCHANGE_NOTIFICATION_NAME) == 0)
             return; /* A subscription outlives its queue. */
         require(
             p, d->line,

@@ -21,7 +21,8 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
         STRING("hash_property", OPTIONAL,                                                                    \
                "Or the property to hash: correlation_id, message_id or timestamp."),                         \
         MAP("settings", OPTIONAL,                                                                            \
-            "For x-sns: access-policy, delivery-policy and label.KEY. A PUT also changes those of an "       \
+            "For " EXCHANGE_NOTIFICATION_NAME                                                                \
+            ": access-policy, delivery-policy and label.KEY. A PUT also changes those of an "                \
             "existing exchange; null removes one."),                                                         \
         MANAGEMENT_FIELDS
 
@@ -202,8 +203,8 @@ static void delete_exchange(struct api_call *call)
         STRING_IN("routing_key", OPTIONAL, 0, QUEUE_NAME_MAX,                                                \
                   "The routing key or pattern to match. For x-consistent-hash: the weight."),                \
         MAP("arguments", OPTIONAL,                                                                           \
-            "The headers to match, and x-match. A null value matches any value. For "                        \
-            "x-jms-topic: " BINDING_SELECTOR ". For x-sns: the subscription's attributes.")
+            "The headers to match, and x-match. A null value matches any value. For " EXCHANGE_SELECTOR_NAME \
+            ": " BINDING_SELECTOR ". For " EXCHANGE_NOTIFICATION_NAME ": the subscription's attributes.")
 
 static const struct field binding_body[] = {BINDING_FIELDS, {0}};
 const struct field binding_fields[] = {

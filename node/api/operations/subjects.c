@@ -14,7 +14,7 @@ static void query_stream(struct api_call *call, enum acl_operation right, struct
         return;
     if (!topic_config_is_indexed(&topic->config) || topic->partition_count > 1) {
         api_fail(call, ERR_INVALID_ARGUMENT,
-                 "the topic is not a JetStream stream, so it has no index of subjects");
+                 "the topic has no index of subjects; it needs the setting subjects");
     } else if (request.filters_size > 0 && !subject_pattern_is_valid(request.filters)) {
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "subject must be a subject or a pattern, such as orders.eu or orders.>");
@@ -132,7 +132,7 @@ const struct api_operation subject_operations[] = {
      "delete on the topic",
      .parameters = (const struct field[]){TOPIC_PARAMETER,
                                           INTEGER_IN("offset", REQUIRED, 0, INT64_MAX,
-                                                     "Its JetStream sequence minus 1."),
+                                                     "Its offset, which is a stream's sequence minus 1."),
                                           {0}},
      .error_if_done = ERR_NOT_FOUND, .run = delete_record},
     {0},

@@ -17,7 +17,7 @@ static const char *find_obstacle(const struct topic_config *config)
     if (topic_config_compacts(config))
         return "cleanup.policy=compact";
     if (topic_config_is_indexed(config))
-        return "an index by subject (a JetStream stream, retention.messages, retention.subject.messages, "
+        return "an index by subject (subjects, retention.messages, retention.subject.messages, "
                "retention.discard or retention.rollup)";
     if (config->retention_policy != TOPIC_RETAIN_LIMITS)
         return "retention.policy=interest or workqueue";

@@ -365,7 +365,7 @@ static const struct topic_config_key keys[] = {
      OWN("limits; interest: a record is removed once no attached queue needs it; workqueue: once one "
          "acknowledges it")},
     {"retention.rollup", NULL, BOOLEAN("false"), FIELD(allows_rollup),
-     OWN("true: the header Nats-Rollup deletes the earlier messages of its subject or partition")},
+     OWN("true: a rollup header deletes the earlier messages of its subject or partition")},
     {"retention.subject.messages", NULL, LONG("-1", -1), FIELD(retention_subject_messages),
      OWN("Messages that a partition keeps of each subject (routing key); -1: no limit")},
     {"saved.retention.bytes", NULL, LONG("-1", -1),

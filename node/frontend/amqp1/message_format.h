@@ -10,7 +10,7 @@
 /* Marks a record that came from AMQP 1.0. The value is an enum body_form, followed by sections that hold what
  * the other headers cannot restore. A value in these sections applies only while its header has the same
  * text, so an edit of the header takes effect. */
-#define HEADER_AMQP1      "flotilla-amqp1"
+#define HEADER_AMQP1      HEADER_BODY_FORM
 #define TEXT_CONTENT_TYPE "text/plain; charset=utf-8"
 
 enum body_form {

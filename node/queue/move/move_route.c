@@ -269,10 +269,10 @@ static enum visit pass_over_topic(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its exchange leads to an SNS topic",
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
-    return postpone(m, r, OBSTACLE_ROUTE_TO_SNS, 0);
+    return postpone(m, r, OBSTACLE_ROUTE_TO_SUBSCRIPTION, 0);
 }
 
 /* Returns VISIT_ROUTED if it has chosen all queues. */

@@ -311,7 +311,7 @@ static void submit(struct removal *r)
 
 /* ---- removals that ask no leader ---- */
 
-static void log_sns_removal(const struct removal *r, const char *outcome)
+static void log_routing_removal(const struct removal *r, const char *outcome)
 {
     char fields[REMOVAL_FIELDS_SIZE], vhost[2 * QUEUE_NAME_MAX], topic[2 * QUEUE_NAME_MAX],
         queue[2 * QUEUE_NAME_MAX];
@@ -321,11 +321,11 @@ static void log_sns_removal(const struct removal *r, const char *outcome)
     logger_quote(vhost, sizeof vhost, r->vhost);
     logger_quote(topic, sizeof topic, r->name);
     if (r->subscriber == NULL)
-        LOG(logger, LOG_INFO, "deleted an SNS topic", "vhost=%s topic=%s %s%s", vhost, topic, fields,
-            outcome);
+        LOG(logger, LOG_INFO, "deleted a notification exchange", "vhost=%s topic=%s %s%s", vhost, topic,
+            fields, outcome);
     else
-        LOG(logger, LOG_INFO, "deleted an SNS subscription", "vhost=%s topic=%s queue=%s %s%s", vhost, topic,
-            logger_quote(queue, sizeof queue, r->subscriber), fields, outcome);
+        LOG(logger, LOG_INFO, "deleted a subscription of an exchange", "vhost=%s topic=%s queue=%s %s%s",
+            vhost, topic, logger_quote(queue, sizeof queue, r->subscriber), fields, outcome);
 }
 
 static void on_changed(struct cluster_op *change)
@@ -337,7 +337,7 @@ static void on_changed(struct cluster_op *change)
             log_messages(r->spec.session, "trim", NULL, r->name, r->spec.offsets,
                          is_done ? COUNT_ESTIMATED : COUNT_UNKNOWN);
         else if (r->vhost != NULL)
-            log_sns_removal(r, is_done ? "" : " outcome=unknown");
+            log_routing_removal(r, is_done ? "" : " outcome=unknown");
     }
     r->op->status = change->status;
     memcpy(r->op->text, change->text, sizeof change->text);
@@ -353,7 +353,7 @@ static void submit_trim(struct removal *r)
 static void submit_routing_change(struct removal *r)
 {
     const struct removal_spec *spec = &r->spec;
-    if (metadata_exchange(router_metadata(r->router), spec->vhost, r->name)->type == EXCHANGE_SNS) {
+    if (metadata_exchange(router_metadata(r->router), spec->vhost, r->name)->type == EXCHANGE_NOTIFICATION) {
         r->vhost = memory_strdup(spec->vhost);
         r->subscriber = spec->binding != NULL ? memory_strdup(spec->binding->destination) : NULL;
     }

@@ -252,10 +252,10 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
     struct retry_rule retry = {0};
     struct delivery_policy policy;
     const struct metadata *m = cluster_metadata(h->owner->service->cluster);
-    const char *sns_topic = q->settings.subscription_of;
-    message.subscription = sns_topic != NULL ? metadata_subscription(m, q->vhost, sns_topic, q->name) : NULL;
+    const char *exchange = q->settings.subscription_of;
+    message.subscription = exchange != NULL ? metadata_subscription(m, q->vhost, exchange, q->name) : NULL;
     if (message.subscription != NULL) {
-        policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, sns_topic), message.subscription);
+        policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, exchange), message.subscription);
         message.notifier = h->owner->service->extensions.notifier;
         if (message.notifier == NULL) {
             struct webhook_settlement wait = {OUTCOME_RELEASE, KEY_WAIT_MS,

@@ -264,7 +264,7 @@ static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
 static void test_selectors_route_behind_another_exchange(void **state)
 {
     f = *state;
-    add_exchange((struct exchange_meta){.name = "jms", .type = EXCHANGE_JMS_TOPIC});
+    add_exchange((struct exchange_meta){.name = "jms", .type = EXCHANGE_SELECTOR});
     bind_exchange("amq.headers", "", "jms");
     add_binding(
         (struct binding_meta){"jms", "red", false, "ignored",

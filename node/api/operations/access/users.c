@@ -343,7 +343,7 @@ const struct api_operation user_operations[] = {
                                 {0}},
      .result = (const struct field[]){PAGE_RESULT(key_fields), {0}}, .run = list_keys},
     {"createAccessKey", "PUT", "/v1/users/{user}/access-keys/{access_key_id}",
-     "Give a user a key for SQS clients, which the client has generated", "alter on the cluster",
+     "Give a user a key for AWS signatures, which the client has generated", "alter on the cluster",
      .parameters = key_parameters,
      .body =
          (const struct field[]){STRING("secret_access_key", REQUIRED, "40 random characters of a-z and 2-7."),

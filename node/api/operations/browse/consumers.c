@@ -432,19 +432,19 @@ static void list_consumers(struct api_call *call)
 
 #define CLIENT_FIELDS                                                                                        \
     STRING("kind", REQUIRED,                                                                                 \
-           "consumer, get (basic.get), request (SQS, JetStream or HTTP), webhook, redrive or dead_letter."), \
+           "consumer, get (basic.get), request (a detached lease), webhook, redrive or dead_letter."),       \
         BOOLEAN("unknown", OPTIONAL,                                                                         \
                 "True if the client's node does not respond, or no longer knows the client."),               \
         BOOLEAN("hidden", OPTIONAL,                                                                          \
                 "True for another user's client, unless the caller may describe the cluster."),              \
         INTEGER("node", OPTIONAL, "The node that serves the client."),                                       \
-        STRING("protocol", OPTIONAL, "native, kafka, amqp, amqp-1.0, sqs, nats, stomp, pulsar or http."),    \
+        STRING("protocol", OPTIONAL, "The client's protocol, such as native, kafka or amqp."),               \
         STRING("user", OPTIONAL, "The client's user."),                                                      \
         STRING("peer", OPTIONAL,                                                                             \
                "The client's host and port. For requests, the port is that of one of them."),                \
         STRING("client_id", OPTIONAL, "The name that the client has chosen."),                               \
         STRING("name", OPTIONAL, "The consumer tag, or the name of the link, subscription or consumer."),    \
-        STRING("filter", OPTIONAL, "The consumer's own filter or JMS selector."),                            \
+        STRING("filter", OPTIONAL, "The consumer's own filter or selector."),                                \
         STRING("key_affinity", OPTIONAL, "sticky or balanced, if it has asked for one."),                    \
         STRING("failover", OPTIONAL, "active, or standby in all partitions, if it has asked for failover."), \
         STRING("connection", OPTIONAL,                                                                       \

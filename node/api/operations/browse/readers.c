@@ -17,7 +17,7 @@ const struct field reader_fields[] = {
     STRING("groups", REQUIRED | LIST,
            "The consumer groups that have an offset or an owner in the topic, by name."),
     OBJECT("queues", REQUIRED | LIST, queue_fields,
-           "The attached queues, with those of share groups and JetStream."),
+           "The attached queues, with those that a protocol manages."),
     BOOLEAN("incomplete", REQUIRED,
             "True if a coordinator of groups is missing, or a list has reached 1,000."),
     {0},

@@ -35,7 +35,7 @@ static const struct field node_fields[] = {
     INTEGER("disk_used_bytes", OPTIONAL, "The used part of that file system."),
     INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
     INTEGER("memory_limit_bytes", OPTIONAL, "The memory of its machine or container."),
-    INTEGER("connections", OPTIONAL, "The number of its native, Kafka, AMQP and NATS connections."),
+    INTEGER("connections", OPTIONAL, "The number of its client connections, except those over HTTP."),
     {0},
 };
 static const struct field nodes_result[] = {OBJECT("items", REQUIRED | LIST, node_fields, "All nodes."), {0}};
@@ -169,7 +169,7 @@ static const struct field connections_parameters[] = {
 static const struct field connection_fields[] = {
     STRING("id", REQUIRED, "An id that is not used again."),
     INTEGER("node", REQUIRED, "The node to which the client is connected."),
-    STRING("protocol", REQUIRED, "native, kafka, amqp (0-9-1), amqp-1.0, sqs, nats, stomp or pulsar."),
+    STRING("protocol", REQUIRED, "The client's protocol, such as native, kafka or amqp (0-9-1)."),
     STRING("listener", REQUIRED, "The listener's name."),
     STRING("peer", REQUIRED, "The client's host and port."),
     STRING("user", REQUIRED, "The client's user."),

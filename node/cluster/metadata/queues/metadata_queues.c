@@ -205,21 +205,6 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 
 /* ---- exchanges and bindings ---- */
 
-const char *exchange_type_name(enum exchange_type type)
-{
-    static const char *const names[] = {
-        NULL, "direct", "fanout", "topic", "headers", "x-jms-topic", "x-consistent-hash", "x-sns"};
-    return (unsigned)type <= EXCHANGE_SNS ? names[type] : NULL;
-}
-
-enum exchange_type exchange_type_parse(const char *name)
-{
-    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_SNS; type++)
-        if (strcmp(name, exchange_type_name(type)) == 0)
-            return type;
-    return 0;
-}
-
 const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name)
 {
     const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, vhost), name);

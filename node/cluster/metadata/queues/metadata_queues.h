@@ -5,6 +5,7 @@
 #define CLUSTER_METADATA_QUEUES_METADATA_QUEUES_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "proto/queue/exchange_type.h"
 #include "proto/queue/settings.h"
 
 /* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
@@ -142,21 +143,6 @@ void metadata_each_configured_group(const struct metadata *m, void (*each)(void 
                                     void *data);
 
 /* ---- exchanges and bindings ---- */
-
-/* The values are stored in the metadata log and must not change. */
-enum exchange_type {
-    EXCHANGE_DIRECT = 1,
-    EXCHANGE_FANOUT,
-    EXCHANGE_TOPIC,
-    EXCHANGE_HEADERS,
-    EXCHANGE_JMS_TOPIC,
-    EXCHANGE_CONSISTENT_HASH, /* Selects one binding. The routing key of a binding is its weight. */
-    EXCHANGE_SNS              /* A topic of Amazon SNS. Its bindings are subscriptions. */
-};
-#define EXCHANGE_TYPE_NAMES "direct, fanout, topic, headers, x-jms-topic, x-consistent-hash or x-sns"
-/* Returns one of EXCHANGE_TYPE_NAMES; NULL for an invalid value. */
-const char *exchange_type_name(enum exchange_type type);
-enum exchange_type exchange_type_parse(const char *name); /* Returns 0 for an unknown name. */
 
 /* Every virtual host also has the default exchange, whose name is empty and which has no exchange_meta, and
  * the predefined exchanges amq.direct, amq.fanout, amq.topic, amq.headers and amq.match. */

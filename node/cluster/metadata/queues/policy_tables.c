@@ -204,7 +204,7 @@ static uint64_t link_queue(struct queue_tables *t, struct queue_entry *q, const 
 static void link_exchange(struct exchange_entry *e, const struct policy *policy)
 {
     /* An alternate exchange would bypass an SNS topic's Policy and its detection of duplicates. */
-    if (e->meta.type == EXCHANGE_SNS)
+    if (e->meta.type == EXCHANGE_NOTIFICATION)
         policy = NULL;
     if (e->meta.policy != NULL)
         ((struct policy *)e->meta.policy)->exchange_count--;

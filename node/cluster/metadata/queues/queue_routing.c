@@ -510,9 +510,9 @@ uint64_t binding_cost(enum exchange_type source, const struct binding_meta *bind
 {
     const struct record_sizes ordinary = {.other_bytes = 512, .headers = 16};
     uint64_t cost = binding->to_exchange ? EXCHANGE_COST : 0;
-    if (source == EXCHANGE_HEADERS || source == EXCHANGE_JMS_TOPIC)
+    if (source == EXCHANGE_HEADERS || source == EXCHANGE_SELECTOR)
         return cost + test_cost(binding, selector, ordinary);
-    if (source == EXCHANGE_SNS)
+    if (source == EXCHANGE_NOTIFICATION)
         return subscription_cost(binding);
     if (source == EXCHANGE_CONSISTENT_HASH)
         return cost + HASH_BINDING_COST;
@@ -546,11 +546,11 @@ static void match_bindings(struct routing *r, const struct exchange_entry *e,
     const struct range all = {e->bindings.items, e->bindings.count, 0};
     if (e->meta.type == EXCHANGE_FANOUT) {
         follow_all(r, all);
-    } else if (e->meta.type == EXCHANGE_HEADERS || e->meta.type == EXCHANGE_JMS_TOPIC) {
+    } else if (e->meta.type == EXCHANGE_HEADERS || e->meta.type == EXCHANGE_SELECTOR) {
         test_bindings(r, all, input->record);
     } else if (e->meta.type == EXCHANGE_CONSISTENT_HASH) {
         follow_by_hash(r, e, input);
-    } else if (e->meta.type == EXCHANGE_SNS) {
+    } else if (e->meta.type == EXCHANGE_NOTIFICATION) {
         tables_select_subscriptions(e, input->record, r, follow_subscription);
     } else {
         for (size_t i = 0; all.count > 0 && i < input->routing_key_count && r->cost <= ROUTING_COST_MAX; i++)

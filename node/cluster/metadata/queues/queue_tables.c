@@ -137,7 +137,7 @@ static int compile_selector(enum exchange_type source, const Flotilla__BindingRe
 {
     const struct binding_meta binding = binding_decode(record);
     char reason[8];
-    int rc = source == EXCHANGE_JMS_TOPIC
+    int rc = source == EXCHANGE_SELECTOR
                  ? binding_compile_selector(&binding, selector, NULL, 0)
                  : binding_compile_filter(source, &binding, selector, reason, sizeof reason);
     free((void *)binding.arguments);
@@ -178,7 +178,7 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
 {
     const struct vhost_entry *vhost = tables_vhost(t, record->vhost);
     struct binding_entry ends = {.source = tables_exchange(vhost, record->source)};
-    if (ends.source != NULL && ends.source->meta.type == EXCHANGE_SNS)
+    if (ends.source != NULL && ends.source->meta.type == EXCHANGE_NOTIFICATION)
         return tables_binding_of(t, record) != NULL ? ERR_EXISTS : put_subscription(t, ends.source, record);
     if (record->to_exchange)
         ends.exchange = tables_exchange(vhost, record->destination);
@@ -338,7 +338,7 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
         return ERR_UNKNOWN_VHOST;
     if (!is_name(record->name) || exchange_type_name(record->type) == NULL ||
         strlen(record->alternate) > QUEUE_NAME_MAX || !has_valid_settings(record) ||
-        (record->type == EXCHANGE_SNS && !sns_topic_name_is_valid(record->name)))
+        (record->type == EXCHANGE_NOTIFICATION && !notification_topic_name_is_valid(record->name)))
         return ERR_INVALID_ARGUMENT;
     if (tables_exchange(vhost, record->name) != NULL)
         return ERR_EXISTS;

@@ -1,6 +1,6 @@
-#include "node/cluster/metadata/queues/removals.h"
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
@@ -102,7 +102,7 @@ const char *removal_format(char out[REMOVAL_FIELDS_SIZE], const Flotilla__Remova
     static const char *const causes[REMOVAL_CAUSES] = {
         [REMOVAL_REQUEST] = "request",         [REMOVAL_EXPIRES] = "expires",
         [REMOVAL_AUTO_DELETE] = "auto-delete", [REMOVAL_CONNECTION_ENDED] = "connection-ended",
-        [REMOVAL_NODE_ENDED] = "node-ended",   [REMOVAL_SNS_TOPIC_DELETED] = "sns-topic-deleted",
+        [REMOVAL_NODE_ENDED] = "node-ended",   [REMOVAL_EXCHANGE_DELETED] = "exchange-deleted",
     };
     char count[48] = "unknown", user[REMOVAL_FIELDS_SIZE / 2], client[96];
     if (precision != COUNT_UNKNOWN)

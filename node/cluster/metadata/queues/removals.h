@@ -17,7 +17,7 @@ enum removal_cause {
     REMOVAL_AUTO_DELETE,
     REMOVAL_CONNECTION_ENDED, /* Of an exclusive queue. */
     REMOVAL_NODE_ENDED,       /* Of a transient queue. */
-    REMOVAL_SNS_TOPIC_DELETED,
+    REMOVAL_EXCHANGE_DELETED,
     REMOVAL_CAUSES,
 };
 enum count_precision { COUNT_UNKNOWN, COUNT_EXACT, COUNT_ESTIMATED };

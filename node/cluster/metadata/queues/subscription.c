@@ -1,5 +1,5 @@
-#include "node/cluster/metadata/queues/subscription.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/filter_policy.h"
 #include "proto/util/memory.h"
 #include <jansson.h>
@@ -25,7 +25,7 @@ static const struct {
     [SUBSCRIPTION_FILTER_SCOPE] = {"FilterPolicyScope", .choices = {"MessageBody", "MessageAttributes"}},
     [SUBSCRIPTION_REDRIVE] = {.name = "RedrivePolicy"},
     [SUBSCRIPTION_DELIVERY] = {.name = "DeliveryPolicy"},
-    [SUBSCRIPTION_PROTOCOL] = {"Protocol", .choices = {"sqs", "http", "https"}},
+    [SUBSCRIPTION_PROTOCOL] = {"Protocol", .choices = {SUBSCRIPTION_TO_QUEUE, "http", "https"}},
     [SUBSCRIPTION_PENDING] = {"PendingConfirmation", .choices = {"true", "false"}},
     [SUBSCRIPTION_TOKEN_DIGEST] = {"TokenDigest", .characters = NAME_CHARACTERS},
     [SUBSCRIPTION_REGION] = {"Region", .characters = NAME_CHARACTERS},
@@ -37,7 +37,7 @@ const char *subscription_argument_name(enum subscription_argument argument)
     return syntax[argument].name;
 }
 
-bool sns_topic_name_is_valid(const char *name)
+bool notification_topic_name_is_valid(const char *name)
 {
     size_t stem = strspn(name, NAME_CHARACTERS);
     return stem > 0 && (name[stem] == '\0' || strcmp(name + stem, ".fifo") == 0) &&
@@ -102,7 +102,8 @@ static bool read_argument(struct subscription *s, const struct record_header *h,
     while (i < SUBSCRIPTION_ARGUMENTS && !message_header_has_name(h, syntax[i].name))
         i++;
     if (i == SUBSCRIPTION_ARGUMENTS || s->arguments[i] != NULL)
-        return reject(reason, "the argument '%.*s' is unknown or repeated; see docs/reference/sqs.md",
+        return reject(reason,
+                      "the argument '%.*s' is unknown or repeated; use the attributes of a subscription",
                       (int)(h->key_size < 64 ? h->key_size : 64), h->key);
     size_t limit = i == SUBSCRIPTION_FILTER ? FILTER_POLICY_BYTES_MAX : PLAIN_ARGUMENT_MAX;
     if (h->value_size == 0 || h->value_size > limit || memchr(h->value, 0, h->value_size) != NULL)
@@ -119,7 +120,7 @@ static bool read_redrive_policy(struct subscription *s, struct reason reason)
     const char *arn = json_string_value(json_object_get(policy, "deadLetterTargetArn"));
     int start = 0;
     if (arn != NULL && json_object_size(policy) == 1)
-        (void)sscanf(arn, "arn:%*[^:]:sqs:%*[^:]:%*[^:]:%n", &start);
+        (void)sscanf(arn, QUEUE_ARN_PREFIX_FORMAT "%n", &start);
     if (start > 0 && arn[start] != '\0' && strlen(arn + start) <= QUEUE_NAME_MAX)
         s->dead_letter_queue = memory_strdup(arn + start);
     json_decref(policy);
@@ -147,7 +148,8 @@ struct subscription *subscription_compile(const char *vhost, const struct bindin
     *s = (struct subscription){vhost, binding->source, .queue = binding->destination};
     bool is_valid = (!binding->to_exchange && binding->routing_key[0] == '\0' && s->queue[0] != '\0' &&
                      strlen(s->queue) <= QUEUE_NAME_MAX) ||
-                    reject(reason, "a binding of an x-sns exchange needs a queue and an empty routing key");
+                    reject(reason, "a binding of an " EXCHANGE_NOTIFICATION_NAME
+                                   " exchange needs a queue and an empty routing key");
     for (size_t i = 0; is_valid && i < binding->argument_count; i++)
         is_valid = read_argument(s, &binding->arguments[i], reason);
     if (!is_valid || !read_redrive_policy(s, reason) || !read_filter_policy(s, reason)) {
@@ -155,8 +157,9 @@ struct subscription *subscription_compile(const char *vhost, const struct bindin
         return NULL;
     }
     subscription_id(s->topic, s->queue, s->id);
-    s->protocol = s->arguments[SUBSCRIPTION_PROTOCOL] != NULL ? s->arguments[SUBSCRIPTION_PROTOCOL] : "sqs";
-    s->is_http = strcmp(s->protocol, "sqs") != 0;
+    s->protocol = s->arguments[SUBSCRIPTION_PROTOCOL] != NULL ? s->arguments[SUBSCRIPTION_PROTOCOL]
+                                                              : SUBSCRIPTION_TO_QUEUE;
+    s->is_http = strcmp(s->protocol, SUBSCRIPTION_TO_QUEUE) != 0;
     s->is_raw = has_value(s, SUBSCRIPTION_RAW, "true");
     s->is_pending = has_value(s, SUBSCRIPTION_PENDING, "true");
     return s;
@@ -198,7 +201,7 @@ static int compare_queue(const void *queue, const void *binding)
 
 struct binding_entry *tables_subscription(const struct exchange_entry *topic, const char *queue)
 {
-    return topic != NULL && topic->meta.type == EXCHANGE_SNS
+    return topic != NULL && topic->meta.type == EXCHANGE_NOTIFICATION
                ? sorted_set_find(&topic->bindings, queue, compare_queue)
                : NULL;
 }
@@ -215,7 +218,7 @@ void metadata_each_subscription(const struct exchange_meta *topic,
                                 void (*each)(void *data, const struct subscription *s), void *data)
 {
     const struct sorted_set *bindings = &((const struct exchange_entry *)topic)->bindings;
-    for (size_t i = 0; topic->type == EXCHANGE_SNS && i < bindings->count; i++)
+    for (size_t i = 0; topic->type == EXCHANGE_NOTIFICATION && i < bindings->count; i++)
         each(data, ((const struct binding_entry *)bindings->items[i])->subscription);
 }
 
@@ -232,7 +235,7 @@ void tables_select_subscriptions(const struct exchange_entry *topic, const struc
                                  void (*selected)(struct routing *r, const struct binding_entry *b))
 {
     enum { HEADER_COST = 4 };
-    const struct record_header *protocol = message_header(record, HEADER_SNS_PROTOCOL);
+    const struct record_header *protocol = message_header(record, HEADER_SUBSCRIPTION_PROTOCOL);
     struct filter_input input = {record, r->cost + HEADER_COST * record->header_count,
                                  .cost_max = ROUTING_COST_MAX};
     for (size_t i = 0; i < topic->bindings.count && input.cost <= input.cost_max; i++) {

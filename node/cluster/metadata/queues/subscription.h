@@ -1,4 +1,4 @@
-/* An SNS topic is an exchange of the type x-sns, and a subscription is one of its bindings (decision 147).
+/* A subscription is a binding of a notification exchange, which is its *topic* (decision 147).
  * Unlike other bindings, it names its queue without depending on it, and a topic has only one for each queue:
  * adding another replaces it. Applying a command depends on which subscriptions are valid, so that is part of
  * the format. */
@@ -6,10 +6,7 @@
 #define CLUSTER_METADATA_QUEUES_SUBSCRIPTION_H
 
 #include "node/cluster/metadata/queues/metadata_queues.h"
-
-/* A message with this header is only for the subscriptions of that protocol. It is not stored. */
-#define HEADER_SNS_PROTOCOL "flotilla-sns-protocol"
-#define HEADER_SNS_TYPE     "flotilla-sns-type" /* The body is a document of this type. */
+#include "proto/queue/notification.h"
 
 enum { SUBSCRIPTION_ID_SIZE = 37 };
 
@@ -56,7 +53,7 @@ size_t subscription_merge(const struct subscription *s, const struct record_head
                           struct record_header *merged);
 
 /* Returns true for ASCII letters, digits, hyphens and underscores, which ".fifo" may follow. */
-bool sns_topic_name_is_valid(const char *name);
+bool notification_topic_name_is_valid(const char *name);
 
 /* The result is valid until the next apply or restore, or is NULL. */
 const struct subscription *metadata_subscription(const struct metadata *m, const char *vhost,

@@ -7,6 +7,7 @@
 
 #define HEADER_SNS_SUBJECT  "flotilla-sns-subject"
 #define HEADER_SNS_SEQUENCE "flotilla-sns-sequence"
+#define HEADER_SNS_TYPE     "flotilla-sns-type" /* The body is a document of this type. */
 #define SNS_NOTIFICATION    "Notification"
 #define SNS_CONFIRMATION    "SubscriptionConfirmation"
 

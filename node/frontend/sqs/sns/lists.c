@@ -31,7 +31,7 @@ static bool page_includes(struct page *p, const char *topic, const char *queue)
 static void add_topic(void *data, const struct exchange_meta *e)
 {
     struct page *p = data;
-    if (e->type == EXCHANGE_SNS && page_includes(p, e->name, ""))
+    if (e->type == EXCHANGE_NOTIFICATION && page_includes(p, e->name, ""))
         json_array_append_new(p->items, json_pack("{so}", "TopicArn", sns_topic_arn(p->call, e->name)));
 }
 

@@ -197,7 +197,7 @@ static void send_record(struct state *s, struct sqs_entry *entry, struct record 
     bytes_append(&headers, record.headers, record.header_count * sizeof record.headers[0]);
     add_header(&headers, HEADER_SNS_SUBJECT, text_of(entry->input, "Subject"));
     add_header(&headers, HEADER_SNS_SEQUENCE, text_of(entry->output, "SequenceNumber"));
-    add_header(&headers, HEADER_SNS_PROTOCOL, protocol);
+    add_header(&headers, HEADER_SUBSCRIPTION_PROTOCOL, protocol);
     record.headers = (const struct record_header *)headers.data;
     size_t own_count = headers.size / sizeof record.headers[0] - record.header_count;
     record.header_count += own_count;

@@ -166,14 +166,15 @@ void sns_find_topic(struct sqs_call *call, const char *parameter, enum acl_opera
 {
     struct sns_state *s = call->state;
     if (sns_read_arn(call, parameter, false))
-        sns_topic_find(call->session, &s->definition, s->topic, right, cb);
+        notification_topic_find(call->session, &s->definition, s->topic, right, cb);
 }
 
 const struct exchange_meta *sns_found_topic(struct definition_req *req, int status)
 {
     const struct sqs_call *call = req->data;
     const struct exchange_meta *topic =
-        status == 0 ? view_sns_topic(call->session, ((const struct sns_state *)call->state)->topic) : NULL;
+        status == 0 ? view_notification_topic(call->session, ((const struct sns_state *)call->state)->topic)
+                    : NULL;
     return sns_ended(req, topic != NULL ? 0 : status != 0 ? status : ERR_UNKNOWN_EXCHANGE) ? NULL : topic;
 }
 

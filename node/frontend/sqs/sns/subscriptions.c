@@ -23,7 +23,7 @@ struct state {
     struct queue_setting settings[QUEUE_SETTINGS]; /* For the queue of an HTTP subscription. */
     size_t setting_count;
     bool is_http, exists, is_pending;
-    char token[SNS_TOKEN_SIZE], digest[SNS_TOKEN_SIZE];
+    char token[SUBSCRIPTION_TOKEN_SIZE], digest[SUBSCRIPTION_TOKEN_SIZE];
     struct publisher *publisher;
 };
 
@@ -139,7 +139,7 @@ static void on_found_for_get(struct definition_req *req, int status)
         json_object_del(map, "FilterPolicyScope");
     if (sub->is_http) {
         const struct delivery_policy policy =
-            delivery_policy_in_effect(view_sns_topic(call->session, sub->topic), sub);
+            delivery_policy_in_effect(view_notification_topic(call->session, sub->topic), sub);
         json_object_set_new(map, "EffectiveDeliveryPolicy", delivery_policy_describe(&policy, false));
     }
     sns_end(call, json_pack("{so}", "Attributes", map));
@@ -286,7 +286,7 @@ static void prepare_queue(struct sqs_call *call)
                       on_queue_prepared);
     else if (sqs_name_is_fifo(s->base.topic) && q != NULL &&
              (q->settings.dedup_window_ms == QUEUE_NO_LIMIT ||
-              q->settings.dedup_window_ms < SNS_DEDUP_WINDOW_MS))
+              q->settings.dedup_window_ms < FIFO_TOPIC_WINDOW_MS))
         queue_alter(call->session, &s->base.definition, VHOST_DEFAULT, s->queue, &window, 1,
                     on_queue_prepared);
     else

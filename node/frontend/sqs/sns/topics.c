@@ -157,7 +157,7 @@ static struct exchange_meta exchange_of(const struct state *s, const char *manag
 {
     return (struct exchange_meta){VHOST_DEFAULT,
                                   s->base.topic,
-                                  EXCHANGE_SNS,
+                                  EXCHANGE_NOTIFICATION,
                                   .set = s->settings,
                                   .set_count = s->setting_count,
                                   .management = {manager, 0, s->attributes, s->count}};
@@ -335,7 +335,8 @@ static void on_declared(struct definition_req *req, int status)
     struct state *s = call->state;
     if (sns_ended(req, status))
         return;
-    const struct exchange_meta *topic = req->created ? NULL : view_sns_topic(call->session, s->base.topic);
+    const struct exchange_meta *topic =
+        req->created ? NULL : view_notification_topic(call->session, s->base.topic);
     const char *difference = topic != NULL ? find_difference(s, topic) : NULL;
     if (difference != NULL) {
         sns_invalid(&s->base.error, "%s", difference);
@@ -352,7 +353,7 @@ static bool read_new_topic(struct sqs_call *call)
     const char *name = sns_text(call, "Name"), *fifo = json_string_value(json_object_get(map, "FifoTopic")),
                *key;
     bool is_fifo = fifo != NULL && strcasecmp(fifo, "true") == 0;
-    if (!sns_topic_name_is_valid(name) || sqs_name_is_fifo(name) != is_fifo)
+    if (!notification_topic_name_is_valid(name) || sqs_name_is_fifo(name) != is_fifo)
         return sns_invalid(
             &s->base.error,
             "Topic Name Reason: A name has 1 to %d ASCII letters, digits, underscores and hyphens, and ends "

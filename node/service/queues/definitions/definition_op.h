@@ -151,7 +151,7 @@ int op_check_changes_of(const struct definition_op *op, const struct queue_meta 
  */
 int op_check_new_binding(struct definition_op *op);
 
-/* ---- sns/topics.c ---- */
+/* ---- notifications.c ---- */
 
 /* Checks the arguments, and the right on the dead-letter queue. */
 int op_check_subscription(struct definition_op *op, const struct binding_meta *binding);

@@ -121,21 +121,22 @@ static int evaluate_declare(struct definition_op *op)
     if (e->alternate != NULL && strlen(e->alternate) > QUEUE_NAME_MAX)
         return op_fail(op, ERR_INVALID_ARGUMENT, "the name of the alternate exchange has more than %d bytes",
                        QUEUE_NAME_MAX);
-    if (e->type == EXCHANGE_SNS && op->service->extensions.notifier == NULL)
+    if (e->type == EXCHANGE_NOTIFICATION && op->service->extensions.notifier == NULL)
         return op_fail(op, ERR_UNSUPPORTED, "exchange '%s': " NOTIFIER_MISSING, op->name);
-    if (e->alternate != NULL && e->type == EXCHANGE_SNS)
+    if (e->alternate != NULL && e->type == EXCHANGE_NOTIFICATION)
         return op_fail(op, ERR_INVALID_ARGUMENT,
-                       "exchange '%s': the type x-sns cannot have an alternate exchange; subscribe a queue "
+                       "exchange '%s': the type " EXCHANGE_NOTIFICATION_NAME
+                       " cannot have an alternate exchange; subscribe a queue "
                        "without a filter policy instead",
                        op->name);
     if (exchange_check_hash(e) != NULL)
         return op_fail(op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name, exchange_check_hash(e));
-    if (e->type == EXCHANGE_SNS ? !sns_topic_name_is_valid(op->name) : e->set_count > 0)
-        return op_fail(
-            op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name,
-            e->type == EXCHANGE_SNS
-                ? "the type x-sns needs a name of ASCII letters, digits, - and _, which .fifo may follow"
-                : "settings and labels need the type x-sns");
+    if (e->type == EXCHANGE_NOTIFICATION ? !notification_topic_name_is_valid(op->name) : e->set_count > 0)
+        return op_fail(op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name,
+                       e->type == EXCHANGE_NOTIFICATION
+                           ? "the type " EXCHANGE_NOTIFICATION_NAME
+                             " needs a name of ASCII letters, digits, - and _, which .fifo may follow"
+                           : "settings and labels need the type " EXCHANGE_NOTIFICATION_NAME);
     if (existing == NULL)
         return create_exchange(op);
     const char *difference = find_difference(e, existing);
@@ -222,7 +223,8 @@ static int evaluate_delete(struct definition_op *op)
     int rc = op_require(op, ACL_DELETE, ACL_EXCHANGE, op->name);
     if (rc != 0 || (rc = check_exists(op, op->name)) != 0)
         return rc;
-    if (!op->if_unused && metadata_exchange(op_metadata(op), op->vhost, op->name)->type == EXCHANGE_SNS &&
+    if (!op->if_unused &&
+        metadata_exchange(op_metadata(op), op->vhost, op->name)->type == EXCHANGE_NOTIFICATION &&
         (rc = op_delete_subscription_queue(op, NULL)) != 0)
         return rc;
     op_begin_change(op, "delete-exchange", "");
@@ -285,10 +287,10 @@ static int check_arguments(struct definition_op *op)
     int rc = binding_compile_filter(type, b, &selector, reason, sizeof(reason));
     if (rc != 0)
         return op_fail(op, rc, "invalid filter for exchange '%s': %s", b->source, reason);
-    if (type == EXCHANGE_JMS_TOPIC &&
+    if (type == EXCHANGE_SELECTOR &&
         (rc = binding_compile_selector(b, &selector, reason, sizeof(reason))) != 0)
         return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason);
-    if (type == EXCHANGE_SNS && (rc = op_check_subscription(op, b)) != 0)
+    if (type == EXCHANGE_NOTIFICATION && (rc = op_check_subscription(op, b)) != 0)
         return rc;
     uint64_t cost = binding_cost(type, b, selector);
     selector_destroy(selector);
@@ -317,7 +319,7 @@ static int evaluate_add(struct definition_op *op)
         (b->to_exchange && (rc = check_exists(op, op->name)) != 0))
         return rc;
     if (!b->to_exchange && op_queue(op, op->name) == NULL &&
-        metadata_exchange(op_metadata(op), op->vhost, b->source)->type != EXCHANGE_SNS)
+        metadata_exchange(op_metadata(op), op->vhost, b->source)->type != EXCHANGE_NOTIFICATION)
         return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
     if ((rc = op_check_new_binding(op)) != 0)
         return rc;

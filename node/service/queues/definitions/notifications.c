@@ -10,20 +10,17 @@
 #include <stdio.h>
 #include <string.h>
 
-/* It begins with the topic's name, so that one prefixed ACL can cover all of a topic's queues. */
-#define OWN_QUEUE_PREFIX "%.200s.sns-"
-
 static const struct exchange_meta *topic_of(const struct metadata *m, const char *vhost, const char *name)
 {
     const struct exchange_meta *e = metadata_exchange(m, vhost, name);
-    return e != NULL && e->type == EXCHANGE_SNS ? e : NULL;
+    return e != NULL && e->type == EXCHANGE_NOTIFICATION ? e : NULL;
 }
 
-static void write_digest(const char *text, char hex[SNS_TOKEN_SIZE])
+static void write_digest(const char *text, char hex[SUBSCRIPTION_TOKEN_SIZE])
 {
-    unsigned char digest[SNS_TOKEN_SIZE / 2];
+    unsigned char digest[SUBSCRIPTION_TOKEN_SIZE / 2];
     crypto_generichash(digest, sizeof digest, (const unsigned char *)text, strlen(text), NULL, 0);
-    sodium_bin2hex(hex, SNS_TOKEN_SIZE, digest, sizeof digest);
+    sodium_bin2hex(hex, SUBSCRIPTION_TOKEN_SIZE, digest, sizeof digest);
 }
 
 /* ---- topics ---- */
@@ -42,8 +39,8 @@ static int evaluate_find_topic(struct definition_op *op)
     return find_topic(op, op->operation, &topic);
 }
 
-void sns_topic_find(const struct session *session, struct definition_req *req, const char *topic,
-                    enum acl_operation operation, definition_cb cb)
+void notification_topic_find(const struct session *session, struct definition_req *req, const char *topic,
+                             enum acl_operation operation, definition_cb cb)
 {
     const struct definition_op call = {evaluate_find_topic, "exchange", VHOST_DEFAULT, topic,
                                        .operation = operation};
@@ -54,10 +51,10 @@ void sns_topic_find(const struct session *session, struct definition_req *req, c
 
 void subscription_name_queue(const char *topic, const char *url, char name[QUEUE_NAME_MAX + 1])
 {
-    char id[SUBSCRIPTION_ID_SIZE], digest[SNS_TOKEN_SIZE];
+    char id[SUBSCRIPTION_ID_SIZE], digest[SUBSCRIPTION_TOKEN_SIZE];
     write_digest(url, digest);
     subscription_id(topic, digest, id);
-    snprintf(name, QUEUE_NAME_MAX + 1, OWN_QUEUE_PREFIX "%.18s", topic, id);
+    snprintf(name, QUEUE_NAME_MAX + 1, SUBSCRIPTION_QUEUE_PREFIX "%.18s", topic, id);
 }
 
 struct own_queue_search {
@@ -85,7 +82,7 @@ int op_delete_subscription_queue(struct definition_op *op, const char *name)
 {
     char prefix[QUEUE_NAME_MAX + 1], scoped[ACL_SCOPED_NAME_SIZE];
     struct own_queue_search search = {op->name, NULL};
-    snprintf(prefix, sizeof prefix, OWN_QUEUE_PREFIX, op->name);
+    snprintf(prefix, sizeof prefix, SUBSCRIPTION_QUEUE_PREFIX, op->name);
     if (name != NULL)
         note_own_queue(&search, metadata_queue(op_metadata(op), op->vhost, name));
     else
@@ -105,7 +102,7 @@ void fifo_topic_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1])
 {
     char id[SUBSCRIPTION_ID_SIZE];
     subscription_id(topic, "", id);
-    snprintf(name, QUEUE_NAME_MAX + 1, INTERNAL_QUEUE_PREFIX "sns.%.200s.%.18s", topic, id);
+    snprintf(name, QUEUE_NAME_MAX + 1, INTERNAL_QUEUE_PREFIX ORIGINALS_QUEUE_PREFIX "%.18s", topic, id);
 }
 
 static bool start_deleting_originals(struct definition_op *op, void (*cb)(struct cluster_op *change))
@@ -116,7 +113,7 @@ static bool start_deleting_originals(struct definition_op *op, void (*cb)(struct
     if (q == NULL)
         return false;
     removal_start(op->service, &op->change,
-                  &(struct removal_spec){REMOVE_QUEUE, q->id, .cause = REMOVAL_SNS_TOPIC_DELETED}, cb);
+                  &(struct removal_spec){REMOVE_QUEUE, q->id, .cause = REMOVAL_EXCHANGE_DELETED}, cb);
     return true;
 }
 
@@ -188,7 +185,8 @@ int op_check_subscription(struct definition_op *op, const struct binding_meta *b
     if (s != NULL && rc == 0 &&
         !topic_admits_receiver(op->service, op->vhost, s->topic, strcmp(s->protocol, "http") != 0))
         rc = op_fail(op, ERR_EXCHANGE_DENIED,
-                     "the Policy of topic '%s' denies sns:Receive to the protocol %s", s->topic, s->protocol);
+                     "the Policy of topic '%s' denies the action Receive to the protocol %s", s->topic,
+                     s->protocol);
     if (s != NULL && rc == 0)
         rc = check_own_queue(op, s);
     subscription_destroy(s);
@@ -296,7 +294,7 @@ static int evaluate_remove(struct definition_op *op)
 
 static int evaluate_confirm(struct definition_op *op)
 {
-    char digest[SNS_TOKEN_SIZE];
+    char digest[SUBSCRIPTION_TOKEN_SIZE];
     const char *name = subscription_argument_name(SUBSCRIPTION_PENDING);
     write_digest(op->subscription.token, digest);
     const struct subscription *s = search_topic(topic_of(op_metadata(op), op->vhost, op->name),
@@ -339,19 +337,20 @@ void subscription_confirm(const struct session *session, struct definition_req *
     START(evaluate_confirm, .token = token, .confirmed_id = id);
 }
 
-void subscription_new_token(const struct service *s, char token[SNS_TOKEN_SIZE], char digest[SNS_TOKEN_SIZE])
+void subscription_new_token(const struct service *s, char token[SUBSCRIPTION_TOKEN_SIZE],
+                            char digest[SUBSCRIPTION_TOKEN_SIZE])
 {
-    unsigned char random[SNS_TOKEN_SIZE / 2];
+    unsigned char random[SUBSCRIPTION_TOKEN_SIZE / 2];
     env_random_bytes(s->env, random, sizeof random);
-    write_digest(sodium_bin2hex(token, SNS_TOKEN_SIZE, random, sizeof random), digest);
+    write_digest(sodium_bin2hex(token, SUBSCRIPTION_TOKEN_SIZE, random, sizeof random), digest);
 }
 
 /* ---- views ---- */
 
-const struct exchange_meta *view_sns_topic(const struct session *session, const char *name)
+const struct exchange_meta *view_notification_topic(const struct session *session, const char *name)
 {
     const struct exchange_meta *e = view_exchange(session, VHOST_DEFAULT, name);
-    return e != NULL && e->type == EXCHANGE_SNS ? e : NULL;
+    return e != NULL && e->type == EXCHANGE_NOTIFICATION ? e : NULL;
 }
 
 static bool is_visible(const struct session *session, const struct subscription *s)
@@ -362,7 +361,7 @@ static bool is_visible(const struct session *session, const struct subscription 
 const struct subscription *view_subscription(const struct session *session, const char *topic, const char *id)
 {
     const struct subscription *s =
-        search_topic(view_sns_topic(session, topic), (struct subscription_search){.id = id});
+        search_topic(view_notification_topic(session, topic), (struct subscription_search){.id = id});
     return s != NULL && is_visible(session, s) ? s : NULL;
 }
 
@@ -395,7 +394,7 @@ static void check_fifo_topic(void *data, const struct exchange_meta *e)
 {
     struct fifo_search *s = data;
     /* A period in a topic's name begins ".fifo". */
-    if (e->type == EXCHANGE_SNS && strchr(e->name, '.') != NULL)
+    if (e->type == EXCHANGE_NOTIFICATION && strchr(e->name, '.') != NULL)
         s->is_found |= metadata_subscription(s->metadata, VHOST_DEFAULT, e->name, s->queue) != NULL;
 }
 

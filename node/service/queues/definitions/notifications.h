@@ -1,7 +1,7 @@
-/* SNS's topics and subscriptions, as far as they are more than exchanges and bindings (decision 147).
- * exchange_declare, binding_add and exchange_delete create and delete them. The calls here follow the rules
- * of definitions.h, apply to the default virtual host unless they name one, and treat an exchange of another
- * type as missing.
+/* What notification exchanges (*topics*) and their subscriptions add to exchanges and bindings (decision
+ * 147). exchange_declare, binding_add and exchange_delete create and delete them. The calls here follow the
+ * rules of definitions.h, apply to the default virtual host unless they name one, and treat an exchange of
+ * another type as missing.
  *
  * An HTTP subscription has a queue of its own, whose webhook sends its messages. That queue has the setting
  * subscription-of, and is deleted with the subscription or the topic. */
@@ -11,12 +11,12 @@
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/service/queues/definitions/definitions.h"
 
-enum { SNS_DEDUP_WINDOW_MS = 5 * 60 * 1000 };
-enum { SNS_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating zero. */
+enum { FIFO_TOPIC_WINDOW_MS = 5 * 60 * 1000 };
+enum { SUBSCRIPTION_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating zero. */
 
 /* Errors: ERR_EXCHANGE_DENIED, ERR_UNKNOWN_EXCHANGE. */
-void sns_topic_find(const struct session *session, struct definition_req *req, const char *topic,
-                    enum acl_operation operation, definition_cb cb);
+void notification_topic_find(const struct session *session, struct definition_req *req, const char *topic,
+                             enum acl_operation operation, definition_cb cb);
 
 /* Returns NULL, with the reason, unless binding_add would accept the arguments. subscription_destroy frees
  * the result. */
@@ -35,7 +35,8 @@ void subscription_remove(const struct session *session, struct definition_req *r
 
 /* Writes a new token for the confirmation of a subscription, and the value of its SUBSCRIPTION_TOKEN_DIGEST.
  */
-void subscription_new_token(const struct service *s, char token[SNS_TOKEN_SIZE], char digest[SNS_TOKEN_SIZE]);
+void subscription_new_token(const struct service *s, char token[SUBSCRIPTION_TOKEN_SIZE],
+                            char digest[SUBSCRIPTION_TOKEN_SIZE]);
 /* Confirms the subscription that has the token, and writes its id. The token replaces all rights. Fails with
  * ERR_NOT_FOUND, also if the topic is missing. */
 void subscription_confirm(const struct session *session, struct definition_req *req, const char *topic,
@@ -48,7 +49,7 @@ void fifo_topic_name_queue(const char *topic, char name[QUEUE_NAME_MAX + 1]);
 
 /* ---- this node's view, as in definitions.h ---- */
 
-const struct exchange_meta *view_sns_topic(const struct session *session, const char *name);
+const struct exchange_meta *view_notification_topic(const struct session *session, const char *name);
 const struct subscription *view_subscription(const struct session *session, const char *topic,
                                              const char *id);
 void view_each_subscription(const struct session *session, const struct exchange_meta *topic,

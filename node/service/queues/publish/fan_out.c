@@ -104,7 +104,7 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
      * failing. */
     bool is_redriven = strcmp(q->name, s->queue) != 0,
          needs_window = q->settings.ordered_by_key || !is_redriven;
-    if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < SNS_DEDUP_WINDOW_MS)) {
+    if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < FIFO_TOPIC_WINDOW_MS)) {
         snprintf(p->error, p->error_size,
                  "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window to at least 5m",
                  q->name, s->topic);

@@ -167,7 +167,8 @@ static int route(struct attempt *a)
     int status = metadata_route(a->metadata, in, &a->placer->routing);
     a->placement->routing_cost = a->placer->routing.cost;
     /* It is no mistake if the filters of an SNS topic reject a message. */
-    bool may_vanish = exchange != NULL && exchange->type == EXCHANGE_SNS && !a->publication->is_mandatory;
+    bool may_vanish =
+        exchange != NULL && exchange->type == EXCHANGE_NOTIFICATION && !a->publication->is_mandatory;
     if (status == 0 && (a->placer->routing.count + a->placer->routing.subscription_count > 0 || may_vanish))
         return 0;
     if (status == ERR_TOO_LARGE)
@@ -214,7 +215,7 @@ static bool is_for_fifo_topic(const struct attempt *a)
     const char *name = a->input.exchange;
     const struct exchange_meta *e =
         name[0] != '\0' ? metadata_exchange(a->metadata, a->input.vhost, name) : NULL;
-    return e != NULL && e->type == EXCHANGE_SNS && fan_out_has_fifo_id(name, &a->placement->record);
+    return e != NULL && e->type == EXCHANGE_NOTIFICATION && fan_out_has_fifo_id(name, &a->placement->record);
 }
 
 static int place_in_queues(struct attempt *a)

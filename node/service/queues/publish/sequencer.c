@@ -235,7 +235,7 @@ static void handle_conflict(struct sequencer *s, struct chain_end end)
     } else if (s->knows_end && end.offset >= 0) {
         /* This connection may be the one that the client has abandoned, so it must not write again. */
         stop(s, ERR_OUTCOME_UNKNOWN, "another connection of this producer has written to the partition");
-    } else if (!env_sabotaged(s->client.router->env, SABOTAGE_PULSAR_SEQUENCE_IGNORED)) {
+    } else if (!env_sabotaged(s->client.router->env, SABOTAGE_CHAIN_MARK_IGNORED)) {
         s->last_id = end.mark;
     }
     s->end = end;

@@ -1,0 +1,42 @@
+#!/usr/bin/env python3
+"""Fails if code below node/frontend/ names a protocol that it does not define (decision 173).
+
+Identifiers, strings and paths count. Comments do not, because they cite the source of a rule.
+test_includes.sh runs this from the root of the repository.
+"""
+import pathlib
+import re
+import sys
+
+NODE = pathlib.Path("node")
+# The lower layers implement the models of these: topics and groups, queues and exchanges, and the API.
+DEFINED_BELOW = {"native", "kafka", "amqp", "management", "http"}
+# Other names for a frontend, or for a part of one.
+ALIASES = {"jetstream", "sns", "jms", "amqp 1", "amqp-1"}
+EXEMPT = (
+    # Every node must evaluate the languages in the metadata alike, whichever protocols it serves.
+    "node/selector/",
+    "node/security/access_policy.c",
+    # The simulator's list of deliberate defects covers all layers.
+    "node/env/sabotage.h",
+)
+
+names = {path.parent.name for path in NODE.glob("frontend/*/descriptor.c")} - DEFINED_BELOW
+NAME = re.compile(r"(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))(?i:" + "|".join(sorted(names | ALIASES)) + ")")
+LITERAL_OR_COMMENT = re.compile(r"""("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*')|/\*.*?\*/|//[^\n]*""", re.S)
+
+
+def mentions(source):
+    """Returns the line and the text of each name outside a comment."""
+    code = LITERAL_OR_COMMENT.sub(lambda m: m[1] or "\n" * m[0].count("\n"), source)
+    return [(code.count("\n", 0, m.start()) + 1, m[0]) for m in NAME.finditer(code)]
+
+
+assert mentions('/* NATS\n */ vsnprintf(is_pulsar, "/* hasSqs */"); // SNS') == [(2, "pulsar"), (2, "Sqs")]
+
+failures = []
+for path in sorted(NODE.rglob("*.[ch]")):
+    if not str(path).startswith(("node/frontend/", "node/app/", *EXEMPT)):
+        for line, name in mentions(f"{path} {path.read_text()}"):
+            failures.append(f"{path}:{line}: names {name}; move the code to that frontend, or give it a named rule")
+sys.exit("\n".join(failures) or 0)
