@@ -704,7 +704,7 @@ static void test_log_and_snapshot_from_below_the_lowest_level_give_identical_met
 {
     (void)state;
     /* Version 1, next_group_id 1, no level, and node 1 with a highest level of 10 but no lowest one. */
-    static const unsigned char stored[] = {0x10, 1, 0x18, 1, 0x2a, 4, 0x08, 1, 0x78, 10};
+    static const unsigned char stored[] = {0x10, 1, 0x18, 1, 0x2a, 4, 0x08, 1, 0x50, 10};
     struct metadata *m[] = {metadata_create(), metadata_create()};
     struct bytes snapshots[2];
     register_with_levels(m[0], 1, 10);
