@@ -280,8 +280,8 @@ size_t record_run_to_batch(const struct record_run *run, const void *bytes, size
     header.base_offset = run->first_offset + run->count - 1 - header.last_offset_delta;
     memcpy(batch + BATCH_HEADER_SIZE, bytes, size);
     batch_seal(batch, &header);
-    bytes_close(&visible);
-    return header.size;
     if (run->is_log_append_time)
         batch_set_log_append_time(batch, header.size, run->base_timestamp_ms);
+    bytes_close(&visible);
+    return header.size;
 }

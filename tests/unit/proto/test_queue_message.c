@@ -138,6 +138,42 @@ static void test_run_reader_wrong_size_or_count_returns_corrupt(void **state)
     bytes_close(&batch);
 }
 
+static void test_run_to_batch_keeps_log_append_time(void **state)
+{
+    (void)state;
+    struct bytes batch = {0};
+    struct batch_header decoded;
+    unsigned char out[256];
+    struct record_run run = build_run(&batch);
+    run.is_log_append_time = true;
+    size_t size =
+        record_run_to_batch(&run, batch.data + BATCH_HEADER_SIZE, batch.size - BATCH_HEADER_SIZE, out);
+    assert_int_equal(batch_header_decode(out, size, size, &decoded), 0);
+    assert_true(decoded.attributes & BATCH_LOG_APPEND_TIME);
+    assert_int_equal(decoded.max_timestamp_ms, run.base_timestamp_ms);
+    bytes_close(&batch);
+}
+
+static void test_run_to_batch_hides_bcc_keys_of_an_inbox(void **state)
+{
+    (void)state;
+    const struct record_header headers[] = {header("a", "b"), header(HEADER_BCC, "secret")};
+    const struct record_run run = {.first_offset = INBOX_FIRST_OFFSET, .count = 3};
+    unsigned char out[2][256];
+    size_t sizes[2];
+    for (size_t has_bcc = 0; has_bcc < 2; has_bcc++) {
+        struct batch_builder b;
+        batch_builder_init(&b);
+        for (uint32_t i = 0; i < run.count; i++)
+            batch_builder_add(&b, i, "k", 1, "body", 4, headers, has_bcc && i == 1 ? 2 : 1);
+        sizes[has_bcc] = record_run_to_batch(&run, b.bytes.data + BATCH_HEADER_SIZE,
+                                             b.bytes.size - BATCH_HEADER_SIZE, out[has_bcc]);
+        batch_builder_close(&b);
+    }
+    assert_int_equal(sizes[1], sizes[0]);
+    assert_memory_equal(out[1], out[0], sizes[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -147,6 +183,8 @@ int main(void)
         cmocka_unit_test(test_facts_key_hash_equals_published_fnv1a_vector),
         cmocka_unit_test(test_run_reader_part_of_batch_keeps_offsets_and_timestamps),
         cmocka_unit_test(test_run_reader_wrong_size_or_count_returns_corrupt),
+        cmocka_unit_test(test_run_to_batch_keeps_log_append_time),
+        cmocka_unit_test(test_run_to_batch_hides_bcc_keys_of_an_inbox),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
