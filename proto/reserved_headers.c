@@ -63,7 +63,6 @@ const struct reserved_header reserved_headers[] = {
 
     /* These describe one delivery. */
     {UNSTORED("flotilla-omitted-headers", SET_BY_BROKER)},
-    {UNSTORED("flotilla-more-headers", SET_BY_BROKER)},
     {UNSTORED("flotilla-encoding", SET_BY_BROKER)},
 
     /* No log has any other name, so a later version can trust the ones that it introduces. */

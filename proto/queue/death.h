@@ -16,8 +16,7 @@
 #define HEADER_DEAD_REASON     "flotilla-dead-reason"
 #define HEADER_DEAD_ERROR      "flotilla-dead-error" /* The consumer's error text, if it gave one. */
 #define HEADER_DEAD_DELIVERIES "flotilla-dead-deliveries"
-/* "COUNT@LOG": the first COUNT entries of the history are deaths since the message was last published or
- * redriven. It is valid only in the queue log to which the broker moved the letter. */
+/* This many entries at the front of the history are deaths since the last publish or redrive. */
 #define HEADER_DEAD_CHAIN "flotilla-dead-chain"
 /* Marks a dead letter that a client has composed, such as a pipe. Without it, a client's message loses the
  * headers of the latest death, so a copy of a dead letter is none. The value is ignored. */

@@ -153,22 +153,6 @@ static void describe_death(const struct letter *letter, const struct letter_inpu
         death->original_ttl_ms = MESSAGE_NO_TTL;
 }
 
-/* Returns the COUNT of the record's HEADER_DEAD_CHAIN, or 0 if it has none that is valid in its log. */
-static int64_t read_chain_length(const struct letter_input *input)
-{
-    const struct record_header *header = message_header(input->record, HEADER_DEAD_CHAIN);
-    char suffix[24];
-    size_t suffix_size = (size_t)snprintf(suffix, sizeof(suffix), "@%" PRIu64, input->source_log_id);
-    if (header == NULL || header->value_size <= suffix_size)
-        return 0;
-    struct record_header count = *header;
-    count.value_size -= suffix_size;
-    int64_t length;
-    bool is_valid = memcmp(count.value + count.value_size, suffix, suffix_size) == 0 &&
-                    message_header_number(&count, &length);
-    return is_valid ? length : 0;
-}
-
 /* Adds the history. An earlier entry for the same queue and reason moves to the front with a higher count. */
 static void add_history(struct letter *letter, const struct letter_input *input)
 {
@@ -178,7 +162,8 @@ static void add_history(struct letter *letter, const struct letter_input *input)
     add_header(letter, HEADER_DEATH, NULL, 0);
 
     unsigned count = 1;
-    int64_t chain_left = read_chain_length(input);
+    int64_t chain_left = 0;
+    message_header_number(message_header(input->record, HEADER_DEAD_CHAIN), &chain_left);
     letter->chain_length = 1;
     for (size_t i = 0; i < input->record->header_count; i++) {
         const struct record_header *header = &input->record->headers[i];
@@ -232,7 +217,7 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
         add_text(letter, HEADER_DEAD_ERROR, departure->error);
     snprintf(letter->deliveries, sizeof(letter->deliveries), "%" PRIu32, departure->deliveries);
     add_text(letter, HEADER_DEAD_DELIVERIES, letter->deliveries);
-    snprintf(letter->chain, sizeof(letter->chain), "%u@%" PRIu64, letter->chain_length, input->target_log_id);
+    snprintf(letter->chain, sizeof(letter->chain), "%u", letter->chain_length);
     add_text(letter, HEADER_DEAD_CHAIN, letter->chain);
 }
 

@@ -18,10 +18,10 @@ bool envelope_is_valid(const unsigned char *data, size_t size);
 bool envelope_equals(const struct slice *a, const struct slice *b);
 
 enum letter_target {
-    LETTER_TO_QUEUE,
-    LETTER_TO_TOPIC, /* The letter loses HEADER_BCC. */
+    LETTER_TO_TOPIC, /* The letter loses HEADER_BCC. Bindings see this form too. */
     /* It also loses the headers that need a right to subjects, because no session could prove that right. */
     LETTER_TO_GUARDED_SUBJECTS,
+    LETTER_TO_QUEUE,
 };
 
 struct letter_input {
@@ -29,8 +29,6 @@ struct letter_input {
     const struct departure *departure;
     const char *queue; /* The name of the queue that the message leaves. */
     const struct slice *envelope;
-    uint64_t source_log_id;
-    uint64_t target_log_id;   /* 0 while the letter is being routed. */
     struct record_header bcc; /* The message's HEADER_BCC, or zeros. */
     enum letter_target target;
 };
@@ -46,7 +44,7 @@ struct letter {
     struct record_header *headers; /* The remaining fields are private. */
     size_t capacity;               /* Of `headers` and `routing_keys`. */
     struct bytes keys, newest_death;
-    unsigned chain_length; /* The COUNT of HEADER_DEAD_CHAIN. */
+    unsigned chain_length; /* The value of HEADER_DEAD_CHAIN. */
     char deliveries[24], chain[48];
 };
 

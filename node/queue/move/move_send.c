@@ -46,7 +46,7 @@ static int compose(struct mover *m, const struct leg *leg)
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,
-                                                  .target_log_id = leg->target->log_id});
+                                                  .target = mover_target_of(m, leg->target->log_id)});
 }
 
 static bool awaits_advisory(const struct move *move)

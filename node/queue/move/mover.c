@@ -155,7 +155,7 @@ static void on_release_letter(struct env_task *task)
     letter_close(&container_of(task, struct mover, release_letter)->letter);
 }
 
-static enum letter_target target_of(const struct mover *m, uint64_t log_id)
+enum letter_target mover_target_of(const struct mover *m, uint64_t log_id)
 {
     const struct metadata *metadata = mover_metadata(m);
     const struct partition_meta *partition;
@@ -182,13 +182,11 @@ int mover_compose(struct mover *m, struct letter_input input)
     const struct departure *d = input.departure;
     record_cache_decode(m->records, &cached, &record);
     input.bcc = record_cache_bcc(m->records);
-    input.target = target_of(m, input.target_log_id);
     if (d->edited_size > 0 && !env_sabotaged(m->log->env, SABOTAGE_EDIT_IGNORED) &&
         edited_decode(&reader, d->edited, d->edited_size, &edited))
         record = edited;
     record.offset = d->offset;
     input.record = &record;
-    input.source_log_id = m->log->id;
     letter_compose(&m->letter, &input);
     run_reader_close(&reader);
     if (m->letter.capacity > KEPT_HEADERS_MAX)

@@ -91,6 +91,7 @@ bool mover_has_capacity(const struct mover *m);
 bool mover_find_departure(const struct mover *m, struct move_key key, struct departure *departure);
 /* Removes the message's move, if it has one, and reports the result to the engine. */
 void mover_finish(struct mover *m, struct move_key key, enum move_result result);
+enum letter_target mover_target_of(const struct mover *m, uint64_t log_id);
 /* Composes `m->letter`, with the departure's record, or its edited form, in place of `input.record`. Returns
  * the results of record_cache_get. */
 int mover_compose(struct mover *m, struct letter_input input);

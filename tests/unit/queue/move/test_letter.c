@@ -4,7 +4,7 @@
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 
-enum { HEADERS_MAX = 100, TEXT_SIZE = 16384, SOURCE_LOG = 7, TARGET_LOG = 8 };
+enum { HEADERS_MAX = 100, TEXT_SIZE = 16384 };
 
 struct composition {
     const char *headers; /* One "name: value" per line, in which "~" stands for "flotilla-". */
@@ -42,8 +42,8 @@ static const char *compose(struct composition c)
     unsigned char memory[ENVELOPE_MAX];
     struct slice envelope = envelope_of(&c.settings, memory);
     struct letter letter = {0};
-    letter_compose(&letter, &(struct letter_input){&record, &departure, "q", &envelope, SOURCE_LOG,
-                                                   TARGET_LOG, .target = LETTER_TO_QUEUE});
+    letter_compose(&letter,
+                   &(struct letter_input){&record, &departure, "q", &envelope, .target = LETTER_TO_QUEUE});
     assert_ptr_equal(letter.record.key, record.key);
     assert_int_equal(letter.record.timestamp_ms, 50);
 
@@ -80,7 +80,7 @@ static void test_dead_letter_first_death_replaces_timing_with_history(void **sta
         "~death: queue=q&reason=rejected&count=1&time=50&exchange=shop&routing-key=paid&original-ttl=500\n"
         "~first-death: "
         "queue=q&reason=rejected&count=1&time=50&exchange=shop&routing-key=paid&original-ttl=500\n"
-        "~dead-queue: q\n~dead-reason: rejected\n~dead-error: oops\n~dead-deliveries: 3\n~dead-chain: 1@8\n");
+        "~dead-queue: q\n~dead-reason: rejected\n~dead-error: oops\n~dead-deliveries: 3\n~dead-chain: 1\n");
 }
 
 static void test_dead_letter_repeated_death_moves_to_front_and_counts(void **state)
@@ -92,7 +92,7 @@ static void test_dead_letter_repeated_death_moves_to_front_and_counts(void **sta
                 DEATH_REJECTED),
         "~first-death: x\n~death: queue=q&reason=rejected&count=5&time=7\n"
         "~death: queue=wait&reason=expired&count=1\n~dead-queue: q\n~dead-reason: "
-        "rejected\n~dead-deliveries: 3\n~dead-chain: 1@8\n");
+        "rejected\n~dead-deliveries: 3\n~dead-chain: 1\n");
 }
 
 static void test_dead_letter_history_at_limit_drops_the_oldest(void **state)
@@ -130,7 +130,7 @@ static void test_redrive_removes_only_dead_headers(void **state)
     (void)state;
     assert_string_equal(
         COMPOSE("a: 1\n~death: x\n~dead-queue: q\n~dead-reason: r\n~dead-error: e\n~dead-deliveries: 1\n"
-                "~dead-chain: 1@7\n~ttl: 5\n",
+                "~dead-chain: 1\n~ttl: 5\n",
                 .cycle_queue = NULL),
         "a: 1\n~death: x\n~ttl: 5\n");
 }
@@ -146,10 +146,10 @@ static void test_cycle_is_detected_only_without_a_consumer_failure(void **state)
     assert_true(is_cycle("", DEATH_EXPIRED, "q"));
     assert_false(is_cycle("", DEATH_EXPIRED, "other"));
     assert_false(is_cycle("", DEATH_REJECTED, "q"));
-    assert_false(is_cycle("~death: queue=work&reason=delivery_limit&count=1\n~dead-chain: 1@7\n",
-                          DEATH_EXPIRED, "work"));
+    assert_false(is_cycle("~death: queue=work&reason=delivery_limit&count=1\n~dead-chain: 1\n", DEATH_EXPIRED,
+                          "work"));
     assert_true(is_cycle("~death: queue=b&reason=maxlen&count=1\n~death: queue=a&reason=rejected&count=1\n"
-                         "~dead-chain: 2@7\n",
+                         "~dead-chain: 2\n",
                          DEATH_EXPIRED, "b"));
 }
 
@@ -158,14 +158,13 @@ static void test_cycle_ignores_deaths_before_the_last_publish(void **state)
     (void)state;
 #define HISTORY "~death: queue=b&reason=expired&count=1\n~death: queue=a&reason=expired&count=1\n"
     assert_false(is_cycle(HISTORY, DEATH_EXPIRED, "b"));
-    assert_true(is_cycle(HISTORY "~dead-chain: 1@7\n", DEATH_EXPIRED, "b"));
-    assert_false(is_cycle(HISTORY "~dead-chain: 1@7\n", DEATH_EXPIRED, "a"));
-    assert_false(is_cycle(HISTORY "~dead-chain: 2@17\n", DEATH_EXPIRED, "b"));
-    assert_false(is_cycle(HISTORY "~dead-chain: x@7\n", DEATH_EXPIRED, "b"));
-    assert_contains(COMPOSE(HISTORY "~dead-chain: 99@7\n", DEATH_EXPIRED), "~dead-chain: 3@8\n");
+    assert_true(is_cycle(HISTORY "~dead-chain: 1\n", DEATH_EXPIRED, "b"));
+    assert_false(is_cycle(HISTORY "~dead-chain: 1\n", DEATH_EXPIRED, "a"));
+    assert_false(is_cycle(HISTORY "~dead-chain: x\n", DEATH_EXPIRED, "b"));
+    assert_contains(COMPOSE(HISTORY "~dead-chain: 99\n", DEATH_EXPIRED), "~dead-chain: 3\n");
     assert_contains(
-        COMPOSE("~death: queue=q&reason=expired&count=1\n" HISTORY "~dead-chain: 2@7\n", DEATH_EXPIRED),
-        "~dead-chain: 2@8\n");
+        COMPOSE("~death: queue=q&reason=expired&count=1\n" HISTORY "~dead-chain: 2\n", DEATH_EXPIRED),
+        "~dead-chain: 2\n");
 }
 
 static void test_death_with_any_bytes_survives_encoding(void **state)
