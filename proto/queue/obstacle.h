@@ -19,6 +19,8 @@
       "check the limits on queues and replicas, or choose another target")                                   \
     X(TARGET_NEEDS_KEY, "the target is a compacted stream, and a message has no key",                        \
       "choose another target")                                                                               \
+    X(TARGET_NEEDS_SUBJECT, "the target limits each subject, and a move may not name one",                   \
+      "remove its retention.subject.messages, or choose another target")                                     \
     X(TARGET_TOO_SMALL, "a message exceeds the target's retention.bytes", "raise that setting")              \
     X(TARGET_DENIES, "the target does not allow this source", "change its Policy or RedriveAllowPolicy")     \
     X(SOURCE_DENIES, "this queue's Policy denies reading", "change that Policy")                             \

@@ -3,6 +3,7 @@
 or through those of some frontends. It also tests the rights to subjects, reported dead letters and BCC keys."""
 import itertools
 import os
+import pathlib
 import ssl
 import sys
 
@@ -14,7 +15,7 @@ from test_reserved_headers import ROWS, TREE
 
 load_clients()
 import pika
-from writers import PASSWORD, USER, WAYS, amqp_connection
+from writers import PASSWORD, USER, WAYS, amqp_connection, run_tool
 
 FORGED = "forged"
 names = (f"target{i}" for i in itertools.count())
@@ -70,9 +71,29 @@ def check_claims(c, way, send):
     """A redrive would send a dead letter to its origin with the operator's rights."""
     target = create(c, way.kind)
     for origin in "allowed", "payments":
-        send(target, origin, {"flotilla-user": USER, "flotilla-dead-report": "", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"})
-        named = [("flotilla-dead-queue", origin)] if (origin, way.kind) == ("allowed", "queue") else []
+        report = {"flotilla-user": USER, "flotilla-dead-report": "", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"}
+        if (origin, way.kind) == ("payments", "queue"):
+            assert not is_accepted(send, target, origin, report) and origin not in stored(c, way.kind, target)
+            continue
+        send(target, origin, report)
+        named = [("flotilla-dead-queue", origin)] if way.kind == "queue" else []
         assert stored(c, way.kind, target)[origin] == [("flotilla-user", USER), *named, ("flotilla-dead-error", "e")]
+
+
+def check_copy_is_traced_as_published(c, way, send):
+    target = create(c, way.kind)
+    send(target, "copy", {"correlation-id": target, "flotilla-death": "queue=q&reason=rejected&count=1", "flotilla-dead-queue": "q"})
+    assert [m["event"] for m in c.admin("GET", f"/traces/{target}")["messages"]] == ["published"]
+
+
+def check_pipe_names_missing_right(c):
+    c.admin("PUT", "/queues/payments", {})
+    c.admin("POST", "/queues/payments/messages", {"value": "not JSON"})
+    with open(path := c.directory + "/pipe.yaml", "w") as file:
+        file.write(f"name: p\nfrom: {{queue: payments}}\nto: {{queue: {create(c, 'queue')}}}\nsteps: [{{transform: .a}}]\n")
+    done = run_tool(c, "pipe", "-f", path, "--exit-at-end")
+    assert done.returncode == 1 and "write on queue 'payments'" in done.stderr, done
+    assert list(stored(c, "queue", "payments")) == ["not JSON"] and not stored(c, "queue", "p.dead")
 
 
 def check_subjects(c, send):
@@ -120,6 +141,24 @@ def check_bcc(c, channel):
     assert seen[-2] and "secret" not in str(seen), seen
 
 
+def has_logged(c, text):
+    return text in pathlib.Path(c.directory, "node-1", "log").read_text()
+
+
+def check_letters_do_not_replace_each_other(c, channel):
+    """Without their subjects, they would count against one subject's limit."""
+    declare_stream_queue(channel, stream := create(c, "stream", {"retention.subject.messages": "1"}))
+    queue = create(c, "queue", {"dead-letter-queue": stream})
+    for key in stream + ".a", stream + ".b":
+        channel.queue_bind(queue, "amq.direct", key)
+        channel.basic_publish("amq.direct", key, key)
+        reject_next(channel, queue)
+    eventually(lambda: stored(c, "stream", stream) or has_logged(c, "waits because its stream limits each subject"))
+    assert not stored(c, "stream", stream)
+    c.admin("PATCH", f"/topics/{stream}", {"settings": {"retention.subject.messages": "-1"}})
+    eventually(lambda: len(stored(c, "stream", stream)) == 2)
+
+
 def check_subjects_through_exchange(c, channel):
     declare_stream_queue(channel, stream := create(c, "stream"))
     channel.queue_bind(stream, "amq.fanout")
@@ -129,6 +168,7 @@ def check_subjects_through_exchange(c, channel):
     reject_next(channel, queue)
     eventually(lambda: "dead" in stored(c, "stream", stream))
     assert not {"flotilla-routing-key", "Nats-Rollup"} & set(dict(stored(c, "stream", stream)["dead"]))
+    eventually(lambda: has_logged(c, "enters a stream without its subject"))
     assert not is_accepted(channel.basic_publish, "amq.fanout", stream + ".other", "other")
 
 
@@ -155,14 +195,17 @@ def main():
                 check_table(c, way, send)
                 if way.is_verbatim:
                     check_claims(c, way, send)
+                    check_copy_is_traced_as_published(c, way, send)
                 if way.kind == "stream" or (way.frontend, way.kind) == ("http", "topic"):
                     check_rollups(c, send)
                 if way.is_verbatim and way.kind == "topic":
                     check_subjects(c, send)
+        check_pipe_names_missing_right(c)
         with amqp_connection(c) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
             check_bcc(c, channel)
+            check_letters_do_not_replace_each_other(c, channel)
             check_subjects_through_exchange(c, channel)
 
 

@@ -40,15 +40,19 @@ def port(c, variable):
     return urllib.parse.urlsplit(c.environment[variable].split(",")[0]).port
 
 
+def run_tool(c, *arguments):
+    with open(path := c.directory + "/password", "w") as file:
+        file.write(PASSWORD)
+    return subprocess.run(["flotilla", *arguments], env=dict(c.environment, FLOTILLA_USER=USER, FLOTILLA_PASSWORD_FILE=path),
+                          capture_output=True, text=True)
+
+
 @way("native", "queue", True, command="queue send")
 @way("native", "topic", True, command="produce")
 @way("native", "topic", True, command="produce --compression zstd --transactional-id native")
 def tool(c, command):
-    with open(path := c.directory + "/password", "w") as file:
-        file.write(PASSWORD)
-    yield lambda target, body, headers: subprocess.run(
-        ["flotilla", *command.split(), target, body, *(f"--header={name}={value}" for name, value in headers.items())],
-        env=dict(c.environment, FLOTILLA_USER=USER, FLOTILLA_PASSWORD_FILE=path), check=True, capture_output=True)
+    yield lambda target, body, headers: run_tool(
+        c, *command.split(), target, body, *(f"--header={name}={value}" for name, value in headers.items())).check_returncode()
 
 
 @way("kafka", "topic", True)

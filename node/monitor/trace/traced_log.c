@@ -34,6 +34,7 @@ bool traced_log_find(struct traced_log *log, const struct session *session, uint
     } else if ((topic = metadata_topic_by_group(m, log_id, &partition)) != NULL) {
         const struct queue_meta *owner = metadata_queue_by_id(m, topic->queue_id);
         log->partition = partition->index;
+        log->accepts_producers = topic->queue_id == 0;
         log->first_offset = owner != NULL && owner->inbox == topic ? INBOX_FIRST_OFFSET : 0;
         if (topic->queue_id == 0 && !topic->internal &&
             authorize_permits(session, ACL_READ, ACL_TOPIC, topic->name))
@@ -93,8 +94,8 @@ static void describe_content(struct findings *f, const struct record *record, Fl
     }
 }
 
-static void describe_history(struct findings *f, const struct batch_header *batch,
-                             const struct record *record, Flotilla__Trace__Message *m)
+static void describe_history(struct findings *f, bool is_moved, const struct record *record,
+                             Flotilla__Trace__Message *m)
 {
     for (size_t i = 0; i < record->header_count && m->n_deaths < DEATHS_MAX; i++) {
         const struct record_header *h = &record->headers[i];
@@ -110,10 +111,9 @@ static void describe_history(struct findings *f, const struct batch_header *batc
         to->count = death.count;
         to->time_ms = death.time_ms;
     }
-    /* A dead letter that a client publishes again has the headers of a redriven one, but its batch has a
-     * producer. */
+    /* A dead letter that a client publishes again has the headers of a redriven one. */
     const char *event = TRACE_PUBLISHED;
-    if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_QUEUE) == NULL && batch->producer_id < 0) {
+    if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_QUEUE) == NULL && is_moved) {
         event = TRACE_REDRIVEN;
     } else if (m->n_deaths > 0 && message_header(record, HEADER_DEAD_CHAIN) != NULL) {
         const struct record_header *error = message_header(record, HEADER_DEAD_ERROR);
@@ -205,6 +205,7 @@ void traced_log_add_record(const struct traced_log *log, const struct batch_head
     m.transaction = findings_text(f, transactions[transaction]);
     describe_content(f, record, &m);
     m.offset += log->first_offset;
-    describe_history(f, batch, record, &m);
+    /* Every publish to a queue has a producer id. In a topic, a batch without one proves nothing. */
+    describe_history(f, !log->accepts_producers && batch->producer_id < 0, record, &m);
     findings_add_message(f, findings_copy(f, &m, sizeof(m)));
 }

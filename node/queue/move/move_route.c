@@ -227,6 +227,28 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
     return true;
 }
 
+/* Reports a letter that loses its subject. Returns true if it must wait, because such letters share the
+ * stream's name, and the limit of that subject would delete the earlier ones. */
+static bool lacks_subject_for(struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
+    if (q->storage != QUEUE_STREAM || message_header(&m->letter.record, HEADER_ROUTING_KEY) == NULL)
+        return false;
+    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
+    if (mover_target_of(m, topic->partitions[0].raft_group_id) != LETTER_TO_GUARDED_SUBJECTS)
+        return false;
+    bool must_wait = topic->config.retention_subject_messages > 0;
+    if (must_wait && mover_may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
+            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
+    if (!must_wait && mover_may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter enters a stream without its subject",
+            "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
+    return must_wait;
+}
+
 /* Returns VISIT_ROUTED, unless the queue cannot take the message yet. */
 static enum visit choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
@@ -242,6 +264,8 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
         return postpone(m, r, OBSTACLE_TARGET_TOO_SMALL, q->id);
     if (is_rejected_by(m, r, q))
         return postpone(m, r, OBSTACLE_TARGET_DENIES, q->id);
+    if (lacks_subject_for(m, r, q))
+        return postpone(m, r, OBSTACLE_TARGET_NEEDS_SUBJECT, q->id);
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0) {
         m->host->create_inbox(m->host->data, q->id);

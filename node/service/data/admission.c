@@ -21,8 +21,7 @@ struct header_rights header_rights_of(const struct session *session)
     const struct service *s = session->service;
     bool has_users = session->is_authenticated || s->config->security.access_control != ACCESS_OFF;
     return (struct header_rights){.user = has_users ? session->user : NULL,
-                                  .is_import = env_sabotaged(s->env, SABOTAGE_HEADERS_TRUSTED),
-                                  .may_name_origin = !authorize_is_enforced(&s->sessions)};
+                                  .is_import = env_sabotaged(s->env, SABOTAGE_HEADERS_TRUSTED)};
 }
 
 int admission_authorize_import(const struct session *session)
@@ -57,8 +56,8 @@ static bool may_set(const struct header_rights *rights, const struct record_head
         return may_name_user(rights, h);
     case SET_BY_REPORTER:
         return rights->is_import || origin != NULL;
-    case SET_BY_WRITER:
-        return rights->is_import || (h == origin && rights->may_name_origin);
+    case SET_BY_WRITER: /* A topic has no virtual host in which the name could be authorized. */
+        return rights->is_import || (h == origin && rights->is_routed);
     case SET_BY_IMPORT:
         return rights->is_import;
     case SET_BY_BROKER:

@@ -2,7 +2,7 @@
  * record passes it, either in a produced batch (produce.h) or as a published message (placement.h).
  *
  * A header that the sender may not set is removed, so a client can always send what it has received. Only a
- * subject without the right to it fails the request (decision 171). */
+ * subject or a reported origin without the right to it fails the request (decision 171). */
 #ifndef SERVICE_DATA_ADMISSION_H
 #define SERVICE_DATA_ADMISSION_H
 
@@ -13,11 +13,10 @@ struct topic_meta;
 
 /* What a sender may claim. The caller of header_rights_of adds what applies to its request. */
 struct header_rights {
-    const char *user;     /* NULL if there are no users, so that a client may call itself by any name. */
-    bool is_routed;       /* The message is sent through an exchange or to a queue. */
-    bool is_import;       /* Requires admission_authorize_import. */
-    bool may_name_origin; /* The sender may write to the queue in the first HEADER_DEAD_QUEUE. */
-    size_t own_count;     /* The node has written this many headers at the end of the record. */
+    const char *user; /* NULL if there are no users, so that a client may call itself by any name. */
+    bool is_routed; /* Sent to an exchange or a queue. Requires the right to write to death_reported_queue. */
+    bool is_import; /* Requires admission_authorize_import. */
+    size_t own_count; /* The node has written this many headers at the end of the record. */
 };
 /* The result points into the session. */
 struct header_rights header_rights_of(const struct session *session);

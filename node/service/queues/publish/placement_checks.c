@@ -86,17 +86,22 @@ static int check_header(struct attempt *a, const struct record_header *h)
     return 0;
 }
 
-/* A redrive sends the message to that queue with another user's rights. A topic has no virtual host in which
- * the name could be checked. */
-static bool may_name_origin(const struct attempt *a)
+/* A redrive sends the message to that queue with another user's rights. No received message has the mark of
+ * a report, so a rejection never affects a copy. */
+static int authorize_reported_origin(struct attempt *a)
 {
     const struct record_header *h = death_reported_queue(&a->publication->record);
-    char name[QUEUE_NAME_MAX + 1] = "";
-    if (h == NULL || a->publication->topic.name != NULL || h->value_size == 0 ||
-        h->value_size > QUEUE_NAME_MAX)
-        return false;
-    memcpy(name, h->value, h->value_size);
-    return authorize_queue(a->session, NULL, ACL_WRITE, a->input.vhost, name) == 0;
+    char name[QUEUE_NAME_MAX + 1];
+    if (h == NULL || h->value_size == 0)
+        return 0;
+    snprintf(name, sizeof name, "%.*s", (int)h->value_size, (const char *)h->value);
+    int status = authorize_queue(a->session, NULL, ACL_WRITE, a->input.vhost, name);
+    if (status == 0)
+        return 0;
+    return attempt_reject(a, status,
+                          "user '%s' may not report this dead letter, which a redrive would send to its "
+                          "origin; grant write on queue '%s' in vhost '%s'",
+                          a->session->user, name, a->input.vhost);
 }
 
 static int admit_headers(struct attempt *a)
@@ -109,8 +114,10 @@ static int admit_headers(struct attempt *a)
     struct header_rights rights = header_rights_of(a->session);
     rights.is_routed = pub->topic.name == NULL;
     rights.is_import |= a->is_imported;
-    rights.may_name_origin |= may_name_origin(a);
     rights.own_count = pub->own_header_count;
+    int status = rights.is_routed && !rights.is_import ? authorize_reported_origin(a) : 0;
+    if (status != 0)
+        return status;
     if (pub->has_user_property && !admission_accepts_user(&rights, admitted))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "the message's user id is not the authenticated user '%s'", a->session->user);
