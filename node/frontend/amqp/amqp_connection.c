@@ -12,10 +12,6 @@
 #include <stdlib.h>
 
 enum {
-    /* Deliveries pause and resume at these amounts of unsent output. They are far below connection-bytes, at
-     * which the node would stop reading the acknowledgements. */
-    DELIVERY_PAUSE_BYTES = 1024 * 1024,
-    DELIVERY_RESUME_BYTES = 256 * 1024,
     /* The specification ends a connection after two intervals without input, and a tick is half an interval.
      */
     SILENT_TICKS_MAX = 4,
@@ -40,12 +36,8 @@ static void pause_deliveries(struct amqp_connection *c, bool paused)
 
 void amqp_connection_update_flow(struct amqp_connection *c)
 {
-    const struct connection *base = &c->base;
-    size_t limit = c->deliveries_paused ? DELIVERY_RESUME_BYTES : DELIVERY_PAUSE_BYTES;
-    pause_deliveries(c, base->unsent_bytes > limit || connection_output_full(base) ||
-                            c->unacked_count - c->planned_count >= AMQP_UNACKED_MAX ||
-                            c->phase != AMQP_RUNNING || !connection_is_open(base) ||
-                            connection_is_leaving(base));
+    pause_deliveries(c, !connection_admits_deliveries(&c->base, 0) || c->phase != AMQP_RUNNING ||
+                            c->unacked_count - c->planned_count >= AMQP_UNACKED_MAX);
 }
 
 static void output_ready(struct connection *base)

@@ -16,9 +16,9 @@ static struct env *env_of(const struct amqp_channel *ch)
 
 /* ---- waits ---- */
 
-struct receiver_req *amqp_channel_wait(struct amqp_channel *ch,
-                                       void (*done)(struct amqp_channel *ch, const struct receiver_req *req,
-                                                    int status))
+struct source_req *amqp_channel_wait(struct amqp_channel *ch,
+                                     void (*done)(struct amqp_channel *ch, const struct source_req *req,
+                                                  int status))
 {
     struct amqp_wait *wait = memory_zalloc(sizeof(*wait));
     wait->channel = ch;
@@ -27,7 +27,7 @@ struct receiver_req *amqp_channel_wait(struct amqp_channel *ch,
     return &wait->req;
 }
 
-void amqp_channel_on_wait(struct receiver_req *req, int status)
+void amqp_channel_on_wait(struct source_req *req, int status)
 {
     struct amqp_wait *wait = container_of(req, struct amqp_wait, req);
     list_remove(&wait->node);

@@ -93,17 +93,17 @@ static inline void amqp_channel_send(struct amqp_channel *ch, const struct amqp_
 
 /* An operation of a receiver. The channel's next step of a call waits for it. */
 struct amqp_wait {
-    struct receiver_req req;
+    struct source_req req;
     struct amqp_channel *channel; /* NULL once the channel has been freed. */
     struct list node;
     /* Receives the result, unless the channel has been freed. May be NULL. */
-    void (*done)(struct amqp_channel *ch, const struct receiver_req *req, int status);
+    void (*done)(struct amqp_channel *ch, const struct source_req *req, int status);
 };
 
 /* Returns a request for a function of receiver.h, whose callback must be amqp_channel_on_wait. */
-struct receiver_req *amqp_channel_wait(struct amqp_channel *ch,
-                                       void (*done)(struct amqp_channel *ch, const struct receiver_req *req,
-                                                    int status));
-void amqp_channel_on_wait(struct receiver_req *req, int status);
+struct source_req *amqp_channel_wait(struct amqp_channel *ch,
+                                     void (*done)(struct amqp_channel *ch, const struct source_req *req,
+                                                  int status));
+void amqp_channel_on_wait(struct source_req *req, int status);
 
 #endif

@@ -98,7 +98,7 @@ static void send_message(struct amqp_call *call, const struct getting *g)
     }
 }
 
-static void on_polled(struct amqp_channel *ch, const struct receiver_req *req, int status)
+static void on_polled(struct amqp_channel *ch, const struct source_req *req, int status)
 {
     struct amqp_call *call = ch->call;
     struct getting *g = call->state;

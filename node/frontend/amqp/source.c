@@ -6,9 +6,12 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-static bool is_paused(const struct amqp_channel *ch)
+static void update_flow(const struct amqp_source *source)
 {
-    return ch->connection->deliveries_paused || ch->is_closing || ch->error_code != 0;
+    const struct amqp_channel *ch = source->channel;
+    if (source->is_consumer && source->state != AMQP_SOURCE_RETIRED)
+        source_pause(source->messages,
+                     ch->connection->deliveries_paused || ch->is_closing || ch->error_code != 0);
 }
 
 /* After any other cause the queue delivers the message again, and the late acknowledgement is harmless. */
@@ -57,8 +60,8 @@ struct amqp_source *amqp_source_open_stream(struct amqp_call *call, struct strea
     struct amqp_source *source = options->data = create(call, options->queue_id, true);
     if (source != NULL) {
         source->prefetch = options->prefetch;
-        source->reader = stream_reader_open(amqp_call_session(call), options);
-        stream_reader_pause(source->reader, is_paused(call->channel));
+        source->messages = stream_reader_open(amqp_call_session(call), options);
+        update_flow(source);
     }
     return source;
 }
@@ -78,8 +81,8 @@ struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_opt
     options->hands_over_on_cancel = true;
     options->lease_lost = on_lease_lost;
     source->receiver = receiver_open(amqp_call_session(call), options);
-    if (source->is_consumer && is_paused(call->channel))
-        receiver_pause(source->receiver, true);
+    source->messages = receiver_source(source->receiver);
+    update_flow(source);
     return source;
 }
 
@@ -88,19 +91,22 @@ static void mark_retired(struct amqp_source *source)
     source->channel->connection->frontend->consumers -=
         source->is_consumer && source->state != AMQP_SOURCE_RETIRED;
     source->state = AMQP_SOURCE_RETIRED;
-    if (source->reader != NULL)
-        stream_reader_close(source->reader);
-    source->reader = NULL;
     bytes_close(&source->stream_filter);
     bytes_init(&source->stream_filter);
+}
+
+static void close_messages(struct amqp_source *source)
+{
+    if (source->messages != NULL)
+        source_close(source->messages, amqp_channel_wait(source->channel, NULL), amqp_channel_on_wait);
+    source->messages = NULL;
 }
 
 static void destroy(struct amqp_source *source)
 {
     struct amqp_channel *ch = source->channel;
     mark_retired(source);
-    if (source->receiver != NULL)
-        receiver_close(source->receiver, amqp_channel_wait(ch, NULL), amqp_channel_on_wait);
+    close_messages(source);
     ch->connection->source_count--;
     list_remove(&source->node);
     free(source);
@@ -111,6 +117,8 @@ void amqp_source_retire(struct amqp_source *source)
     mark_retired(source);
     if (source->unacked_count == 0)
         destroy(source);
+    else if (source->receiver == NULL)
+        close_messages(source);
 }
 
 void amqp_source_check_end(const struct amqp_source *source, int status, const char *message)
@@ -147,10 +155,8 @@ void amqp_source_settle(struct amqp_delivery *delivery, enum message_outcome out
 {
     struct amqp_source *source = delivery->source;
     /* This fails only if the receiver has ended, and the message is then no longer this client's. */
-    if (source->receiver != NULL)
-        (void)receiver_settle(source->receiver, delivery->ref, outcome, -1, NULL);
-    else if (source->reader != NULL) /* In a stream, every outcome only returns the credit. */
-        stream_reader_add_credit(source->reader, 1);
+    if (source->messages != NULL)
+        (void)source_settle(source->messages, delivery->ref, outcome);
     source->has_unflushed = source->receiver != NULL;
     amqp_unacked_remove(&source->channel->unacked, delivery);
     count_settled(source->channel->connection, 1);
@@ -160,13 +166,8 @@ void amqp_source_settle(struct amqp_delivery *delivery, enum message_outcome out
 
 void amqp_sources_update_flow(struct amqp_channel *ch)
 {
-    LIST_FOR_EACH (node, &ch->sources) {
-        const struct amqp_source *source = LIST_ITEM(node, struct amqp_source, node);
-        if (source->reader != NULL)
-            stream_reader_pause(source->reader, is_paused(ch));
-        else if (source->is_consumer && source->state != AMQP_SOURCE_RETIRED)
-            receiver_pause(source->receiver, is_paused(ch));
-    }
+    LIST_FOR_EACH (node, &ch->sources)
+        update_flow(LIST_ITEM(node, struct amqp_source, node));
 }
 
 /* A poll follows its own receiver's settlements to the leader, so basic.get need not wait for those. They

@@ -1,7 +1,6 @@
-/* A source is a receiver (service/queues/consume/receiver.h) from which a channel gets messages: a consumer, or the
- * receiver that serves basic.get for one queue. The consumer of a stream has a stream reader instead. A
- * source that is retired delivers no more, but stays until its deliveries are settled. Internal to the AMQP
- * frontend. */
+/* A source (service/queues/consume/source.h) from which a channel gets messages: a consumer, or the receiver
+ * that serves basic.get for one queue. A source that is retired delivers no more, but stays until its
+ * deliveries are settled. Internal to the AMQP frontend. */
 #ifndef FRONTEND_AMQP_SOURCE_H
 #define FRONTEND_AMQP_SOURCE_H
 
@@ -25,10 +24,10 @@ struct amqp_consumer_tag {
 struct amqp_source {
     struct amqp_channel *channel;
     struct list node;
-    struct receiver *receiver;    /* NULL for a stream. */
-    struct stream_reader *reader; /* NULL unless it is a stream that is not retired. */
-    struct bytes stream_filter;   /* An AMQP array of the wanted values. If it is empty, all are wanted. */
-    bool wants_unfiltered;        /* The filter also passes the messages without a value. */
+    struct message_source *messages; /* NULL if it is retired and has no leases. */
+    struct receiver *receiver;       /* The same object if its messages are leased, or NULL. */
+    struct bytes stream_filter;      /* An AMQP array of the wanted values. If it is empty, all are wanted. */
+    bool wants_unfiltered;           /* The filter also passes the messages without a value. */
     enum amqp_source_state state;
     uint64_t queue_id;
     char queue[QUEUE_NAME_MAX + 1];

@@ -9,9 +9,6 @@
 #include <stdio.h>
 
 enum {
-    /* Deliveries pause and resume at these amounts of unsent output, as in the 0-9-1 frontend. */
-    DELIVERY_PAUSE_BYTES = 1024 * 1024,
-    DELIVERY_RESUME_BYTES = 256 * 1024,
     SLOTS_PER_CHARGE = 16, /* A connection gets the first ones regardless of its user's share. */
     HEARTBEAT_MIN_MS = 50,
 };
@@ -213,9 +210,7 @@ void amqp1_update_flow(struct amqp1_connection *c)
     const struct connection *base = &c->base;
     bool is_running = c->phase == AMQP1_RUNNING && connection_is_open(base) && !connection_is_leaving(base);
     bool has_slot = is_running && amqp1_has_free_slot(c);
-    size_t limit = c->deliveries_paused ? DELIVERY_RESUME_BYTES : DELIVERY_PAUSE_BYTES;
-    bool paused =
-        !has_slot || base->unsent_bytes + c->unwritten_bytes > limit || connection_output_full(base);
+    bool paused = !connection_admits_deliveries(&c->base, c->unwritten_bytes) || !has_slot;
     /* Without pending messages, only further input can free a slot. */
     amqp1_hold_input(c, &c->is_throttled, is_running && !has_slot && c->pending_messages >= SLOTS_PER_CHARGE);
     if (paused == c->deliveries_paused)

@@ -134,8 +134,7 @@ struct amqp1_link {
     bool has_remote_close;  /* ...for good. */
     bool is_detached;       /* The node has detached it. */
     bool is_orderly;        /* The client has ended it, its session or its connection without an error. */
-    unsigned waits;         /* Pending receiver_reqs. */
-    bool is_draining;       /* One of them is a drain, which the detach does not wait for. */
+    unsigned waits;         /* Pending source_reqs. */
     unsigned pending;       /* Messages and commits without an outcome, which the detach waits for. */
 
     struct destination destination;

@@ -272,7 +272,7 @@ bool amqp1_link_end_wait(struct amqp1_link *l)
 
 static bool is_waiting(const struct amqp1_link *l)
 {
-    return l->waits > l->is_draining || l->pending > 0 || l->has_req;
+    return l->waits > 0 || l->pending > 0 || l->has_req;
 }
 
 static void advance(struct amqp1_link *l)

@@ -33,14 +33,11 @@ struct amqp1_consumer {
 
     struct subscription *subscription;
     struct prefetch_pool *pool;
-    /* At most one of these three is set. */
-    struct receiver *receiver;
-    struct browser *browser;
-    struct stream_reader *reader;
-    bool has_browsed_all;
-    bool reader_drains;
+    struct message_source *source;
+    struct receiver *receiver; /* The same object if its messages are leased, or NULL. */
+    bool is_browser;
     bool is_canceled; /* The receiver stays open for a transaction. */
-    struct receiver_req drain_req, flush_req, cancel_req, close_req;
+    struct source_req flush_req, cancel_req, close_req;
 
     struct list deliveries;
     struct list reported; /* The client has reported their outcomes, and waits for the node to settle them. */
@@ -72,7 +69,7 @@ bool amqp1_describe(const struct client_entry *entry, json_t *item, size_t *obje
     for (const struct list *node = c->links.next; objects != NULL && node != &c->links; node = node->next) {
         const struct amqp1_link *l = LIST_ITEM(node, struct amqp1_link, node);
         const struct amqp1_consumer *k = l->consumer;
-        if (k == NULL || !l->is_attached || l->is_stopped || k->browser != NULL)
+        if (k == NULL || !l->is_attached || l->is_stopped || k->is_browser)
             continue;
         ++*objects;
         const struct consumer_facts facts = {pn_link_name(l->pn),
@@ -90,28 +87,11 @@ bool amqp1_describe(const struct client_entry *entry, json_t *item, size_t *obje
 
 /* ---- credit ---- */
 
-static void end_drain(struct amqp1_link *l)
-{
-    if (l->buffer.size == 0)
-        pn_link_drained(l->pn);
-    amqp1_outgoing_update(l);
-    amqp1_wake(l->connection);
-}
-
-static void on_reader_drained(void *data)
+static void on_drained(void *data)
 {
     struct amqp1_link *l = data;
-    l->consumer->reader_drains = false;
-    end_drain(l);
-}
-
-static void on_drained(struct receiver_req *req, int status)
-{
-    struct amqp1_link *l = req->data;
-    (void)status;
-    l->is_draining = false;
-    if (amqp1_link_end_wait(l) && !l->is_stopped)
-        end_drain(l);
+    pn_link_drained(l->pn);
+    amqp1_wake(l->connection);
 }
 
 void amqp1_outgoing_update(struct amqp1_link *l)
@@ -123,27 +103,9 @@ void amqp1_outgoing_update(struct amqp1_link *l)
     uint32_t credit = left > 0 ? (uint32_t)left : 0;
     bool paused = l->connection->deliveries_paused || k->is_stalled || l->buffer.size > 0;
     bool drains = pn_link_get_drain(l->pn) && credit > 0 && l->buffer.size == 0;
-    if (k->receiver != NULL) {
-        receiver_pause(k->receiver, paused);
-        receiver_set_credit(k->receiver, credit);
-        if (drains && !paused && !l->is_draining) {
-            l->is_draining = true;
-            l->waits++;
-            receiver_drain(k->receiver, &k->drain_req, on_drained);
-        }
-        return;
-    }
-    if (k->reader != NULL) {
-        stream_reader_pause(k->reader, paused || credit == 0);
-        if (drains && !k->reader_drains)
-            stream_reader_drain(k->reader, on_reader_drained);
-        k->reader_drains = drains;
-    } else if (!k->has_browsed_all) {
-        browser_set_credit(k->browser, paused ? 0 : credit);
-    } else if (drains) {
-        pn_link_drained(l->pn);
-        amqp1_wake(l->connection);
-    }
+    source_pause(k->source, paused);
+    source_set_credit(k->source, credit);
+    source_drain(k->source, drains ? on_drained : NULL);
 }
 
 void amqp1_outgoing_flow(struct amqp1_link *l, const struct amqp1_frame *frame)
@@ -274,8 +236,7 @@ static void on_delivery(void *data, const struct delivery *delivery)
     if (pn == NULL)
         return;
     if (k->is_presettled) {
-        if (k->receiver != NULL)
-            (void)receiver_settle(k->receiver, delivery->ref, OUTCOME_DONE, -1, NULL);
+        (void)source_settle(k->source, delivery->ref, OUTCOME_DONE);
         return;
     }
     struct amqp1_delivery *d = memory_alloc(sizeof(*d));
@@ -289,11 +250,9 @@ static bool on_stream_record(void *data, const struct record *record, struct buf
 {
     struct amqp1_link *l = data;
     (void)owner;
-    stream_reader_add_credit(l->consumer->reader, 1); /* The link's credit alone limits the reader. */
     transfer(
         l, record,
         &(struct amqp1_export_options){.queue = l->consumer->subscription->queue, .is_from_stream = true});
-    amqp1_outgoing_update(l);
     return true;
 }
 
@@ -343,7 +302,7 @@ static void destroy_delivery(struct amqp1_delivery *d)
 
 static void flush_reported(struct amqp1_link *l);
 
-static void on_flushed(struct receiver_req *req, int status)
+static void on_flushed(struct source_req *req, int status)
 {
     struct amqp1_link *l = req->data;
     struct amqp1_consumer *k = l->consumer;
@@ -544,14 +503,10 @@ static void on_opened(void *data)
 static void on_ended(void *data, int status, const char *message)
 {
     struct amqp1_link *l = data;
-    if (status == 0) {
-        l->consumer->has_browsed_all = true;
-        amqp1_outgoing_update(l);
-    } else if (status == ERR_UNKNOWN_QUEUE && l->is_attached) {
+    if (status == ERR_UNKNOWN_QUEUE && l->is_attached)
         amqp1_link_fail(l, "amqp:resource-deleted", "%s", message);
-    } else {
+    else if (status != 0) /* The client detects the end of a browser with a drain. */
         amqp1_link_fail(l, amqp1_condition_of(status), "%s", message);
-    }
 }
 
 /* After any other cause the queue delivers the message again, and the late outcome is harmless. */
@@ -587,6 +542,7 @@ static void open_receiver(struct amqp1_link *l)
                                                            .deliver = on_delivery,
                                                            .lease_lost = on_lease_lost,
                                                            .ended = on_ended});
+    k->source = receiver_source(k->receiver);
     receiver_set_name(k->receiver, name, strnlen(name, QUEUE_NAME_MAX));
 }
 
@@ -615,10 +571,11 @@ static void on_subscribed(struct destination_req *req, int status)
                                   : "an offset applies only to a stream");
     } else if (is_stream) {
         k->is_presettled = true;
-        k->reader =
+        k->source =
             stream_reader_open(session, &(struct stream_reader_options){.queue_id = s->queue_id,
                                                                         .start = k->stream_start,
                                                                         .start_at = k->stream_start_at,
+                                                                        .has_credit = true,
                                                                         .prefetch = AMQP1_CREDIT,
                                                                         .name = k->name,
                                                                         .data = l,
@@ -626,9 +583,9 @@ static void on_subscribed(struct destination_req *req, int status)
                                                                         .deliver = on_stream_record,
                                                                         .ended = on_ended});
     } else if (k->is_copy && k->options.destination != NULL && destination_is_queue(&l->destination)) {
-        k->is_presettled = true;
-        k->browser = browser_open(
-            session, &(struct browser_options){s->queue_id, s->selector, l, on_delivery, on_ended});
+        k->is_presettled = k->is_browser = true;
+        k->source = browser_open(session, &(struct browser_options){s->queue_id, s->selector, l, on_delivery,
+                                                                    on_ended, .has_credit = true});
         on_opened(l);
     } else {
         open_receiver(l);
@@ -721,7 +678,7 @@ void amqp1_outgoing_attach(struct amqp1_link *l, const struct amqp1_frame *frame
         has_source ? &source[SOURCE_CAPABILITIES] : &frame->fields[ATTACH_DESIRED];
     list_init(&k->deliveries);
     list_init(&k->reported);
-    k->drain_req.data = k->flush_req.data = k->cancel_req.data = k->close_req.data = l;
+    k->flush_req.data = k->cancel_req.data = k->close_req.data = l;
     k->is_copy = amqp1_field_has(&source[SOURCE_MODE], "copy");
     k->is_presettled = pn_link_remote_snd_settle_mode(l->pn) == PN_SND_SETTLED;
     k->default_outcome = outcome_of(&source[SOURCE_DEFAULT_OUTCOME]);
@@ -745,20 +702,10 @@ void amqp1_outgoing_attach(struct amqp1_link *l, const struct amqp1_frame *frame
 
 /* ---- detach ---- */
 
-static void on_waited(struct receiver_req *req, int status)
+static void on_waited(struct source_req *req, int status)
 {
     (void)status;
     amqp1_link_end_wait(req->data);
-}
-
-static void close_readers(struct amqp1_consumer *k)
-{
-    if (k->browser != NULL)
-        browser_close(k->browser);
-    if (k->reader != NULL)
-        stream_reader_close(k->reader);
-    k->browser = NULL;
-    k->reader = NULL;
 }
 
 /* Clients prefetch messages that their applications never see, and an orderly client has reported those that
@@ -767,9 +714,10 @@ void amqp1_outgoing_stop(struct amqp1_link *l)
 {
     struct amqp1_consumer *k = l->consumer;
     bool is_blameless = l->is_orderly || l->connection->base.server->draining;
-    close_readers(k);
-    if (k->receiver != NULL)
-        receiver_pause(k->receiver, true);
+    if (k->source != NULL) {
+        source_pause(k->source, true);
+        source_drain(k->source, NULL);
+    }
     /* Proton would send the start of a message as if it were complete. */
     pn_delivery_t *partial = pn_link_current(l->pn);
     for (struct list *node = k->deliveries.next; node != &k->deliveries;) {
@@ -799,10 +747,12 @@ void amqp1_outgoing_stop(struct amqp1_link *l)
         pn_delivery_abort(partial);
 }
 
-static void close_receiver(struct amqp1_consumer *k, struct receiver_req *req)
+static void close_source(struct amqp1_consumer *k, struct source_req *req)
 {
-    receiver_close(k->receiver, req, req != NULL ? on_waited : NULL);
-    prefetch_pool_destroy(k->pool);
+    source_close(k->source, req, req != NULL ? on_waited : NULL);
+    if (k->pool != NULL)
+        prefetch_pool_destroy(k->pool);
+    k->source = NULL;
     k->receiver = NULL;
 }
 
@@ -823,9 +773,9 @@ bool amqp1_outgoing_advance(struct amqp1_link *l)
         k->is_canceled = true;
         return false;
     }
-    if (k->receiver != NULL) {
+    if (k->source != NULL) {
         l->waits++;
-        close_receiver(k, &k->close_req);
+        close_source(k, &k->close_req);
         return false;
     }
     if (k->subscription == NULL)
@@ -857,13 +807,12 @@ void amqp1_outgoing_detach(struct amqp1_link *l)
 void amqp1_outgoing_destroy(struct amqp1_link *l)
 {
     struct amqp1_consumer *k = l->consumer;
-    close_readers(k);
     while (!list_empty(&k->deliveries))
         destroy_delivery(LIST_ITEM(list_first(&k->deliveries), struct amqp1_delivery, node));
     while (!list_empty(&k->reported))
         destroy_delivery(LIST_ITEM(list_first(&k->reported), struct amqp1_delivery, node));
-    if (k->receiver != NULL)
-        close_receiver(k, NULL);
+    if (k->source != NULL)
+        close_source(k, NULL);
     if (k->subscription != NULL)
         subscription_release(k->subscription);
     free(k->selector);

@@ -36,6 +36,10 @@ enum {
     /* Time slice for one connection's requests within a loop iteration. The next connection is served after
      * it. */
     CONNECTION_TIME_SLICE_MS = 2,
+    /* Deliveries pause and resume at these amounts of unsent output. They are far below connection-bytes, at
+     * which the node would stop reading the acknowledgements. */
+    DELIVERY_PAUSE_BYTES = 1024 * 1024,
+    DELIVERY_RESUME_BYTES = 256 * 1024,
 };
 
 enum connection_state {
@@ -159,6 +163,7 @@ struct connection {
     size_t unsent_bytes;         /* Bytes that are queued in `out` or belong to a write in flight. */
     uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
     bool output_failed;          /* True after a write has failed. Further output is discarded. */
+    bool is_congested;           /* Deliveries wait for the output to fall to DELIVERY_RESUME_BYTES. */
     struct env_task flush;
     /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
     struct env_timer write_timer;
@@ -253,6 +258,10 @@ unsigned char *connection_reserve_output(struct connection *c, size_t size);
 /* Schedules a write of the queued output for the end of this loop iteration. A finishing connection that has
  * no output left is closed then. */
 void connection_flush_later(struct connection *c);
+/* Returns false while the connection's sources must pause, because its client reads too slowly or is leaving.
+ * `held_bytes` is output that the protocol has not queued yet. Call it after each delivery and in
+ * `output_ready`. */
+bool connection_admits_deliveries(struct connection *c, size_t held_bytes);
 /* Reports to connection.c that no output is left. May close the connection. */
 void connection_output_drained(struct connection *c);
 /* Reports to connection.c that a write failed. May close the connection. */

@@ -35,6 +35,14 @@ static void count_unsent(struct connection *c, ssize_t change)
         read_queue_watch_output(c->server);
 }
 
+bool connection_admits_deliveries(struct connection *c, size_t held_bytes)
+{
+    size_t limit = c->is_congested ? DELIVERY_RESUME_BYTES : DELIVERY_PAUSE_BYTES;
+    c->is_congested = c->unsent_bytes + held_bytes > limit;
+    return !c->is_congested && !connection_output_full(c) && connection_is_open(c) &&
+           !connection_is_leaving(c);
+}
+
 void connection_drop_output(struct connection *c)
 {
     for (unsigned i = 0; i < c->out_count; i++) {

@@ -6,9 +6,6 @@
 #include <string.h>
 
 enum {
-    /* JetStream's deliveries pause and resume at these amounts of unsent output. */
-    PULL_PAUSE_BYTES = 1024 * 1024,
-    PULL_RESUME_BYTES = 256 * 1024,
     LARGE_PAYLOAD_BYTES = 4096,
     /* From this many subscribers on, a smaller payload is shared too, as its copies would hold the loop. */
     MANY_SUBSCRIBERS = 1024,
@@ -62,9 +59,7 @@ void nats_reject(struct nats_connection *c, const char *format, ...)
 void nats_update_flow(struct connection *base)
 {
     struct nats_connection *c = nats_connection_of(base);
-    size_t limit = c->pulls_paused ? PULL_RESUME_BYTES : PULL_PAUSE_BYTES;
-    bool paused = base->unsent_bytes > limit || connection_output_full(base) || !connection_is_open(base) ||
-                  connection_is_leaving(base);
+    bool paused = !connection_admits_deliveries(base, 0);
     if (c->jetstream == NULL || paused == c->pulls_paused)
         return;
     c->pulls_paused = paused;

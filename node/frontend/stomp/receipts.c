@@ -78,15 +78,15 @@ void stomp_on_published(void *data, const struct publish_result *result)
     stomp_send_receipts(c);
 }
 
-struct receiver_req *stomp_receipt_wait(struct request *r)
+struct source_req *stomp_receipt_wait(struct request *r)
 {
-    struct receiver_req *req = memory_zalloc(sizeof *req);
+    struct source_req *req = memory_zalloc(sizeof *req);
     req->data = r;
     ((struct receipt *)r->state)->waits++;
     return req;
 }
 
-void stomp_on_receiver_done(struct receiver_req *req, int status)
+void stomp_on_receiver_done(struct source_req *req, int status)
 {
     struct request *r = req->data;
     struct receipt *receipt = r->state;

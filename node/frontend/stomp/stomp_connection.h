@@ -15,7 +15,6 @@
 
 enum { STOMP_ID_MAX = 255 }; /* Limit in bytes on the ids of subscriptions, transactions and messages. */
 
-enum { STOMP_PAUSE_BYTES = 1024 * 1024 }; /* Deliveries pause at this much unsent output. */
 enum { STOMP_METRICS = 3 };
 
 /* The state that a node's STOMP connections share. */
@@ -131,8 +130,8 @@ struct request *stomp_queue_receipt(struct stomp_connection *c, const char *id);
 /* Suspends the current frame until then, and until each stomp_receipt_wait of the result has completed. */
 struct request *stomp_await_earlier(struct stomp_connection *c, unsigned stage);
 /* Returns a request that delays the receipt until it has been passed to stomp_on_receiver_done. */
-struct receiver_req *stomp_receipt_wait(struct request *r);
-void stomp_on_receiver_done(struct receiver_req *req, int status);
+struct source_req *stomp_receipt_wait(struct request *r);
+void stomp_on_receiver_done(struct source_req *req, int status);
 void stomp_send_receipts(struct stomp_connection *c);
 void stomp_on_published(void *data, const struct publish_result *result);
 void stomp_receipts_close(struct stomp_connection *c);

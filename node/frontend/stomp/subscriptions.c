@@ -16,7 +16,6 @@ enum {
     SUBSCRIPTIONS_MAX = 4096,
     UNACKED_MAX = 4 * PREFETCH_MAX, /* Of a connection. */
     DEFAULT_PREFETCH = 1000,        /* As in ActiveMQ. */
-    BROWSED_PAGE = 64,
 };
 /* Makes a selector compare a header, which is always text in STOMP, with a number or a boolean. */
 #define CONVERTING_SELECTOR "convert_string_expressions:"
@@ -27,9 +26,9 @@ struct stomp_subscription {
     struct list node, unflushed_node;
     struct stomp_connection *connection;
     struct fair_hold memory;
-    struct subscription *source;
-    struct receiver *receiver; /* Only one of these two is set. */
-    struct browser *browser;
+    struct subscription *subscribed;
+    struct message_source *source;
+    struct receiver *receiver; /* The same object if its messages are leased, or NULL. */
     enum ack_mode mode;
     struct list unacked;                 /* In the order of delivery. */
     size_t unacked_count, planned_count; /* The first includes the second. */
@@ -67,10 +66,10 @@ bool stomp_describe(const struct client_entry *entry, json_t *item, size_t *obje
             continue;
         ++*objects;
         const struct consumer_facts facts = {s->id,
-                                             s->source->queue,
-                                             s->source->queue_id,
+                                             s->subscribed->queue,
+                                             s->subscribed->queue_id,
                                              .acknowledges = s->mode != ACK_AUTO,
-                                             .is_exclusive = s->source->is_exclusive,
+                                             .is_exclusive = s->subscribed->is_exclusive,
                                              .is_failover = s->is_failover,
                                              .has_delivered = s->has_delivered,
                                              .prefetch = s->mode != ACK_AUTO ? s->prefetch : 0};
@@ -83,35 +82,26 @@ bool stomp_describe(const struct client_entry *entry, json_t *item, size_t *obje
 
 /* ---- flow control ---- */
 
-static void apply_flow(struct stomp_subscription *s)
-{
-    bool paused = s->connection->deliveries_paused;
-    if (s->browser != NULL)
-        browser_set_credit(s->browser, paused ? 0 : BROWSED_PAGE);
-    else if (!s->is_retired)
-        receiver_pause(s->receiver, paused);
-}
-
 /* As in ActiveMQ, a delivery that a transaction settles does not count against the prefetch. The transaction
  * could otherwise wait forever for its next message. */
 static void grant_credit(struct stomp_subscription *s)
 {
     size_t used = s->unacked_count - s->planned_count;
-    if (s->receiver != NULL && s->mode != ACK_AUTO && !s->is_retired)
-        receiver_set_credit(s->receiver, used < s->prefetch ? s->prefetch - (uint32_t)used : 0);
+    if (s->source->has_credit && !s->is_retired)
+        source_set_credit(s->source, used < s->prefetch ? s->prefetch - (uint32_t)used : 0);
 }
 
 void stomp_update_flow(struct connection *base)
 {
     struct stomp_connection *c = stomp_connection_of(base);
-    bool paused = base->unsent_bytes > (c->deliveries_paused ? STOMP_PAUSE_BYTES / 4 : STOMP_PAUSE_BYTES) ||
-                  connection_output_full(base) || HASH_COUNT(c->unacked) - c->planned_count >= UNACKED_MAX ||
-                  (c->waits & STOMP_WAIT_CLOSE) != 0 || connection_is_leaving(base);
+    bool paused = !connection_admits_deliveries(base, 0) ||
+                  HASH_COUNT(c->unacked) - c->planned_count >= UNACKED_MAX ||
+                  (c->waits & STOMP_WAIT_CLOSE) != 0;
     if (paused == c->deliveries_paused)
         return;
     c->deliveries_paused = paused;
     LIST_FOR_EACH (node, &c->subscriptions)
-        apply_flow(LIST_ITEM(node, struct stomp_subscription, node));
+        source_pause(LIST_ITEM(node, struct stomp_subscription, node)->source, paused);
 }
 
 /* ---- deliveries ---- */
@@ -153,7 +143,7 @@ static void write_message_id(const struct stomp_subscription *s, const struct de
         if (id[0] != ' ' && utf8_span(id, strcspn(id, "\r\n")) == h->value_size)
             return;
     }
-    snprintf(id, STOMP_ID_MAX + 1, "ID:flotilla-%" PRIu64 "-%" PRIu32 "-%" PRId64, s->source->queue_id,
+    snprintf(id, STOMP_ID_MAX + 1, "ID:flotilla-%" PRIu64 "-%" PRIu32 "-%" PRId64, s->subscribed->queue_id,
              delivery->ref.partition, delivery->ref.offset);
 }
 
@@ -174,11 +164,9 @@ static void on_delivery(void *data, const struct delivery *delivery)
     stomp_put(c, "subscription", s->id);
     stomp_put(c, "message-id", id);
     stomp_put(c, "ack", s->mode != ACK_AUTO && c->version == STOMP_1_2 ? ack : NULL);
-    stomp_put_message(c, s->source->queue, delivery);
+    stomp_put_message(c, s->subscribed->queue, delivery);
     c->frontend->deliveries++;
     stomp_update_flow(&c->base);
-    if (s->browser != NULL)
-        apply_flow(s);
 }
 
 /* ---- the life of a subscription ---- */
@@ -195,13 +183,11 @@ static struct stomp_subscription *find_subscription(const struct stomp_connectio
 
 static void destroy(struct stomp_subscription *s, struct request *receipt)
 {
-    if (s->browser != NULL)
-        browser_close(s->browser);
-    else if (receipt != NULL)
-        receiver_close(s->receiver, stomp_receipt_wait(receipt), stomp_on_receiver_done);
+    if (receipt != NULL)
+        source_close(s->source, stomp_receipt_wait(receipt), stomp_on_receiver_done);
     else
-        receiver_close(s->receiver, NULL, NULL);
-    subscription_release(s->source);
+        source_close(s->source, NULL, NULL);
+    subscription_release(s->subscribed);
     while (!list_empty(&s->unacked))
         remove_delivery(LIST_ITEM(list_first(&s->unacked), struct stomp_delivery, node));
     s->connection->subscription_count--;
@@ -239,7 +225,7 @@ static void on_ended(void *data, int status, const char *message)
         stomp_begin_frame(c, "MESSAGE");
         stomp_put(c, "subscription", s->id);
         stomp_put(c, "message-id", "0");
-        stomp_put_destination(c, &s->source->destination);
+        stomp_put_destination(c, &s->subscribed->destination);
         stomp_put(c, "browser", "end");
         stomp_end_frame(c, slice_none());
     }
@@ -357,12 +343,12 @@ static void open_receiver(struct stomp_subscription *s, const struct stomp_frame
         c->pool = prefetch_pool_create(c->base.server->service, &c->last_attempts);
     s->prefetch = wanted->prefetch < PREFETCH_MAX ? (uint32_t)wanted->prefetch : PREFETCH_MAX;
     s->is_failover = stomp_is_true(stomp_header(f, "activemq.exclusive"));
-    const struct receiver_options options = {.queue_id = s->source->queue_id,
+    const struct receiver_options options = {.queue_id = s->subscribed->queue_id,
                                              .is_consumer = true,
-                                             .is_exclusive = s->source->is_exclusive,
+                                             .is_exclusive = s->subscribed->is_exclusive,
                                              .is_failover = s->is_failover,
                                              .affinity = KEY_AFFINITY_STICKY,
-                                             .selector = s->source->selector,
+                                             .selector = s->subscribed->selector,
                                              .selector_syntax = SELECTOR_JMS,
                                              .priority = (int32_t)wanted->priority,
                                              .has_credit = s->mode != ACK_AUTO,
@@ -376,6 +362,7 @@ static void open_receiver(struct stomp_subscription *s, const struct stomp_frame
                                              .lease_lost = on_lease_lost,
                                              .ended = on_ended};
     s->receiver = receiver_open(&c->base.session, &options);
+    s->source = receiver_source(s->receiver);
     receiver_set_name(s->receiver, s->id, strlen(s->id));
     grant_credit(s);
 }
@@ -408,12 +395,12 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
     list_push(&c->subscriptions, &s->node);
     c->subscription_count++;
     if (wanted.is_browser)
-        s->browser =
-            browser_open(&c->base.session, &(struct browser_options){s->source->queue_id, s->source->selector,
-                                                                     s, on_delivery, on_ended});
+        s->source = browser_open(&c->base.session,
+                                 &(struct browser_options){s->subscribed->queue_id, s->subscribed->selector,
+                                                           s, on_delivery, .ended = on_ended});
     else
         open_receiver(s, f, &wanted);
-    apply_flow(s);
+    source_pause(s->source, c->deliveries_paused);
     return wanted.is_browser || stomp_suspend(c, IS_OPEN);
 }
 
@@ -467,11 +454,9 @@ static void settle(struct stomp_delivery *d, struct stomp_transaction *t, enum m
         s->planned_count++;
         return;
     }
-    if (s->receiver != NULL) {
-        s->connection->has_lost_lease |= receiver_settle(s->receiver, d->ref, outcome, -1, NULL) != 0;
-        if (list_empty(&s->unflushed_node))
-            list_push(&s->connection->unflushed, &s->unflushed_node);
-    }
+    s->connection->has_lost_lease |= source_settle(s->source, d->ref, outcome) != 0;
+    if (s->receiver != NULL && list_empty(&s->unflushed_node))
+        list_push(&s->connection->unflushed, &s->unflushed_node);
     remove_delivery(d);
 }
 

@@ -366,7 +366,7 @@ static void hook_open(struct webhooks *w, const struct queue_meta *q)
     h->receiver = receiver_open(&w->session, &options);
 }
 
-static void on_canceled(struct receiver_req *req, int status)
+static void on_canceled(struct source_req *req, int status)
 {
     (void)status;
     free(req);
@@ -379,7 +379,7 @@ static void hook_retire(struct hook *h)
         hook_close(h);
     } else if (!h->is_retiring) {
         h->is_retiring = true;
-        receiver_end_deliveries(h->receiver, memory_zalloc(sizeof(struct receiver_req)), on_canceled);
+        receiver_end_deliveries(h->receiver, memory_zalloc(sizeof(struct source_req)), on_canceled);
     }
 }
 

@@ -1,10 +1,10 @@
 /* Counts the copies of each message. Two copies of a message can take the same way, so the checks of moves
  * compare counts instead of matching each arrival with one departure. */
-#include "tests/sim/queues/messages.h"
 #include "proto/error.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
+#include "tests/sim/queues/messages.h"
 #include "tests/sim/queues/plan.h"
 #include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
@@ -67,7 +67,7 @@ static struct tracked_message *find_or_add(struct queue_verifier *v, uint64_t id
     return m;
 }
 
-struct tracked_message *messages_add(struct queue_verifier *v, struct message_source *source,
+struct tracked_message *messages_add(struct queue_verifier *v, struct message_origin *source,
                                      const struct destination *to, struct tracked_message *original)
 {
     struct tracked_message *m = find_or_add(v, (uint64_t)++source->sent << 32 | OWN_ID | source->number);

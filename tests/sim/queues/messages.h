@@ -24,7 +24,7 @@ enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 6 };
 enum { SHARED_STORE = 0 };
 
 /* One publisher of the workload. */
-struct message_source {
+struct message_origin {
     uint32_t number; /* At least 1, and unique in the run. */
     uint32_t sent;
     const struct sim_node *node; /* The node that routes the messages; NULL if it is unknown. */
@@ -36,7 +36,7 @@ struct message_source {
 
 struct tracked_message {
     uint64_t id;
-    struct message_source *source; /* NULL for a record of another workload. */
+    struct message_origin *source; /* NULL for a record of another workload. */
     struct destination to;
     uint32_t sequence;
     uint64_t sent_ns;
@@ -51,7 +51,7 @@ struct tracked_message {
 };
 
 /* Registers a message that the source is about to send. `original` may be NULL. */
-struct tracked_message *messages_add(struct queue_verifier *v, struct message_source *source,
+struct tracked_message *messages_add(struct queue_verifier *v, struct message_origin *source,
                                      const struct destination *to, struct tracked_message *original);
 /* Writes a body of `size` bytes, at least 8, that identifies the message. */
 void message_write_body(const struct tracked_message *m, unsigned char *body, size_t size);

@@ -17,7 +17,7 @@ enum { BURST_MAX = 4, PENDING_MAX = 200, KEYS = 6, DELAY_MAX_MS = 1500, LOCAL_TI
 
 struct sim_publisher {
     struct publishing *all;
-    struct message_source source;
+    struct message_origin source;
     struct env *env;
     struct env_timer timer;
     struct bytes sent; /* An array of pointers to the tracked messages, in their order. */

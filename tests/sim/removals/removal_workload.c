@@ -37,7 +37,7 @@ struct client {
     struct definition_req definition;
     struct inspect_req inspection;
     struct lease_receive receive;
-    struct receiver_req close;
+    struct source_req close;
     struct receiver *receiver;
     struct publisher *publisher;
     struct queue_transaction *transaction;
@@ -307,7 +307,7 @@ static void on_ended(void *data, int status, const char *message)
     c->node = NULL;
 }
 
-static void on_closed(struct receiver_req *req, int status)
+static void on_closed(struct source_req *req, int status)
 {
     struct client *c = container_of(req, struct client, close);
     c->trial->history.consumers_closed += status == 0 && c->is_served;

@@ -12,7 +12,7 @@
 enum { HELD_MAX = 4, SENDS_MAX = 3, PAUSE_MAX_MS = 120, BODY_MAX = 64, PENDING = 1 };
 
 struct tracked_transaction {
-    struct message_source source;
+    struct message_origin source;
     struct tracked_transaction *previous;
     struct tracked_message *messages[SENDS_MAX];
     bool is_transient[SENDS_MAX];

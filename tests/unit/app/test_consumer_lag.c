@@ -525,7 +525,7 @@ static bool on_reader_record(void *data, const struct record *record, struct buf
     return true;
 }
 
-static struct stream_reader *open_reader(struct visitor *v, uint64_t stream_id, uint32_t credit)
+static struct message_source *open_reader(struct visitor *v, uint64_t stream_id, uint32_t credit)
 {
     const struct stream_reader_options options = {.queue_id = stream_id,
                                                   .topic = stream_id == 0 ? "orders" : NULL,
@@ -546,7 +546,7 @@ static void test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and
 {
     enum { STEPS = 10, RECORDS_PER_STEP = 200, RECORDS = STEPS * RECORDS_PER_STEP + 1 };
     struct visitor visitors[NODES];
-    struct stream_reader *fast[NODES], *slow[NODES];
+    struct message_source *fast[NODES], *slow[NODES];
     *state = &cluster;
     local_nodes_open_simulated(&cluster, 1, NODES, coordinate_on_one_node);
     create_orders(1, 1);
@@ -570,11 +570,11 @@ static void test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and
         char name[32], passed[64];
         snprintf(name, sizeof(name), "readers:%u:orders", i + 1);
         assert_monitored(&(struct test_group){.name = name}, RECORDS - i);
-        stream_reader_close(slow[i]);
+        source_close(slow[i], NULL, NULL);
         assert_lag(name, 0, 0);
         snprintf(passed, sizeof(passed), "'%s','passed':true", name);
         assert_true(result_has("getTrace", "{'id': 'last'}", passed));
-        stream_reader_close(fast[i]);
+        source_close(fast[i], NULL, NULL);
     }
     sim_run_for(cluster.sim, 30 * NS_PER_S);
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);

@@ -36,7 +36,7 @@ void on_inspected(struct inspect_req *req, int status)
     record_outcome(req->data, status);
 }
 
-void on_receiver_done(struct receiver_req *req, int status)
+void on_receiver_done(struct source_req *req, int status)
 {
     record_outcome(req->data, status);
 }
@@ -299,10 +299,10 @@ void test_receiver_expect_in_order(struct test_receiver *r, unsigned count)
     }
 }
 
-struct receiver_req test_poll(struct test_receiver *r, uint32_t max)
+struct source_req test_poll(struct test_receiver *r, uint32_t max)
 {
     struct call_outcome outcome = {0};
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_poll(r->receiver, &req, max, on_receiver_done);
     assert_int_equal(await_call(r->cluster, &outcome), 0);
     return req;
@@ -311,7 +311,7 @@ struct receiver_req test_poll(struct test_receiver *r, uint32_t max)
 void test_receiver_flush(struct test_receiver *r)
 {
     struct call_outcome outcome = {0};
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_flush(r->receiver, &req, on_receiver_done);
     assert_int_equal(await_call(r->cluster, &outcome), 0);
 }
@@ -319,7 +319,7 @@ void test_receiver_flush(struct test_receiver *r)
 void test_receiver_close(struct test_receiver *r)
 {
     struct call_outcome outcome = {0};
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_close(r->receiver, &req, on_receiver_done);
     r->receiver = NULL;
     assert_int_equal(await_call(r->cluster, &outcome), 0);

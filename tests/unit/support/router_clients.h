@@ -33,13 +33,13 @@ struct queue_stats visitor_describe(struct visitor *v, uint64_t queue_id);
 /* Returns the index of the node that leads the queue's first partition. */
 unsigned visitor_find_leader(struct visitor *v, uint64_t queue_id);
 
-/* The outcome of an inspect_req or a receiver_req, whose `data` must point to it. */
+/* The outcome of an inspect_req or a source_req, whose `data` must point to it. */
 struct call_outcome {
     bool is_done;
     int status;
 };
 void on_inspected(struct inspect_req *req, int status);
-void on_receiver_done(struct receiver_req *req, int status);
+void on_receiver_done(struct source_req *req, int status);
 int await_call(struct local_nodes *cluster, struct call_outcome *outcome);
 
 struct test_publisher {
@@ -90,7 +90,7 @@ void test_settle(struct test_receiver *r, unsigned count, enum message_outcome o
 void test_receiver_expect(struct test_receiver *r, unsigned count);
 /* Also checks that they have the numbers from 0, and that each is a first delivery. */
 void test_receiver_expect_in_order(struct test_receiver *r, unsigned count);
-struct receiver_req test_poll(struct test_receiver *r, uint32_t max);
+struct source_req test_poll(struct test_receiver *r, uint32_t max);
 void test_receiver_flush(struct test_receiver *r);
 void test_receiver_close(struct test_receiver *r);
 

@@ -1,11 +1,9 @@
-/* A browser shows the waiting messages of a queue to one client, and changes nothing. It holds one page of
- * them at a time. Callbacks never run from inside a call to this module, and may close the browser. */
+/* A browser is a source (source.h) that shows the waiting messages of a queue to one client, and changes
+ * nothing. It holds one page of them at a time. */
 #ifndef FRONTEND_COMMON_DESTINATIONS_BROWSER_H
 #define FRONTEND_COMMON_DESTINATIONS_BROWSER_H
 
 #include "node/service/queues/consume/receiver.h"
-
-struct browser;
 
 struct browser_options {
     uint64_t queue_id;
@@ -17,12 +15,10 @@ struct browser_options {
      * ERR_UNKNOWN_QUEUE follows the 0 if the queue is deleted later. The owner must still close the browser.
      */
     void (*ended)(void *data, int status, const char *message);
+    bool has_credit; /* Otherwise only a pause limits the browser. */
 };
 
-/* The session must remain valid until browser_close. The browser starts without credit. */
-struct browser *browser_open(const struct session *session, const struct browser_options *options);
-/* Sets the number of further messages that `deliver` may get. It takes effect immediately. */
-void browser_set_credit(struct browser *b, uint32_t messages);
-void browser_close(struct browser *b);
+/* The session must remain valid until source_close. */
+struct message_source *browser_open(const struct session *session, const struct browser_options *options);
 
 #endif

@@ -130,7 +130,7 @@ static void on_available(void *data)
     r->changed(r->data);
 }
 
-static void on_polled(struct receiver_req *req, int status)
+static void on_polled(struct source_req *req, int status)
 {
     struct share_reader *r = container_of(req, struct share_reader, poll);
     (void)status; /* on_ended reports the errors. */
@@ -167,7 +167,7 @@ static void end_acknowledging(struct share_reader *r, int status)
     r->changed(r->data);
 }
 
-static void on_flushed(struct receiver_req *req, int status)
+static void on_flushed(struct source_req *req, int status)
 {
     struct share_reader *r = container_of(req, struct share_reader, flush);
     r->has_flush = r->acknowledging != NULL && r->must_flush_again;
@@ -267,7 +267,7 @@ struct share_reader *share_reader_open(const struct session *client, uint64_t qu
     return r;
 }
 
-static void on_closed(struct receiver_req *req, int status)
+static void on_closed(struct source_req *req, int status)
 {
     (void)status;
     free(container_of(req, struct share_reader, close));

@@ -24,7 +24,7 @@ struct share_reader {
     void *data;
     struct bytes runs; /* An array of struct delivered_run. */
     const struct share_entry *acknowledging;
-    struct receiver_req poll, flush, close;
+    struct source_req poll, flush, close;
     bool has_work, has_poll, has_flush, must_flush_again;
 };
 

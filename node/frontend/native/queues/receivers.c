@@ -20,7 +20,6 @@ struct native_receiver {
     struct request *request;   /* The QUEUE_RECEIVE request, until the receiver has opened. */
     uint32_t lease_ms;         /* 0 if the queue's setting applies. */
     int64_t allowance;         /* The remaining deliveries under max_messages. */
-    bool is_paused;
     struct env_timer liveness; /* Runs once the receiver has opened. */
     unsigned silent_checks;    /* The checks of liveness since the last QUEUE_SETTLE. */
 
@@ -55,13 +54,9 @@ static struct env *env_of(const struct native_receiver *n)
 
 static void update_pause(struct native_receiver *n)
 {
-    const struct connection *c = &n->connection->base;
-    bool is_paused = n->allowance <= 0 || c->unsent_bytes > RECEIVERS_WINDOW_BYTES ||
-                     connection_output_full(c) || connection_is_leaving(c) || !connection_is_open(c);
-    if (n->receiver == NULL || is_paused == n->is_paused)
-        return;
-    n->is_paused = is_paused;
-    receiver_pause(n->receiver, is_paused);
+    if (n->receiver != NULL)
+        source_pause(receiver_source(n->receiver),
+                     !connection_admits_deliveries(&n->connection->base, 0) || n->allowance <= 0);
 }
 
 void receivers_resume(struct native_connection *c)
@@ -137,7 +132,7 @@ static void return_unsent(struct native_receiver *n)
 }
 
 /* Frees the receiver. `req` and `cb` are those of receiver_close, and require a receiver that has opened. */
-static void destroy(struct native_receiver *n, struct receiver_req *req, receiver_cb cb)
+static void destroy(struct native_receiver *n, struct source_req *req, source_cb cb)
 {
     if (n->receiver != NULL) {
         return_unsent(n);
@@ -152,7 +147,7 @@ static void destroy(struct native_receiver *n, struct receiver_req *req, receive
     free(n);
 }
 
-static void on_closed(struct receiver_req *req, int status)
+static void on_closed(struct source_req *req, int status)
 {
     (void)status;
     request_finish(req->data);
@@ -162,7 +157,7 @@ static void on_closed(struct receiver_req *req, int status)
 static void destroy_and_delay_stop(struct native_receiver *n)
 {
     struct request *r = request_create(&n->connection->base, &n->connection->requests, slice_none(), 0);
-    struct receiver_req *req = request_state(r, sizeof(*req));
+    struct source_req *req = request_state(r, sizeof(*req));
     req->data = r;
     destroy(n, req, on_closed);
 }
@@ -343,7 +338,7 @@ static void settle(struct native_receiver *n, const Flotilla__Queues__SettleRequ
 }
 
 /* The response must follow the deliveries and losses that preceded it. */
-static void on_settled(struct receiver_req *req, int status)
+static void on_settled(struct source_req *req, int status)
 {
     struct request *r = req->data;
     const Flotilla__Queues__SettleRequest *m = r->message;
@@ -357,7 +352,7 @@ static void on_settled(struct receiver_req *req, int status)
 static void settle_and_wait(struct native_receiver *n, struct request *r)
 {
     const Flotilla__Queues__SettleRequest *m = r->message;
-    struct receiver_req *req = request_state(r, sizeof(*req));
+    struct source_req *req = request_state(r, sizeof(*req));
     req->data = r;
     /* Cancel first, so that the settlements do not make the queue lease further messages. */
     if (m->mode == FLOTILLA__QUEUES__SETTLE_MODE__CANCEL)

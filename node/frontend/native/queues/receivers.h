@@ -1,15 +1,11 @@
 /* Handles QUEUE_RECEIVE and QUEUE_SETTLE, and sends QUEUE_DELIVER. The messages that a receiver gets in one
- * loop iteration travel in one frame. All receivers of a connection pause while its unsent output exceeds
- * RECEIVERS_WINDOW_BYTES. */
+ * loop iteration travel in one frame. */
 #ifndef FRONTEND_NATIVE_QUEUES_RECEIVERS_H
 #define FRONTEND_NATIVE_QUEUES_RECEIVERS_H
 
 #include "node/frontend/native/native_connection.h"
 
-enum {
-    RECEIVERS_MAX = 1024, /* Per connection. */
-    RECEIVERS_WINDOW_BYTES = 1024 * 1024,
-};
+enum { RECEIVERS_MAX = 1024 }; /* Per connection. */
 
 /* Resumes the receivers that paused because of unsent output. */
 void receivers_resume(struct native_connection *c);

@@ -247,7 +247,8 @@ static void on_probe_tick(struct env_timer *timer)
         return;
     bool is_stalled = topic_consumer_unacknowledged(k->source) > 0 || topic_consumer_credit(k->source) == 0;
     const struct pulsar_connection *c = k->connection;
-    bool is_behind = c->pongs < k->go.probe_ping || c->base.paused || connection_output_full(&c->base);
+    bool is_behind = c->pongs < k->go.probe_ping || c->base.paused ||
+                     !connection_admits_deliveries(&k->connection->base, 0);
     enum go_probe_step step = is_behind ? GO_PROBE_WAIT : go_probe_tick(&k->go.probe, is_stalled);
     if (step == GO_PROBE_ABANDONED && end_abandoned(k))
         return;
@@ -365,7 +366,7 @@ static bool deliver(struct consumer *k, const struct record *record, uint32_t re
         reject_oversized(k, offset);
         return false;
     }
-    if (connection_output_full(&c->base) && list_empty(&k->paused)) {
+    if (!connection_admits_deliveries(&c->base, 0) && list_empty(&k->paused)) {
         topic_consumer_pause(k->source, true);
         list_push(&c->consumers->paused, &k->paused);
     }
@@ -793,7 +794,8 @@ void pulsar_consumers_execute(struct pulsar_connection *c, const Pulsar__Command
 
 void pulsar_consumers_output_ready(struct pulsar_connection *c)
 {
-    while (c->consumers != NULL && !list_empty(&c->consumers->paused) && !connection_output_full(&c->base)) {
+    while (connection_admits_deliveries(&c->base, 0) && c->consumers != NULL &&
+           !list_empty(&c->consumers->paused)) {
         struct consumer *k = LIST_ITEM(list_first(&c->consumers->paused), struct consumer, paused);
         list_remove(&k->paused);
         topic_consumer_pause(k->source, false);

@@ -19,7 +19,7 @@ struct call {
     struct fair_hold memory;
     bool is_deferred;
     struct env_task task;
-    struct receiver_req settling;
+    struct source_req settling;
     struct partition_query query;
     struct inspect_req inspection;
     struct bookmark bookmark;
@@ -182,7 +182,7 @@ static void on_partition_unsubscribed(struct inspect_req *req, int status)
         on_unsubscribed(req, status);
 }
 
-static void on_settled(struct receiver_req *req, int status)
+static void on_settled(struct source_req *req, int status)
 {
     struct call *call = container_of(req, struct call, settling);
     struct topic_consumer *c = call->consumer;
@@ -227,7 +227,7 @@ static void start_for_subscription(struct topic_consumer *c, struct call *call)
 static void start_for_reader(struct topic_consumer *c, struct call *call)
 {
     enum topic_call_kind kind = call->public.kind;
-    call->public.offset = c->marked.size > 0 ? c->marked.ranges[0].first : stream_reader_offset(c->reader);
+    call->public.offset = c->marked.size > 0 ? c->marked.ranges[0].first : stream_reader_offset(c->source);
     if (kind == TOPIC_FINISH || kind == TOPIC_SEEK || kind == TOPIC_UNSUBSCRIBE)
         topic_consumer_finish(c, NULL, NULL);
     if (kind == TOPIC_SEEK)

@@ -26,6 +26,19 @@ static void unmark(struct topic_consumer *c, int64_t first, int64_t end)
         lease_set_remove(&c->marked, range);
 }
 
+static bool has_reader(const struct topic_consumer *c)
+{
+    return c->source != NULL && c->receiver == NULL;
+}
+
+static void update_flow(struct topic_consumer *c)
+{
+    if (c->source == NULL)
+        return;
+    source_set_credit(c->source, c->credit);
+    source_pause(c->source, c->is_paused);
+}
+
 /* ---- subscriptions ---- */
 
 struct creation {
@@ -113,7 +126,7 @@ static void on_bookmark_taken(struct bookmark *b, int status);
 /* Such a start would be at a later offset after a reconnect. */
 static bool has_moving_start(const struct topic_consumer *c)
 {
-    return c->reader != NULL && c->options.start != STREAM_START_OFFSET && !c->bookmark.record.is_taken;
+    return has_reader(c) && c->options.start != STREAM_START_OFFSET && !c->bookmark.record.is_taken;
 }
 
 static void on_opened(void *data)
@@ -122,9 +135,9 @@ static void on_opened(void *data)
     if (c->is_opened) /* A redelivery reopens the reader. */
         return;
     if (has_moving_start(c) && !bookmark_is_in_use(c)) {
-        int64_t offset = stream_reader_offset(c->reader);
-        stream_reader_close(c->reader);
-        c->reader = NULL;
+        int64_t offset = stream_reader_offset(c->source);
+        source_close(c->source, NULL, NULL);
+        c->source = NULL;
         c->references++;
         bookmark_put_start(c, offset, on_bookmark_taken);
         return;
@@ -194,7 +207,7 @@ static void on_delivery(void *data, const struct delivery *d)
         note_order(c, d->ref.offset, is_delayed);
     } else if (is_delayed && due_ms > now_ms) {
         receiver_settle(c->receiver, d->ref, OUTCOME_UNSENT, due_ms - now_ms, NULL);
-        receiver_set_credit(c->receiver, c->credit);
+        update_flow(c);
         return;
     }
     c->credit--;
@@ -226,18 +239,18 @@ static bool on_record(void *data, const struct record *record, struct buf *owner
 
 static void open_reader(struct topic_consumer *c, enum stream_start start, int64_t start_at)
 {
-    c->reader =
+    c->source =
         stream_reader_open(&c->session, &(struct stream_reader_options){.topic = c->options.topic,
                                                                         .partition = c->options.partition,
                                                                         .start = start,
                                                                         .start_at = start_at,
-                                                                        .prefetch = c->credit,
+                                                                        .has_credit = true,
                                                                         .name = c->options.name,
                                                                         .data = c,
                                                                         .opened = on_opened,
                                                                         .deliver = on_record,
                                                                         .ended = on_ended});
-    stream_reader_pause(c->reader, c->is_paused);
+    update_flow(c);
 }
 
 /* Spreads the partitions over failover consumers of equal priority, by rendezvous hashing of their names. In
@@ -278,8 +291,8 @@ static void open_receiver(struct topic_consumer *c)
         .ended = on_ended};
     c->receiver = receiver_open(&c->session, &options);
     receiver_set_name(c->receiver, o->name, strlen(o->name));
-    receiver_set_credit(c->receiver, c->credit);
-    receiver_pause(c->receiver, c->is_paused);
+    c->source = receiver_source(c->receiver);
+    update_flow(c);
 }
 
 static void on_bookmark_taken(struct bookmark *b, int status)
@@ -347,14 +360,12 @@ struct topic_consumer *topic_consumer_open(const struct session *session,
     return c;
 }
 
-void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb)
+void topic_consumer_finish(struct topic_consumer *c, struct source_req *req, source_cb cb)
 {
-    if (c->receiver != NULL)
-        receiver_close(c->receiver, req, cb);
-    if (c->reader != NULL)
-        stream_reader_close(c->reader);
+    if (c->source != NULL)
+        source_close(c->source, req, cb);
     c->receiver = NULL;
-    c->reader = NULL;
+    c->source = NULL;
     c->is_finished = true;
 }
 
@@ -390,12 +401,8 @@ bool topic_consumer_last_seek(const struct topic_consumer *c, int64_t *position,
 
 void topic_consumer_add_credit(struct topic_consumer *c, uint32_t messages)
 {
-    messages = (uint32_t)min_u64(messages, INT32_MAX - c->credit);
-    c->credit += messages;
-    if (c->receiver != NULL)
-        receiver_set_credit(c->receiver, c->credit);
-    if (c->reader != NULL)
-        stream_reader_add_credit(c->reader, messages);
+    c->credit += (uint32_t)min_u64(messages, INT32_MAX - c->credit);
+    update_flow(c);
 }
 
 uint32_t topic_consumer_credit(const struct topic_consumer *c)
@@ -411,10 +418,7 @@ uint64_t topic_consumer_unacknowledged(const struct topic_consumer *c)
 void topic_consumer_pause(struct topic_consumer *c, bool paused)
 {
     c->is_paused = paused;
-    if (c->receiver != NULL)
-        receiver_pause(c->receiver, paused);
-    if (c->reader != NULL)
-        stream_reader_pause(c->reader, paused);
+    update_flow(c);
 }
 
 /* Acknowledges the held messages in [first, end) that are not marked. Returns the number of the others. */
@@ -435,7 +439,7 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
 {
     if (is_cumulative && !topic_sharing_is_ordered(c->options.sharing))
         return ERR_UNSUPPORTED;
-    if (c->receiver == NULL && c->reader == NULL)
+    if (c->source == NULL)
         return ERR_OVERLOADED;
     if (offset < 0)
         return 0;
@@ -443,7 +447,7 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
         bookmark_release(c, false);
     offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
     int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
-    if (c->reader != NULL) {
+    if (has_reader(c)) {
         if (is_cumulative || c->marked.range_count < READER_RANGES_MAX)
             unmark(c, first, offset + 1);
         return 0;
@@ -473,8 +477,8 @@ bool topic_consumer_skips_too_many(const struct topic_consumer *c)
 
 void topic_consumer_redeliver(struct topic_consumer *c, int64_t first, int64_t end)
 {
-    if (c->reader != NULL && c->marked.size > 0) {
-        stream_reader_close(c->reader);
+    if (has_reader(c) && c->marked.size > 0) {
+        source_close(c->source, NULL, NULL);
         open_reader(c, STREAM_START_OFFSET, c->marked.ranges[0].first);
     } else if (c->receiver != NULL && topic_sharing_is_ordered(c->options.sharing)) {
         lease_set_clear(&c->marked);

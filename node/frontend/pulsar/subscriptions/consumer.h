@@ -27,8 +27,9 @@ struct topic_consumer {
     unsigned references;                   /* One for the owner, and one for each pending operation. */
     struct list calls;
     bool is_opened, is_paused, is_closed;
-    bool is_finished; /* It has neither a receiver nor a reader, and gets none. */
-    uint32_t credit;
+    bool is_finished;              /* It has no source, and gets none. */
+    uint32_t credit;               /* It and `is_paused` outlive each source. */
+    struct message_source *source; /* `receiver`, a stream reader, or NULL. */
 
     uint64_t queue_id;
     struct inspect_req resubscription;
@@ -36,7 +37,6 @@ struct topic_consumer {
     bool ignores_delays;      /* The queue has RULE_IGNORES_DELAYS. */
     bool has_undelivered_ack; /* Since the last flush. */
 
-    struct stream_reader *reader;
     struct bookmark bookmark;
 
     /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
@@ -49,8 +49,8 @@ struct topic_consumer {
 };
 
 void topic_consumer_unref(struct topic_consumer *c);
-/* Closes the receiver or the reader. `req` and `cb` are those of receiver_close. */
-void topic_consumer_finish(struct topic_consumer *c, struct receiver_req *req, receiver_cb cb);
+/* Closes the source. `req` and `cb` are those of source_close. */
+void topic_consumer_finish(struct topic_consumer *c, struct source_req *req, source_cb cb);
 /* Makes the pending calls end soon. */
 void topic_calls_abort(struct topic_consumer *c);
 

@@ -5,7 +5,7 @@
  * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
  * have reported work, and a poll leaves no credit behind.
  *
- * A client's own credit (receiver_set_credit) is one more limit. A drain withdraws the standing credit, and
+ * A client's own credit (source_set_credit) is one more limit. A drain withdraws the standing credit, and
  * then polls each partition until a poll finds nothing, because a poll may also end at its limit on bytes. */
 #include "node/base/assert.h"
 #include "node/service/queues/consume/pauses.h"
@@ -117,7 +117,7 @@ static size_t prefetch_of(const struct receiver *r)
 
 static size_t credit_of(const struct receiver *r)
 {
-    return r->is_rewinding ? 0 : r->options.has_credit ? r->credit : SIZE_MAX;
+    return r->is_rewinding ? 0 : r->options.has_credit ? r->source.credit : SIZE_MAX;
 }
 
 bool credit_allows_delivery(const struct receiver *r)
@@ -129,7 +129,7 @@ bool credit_allows_delivery(const struct receiver *r)
 void credit_delivered(struct receiver *r, uint32_t count)
 {
     if (r->options.has_credit)
-        r->credit -= count;
+        r->source.credit -= count;
     if (r->options.settles_on_delivery)
         return;
     r->unsettled += count;
@@ -170,7 +170,7 @@ bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 {
     if (credit_of(r) == 0 && h->is_idle)
         return true;
-    return (r->is_paused || r->awaits_output) &&
+    return (r->source.is_paused || r->awaits_output) &&
            r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) && h->credit_bytes <= 0 &&
            !log_request_is_pending(&h->poll);
 }
@@ -188,7 +188,7 @@ static void top_up(struct holder *h, size_t messages, size_t bytes)
 
 static bool can_poll(const struct receiver *r, const struct holder *h)
 {
-    return holder_may_ask(h) && (r->drain != NULL ? !h->is_drained : h->has_work);
+    return holder_may_ask(h) && (r->source.drained != NULL ? !h->is_drained : h->has_work);
 }
 
 /* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */
@@ -205,7 +205,7 @@ static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
         if (!can_poll(r, h))
             continue;
         size_t share = (messages - asked + candidates - 1) / candidates;
-        holder_poll(h, (uint32_t)share, bytes_each, r->drain == NULL);
+        holder_poll(h, (uint32_t)share, bytes_each, r->source.drained == NULL);
         asked += share;
         candidates--;
     }
@@ -242,8 +242,9 @@ static void withdraw_excess(struct receiver *r)
     r->is_rewinding &= !has_returned;
     for (uint32_t i = 0; i < r->logs.count; i++) {
         struct holder *h = r->holders[i];
-        size_t allowed = r->drain != NULL ? 0 : room(credit_of(r), h->buffered.size);
-        bool awaits_return = (r->is_rewinding || (r->credit == 0 && h->buffered.size > 0)) && !h->is_idle;
+        size_t allowed = r->source.drained != NULL ? 0 : room(credit_of(r), h->buffered.size);
+        bool awaits_return =
+            (r->is_rewinding || (r->source.credit == 0 && h->buffered.size > 0)) && !h->is_idle;
         if (h->is_attached && !log_request_is_pending(&h->poll) &&
             (h->credit_messages > (int64_t)allowed || awaits_return))
             holder_withdraw_credit(h);
@@ -272,14 +273,14 @@ static size_t ask(struct receiver *r, size_t limit)
     if (!r->options.is_consumer || !r->is_opened || r->goal != HOLDER_STAY)
         return 0;
     select_mode(r);
-    if (r->is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
+    if (r->source.is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
         return 0;
     size_t wanted = min_size(room(prefetch_of(r), r->unsettled), credit_of(r));
     size_t messages = min_size(room(wanted, count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);
     for (uint32_t i = 0; i < r->logs.count; i++)
         bytes = room(bytes, r->holders[i]->buffered_bytes);
-    if (!r->has_standing_credit || r->drain != NULL)
+    if (!r->has_standing_credit || r->source.drained != NULL)
         return poll_partitions(r, messages, bytes);
     top_up(r->holders[0], messages, bytes);
     return 0;

@@ -199,7 +199,7 @@ static void mark_overdue(struct receiver *r)
         holder_reattach(r->last_attempt.holder); /* This ends the leader's pause. */
     for (uint32_t i = 0; i < r->logs.count; i++) {
         holder_mark_overdue(r->holders[i]);
-        if (r->is_paused && holder_has_last_attempt(r->holders[i]))
+        if (r->source.is_paused && holder_has_last_attempt(r->holders[i]))
             holder_return_buffered(r->holders[i]);
     }
     receiver_wake(r);

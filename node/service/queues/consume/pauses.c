@@ -34,7 +34,7 @@ static bool is_transactional(const struct receiver *r)
 /* A frontend pauses its receivers at its own limit on the unsettled messages of a connection. */
 static bool is_at_prefetch(const struct receiver *r)
 {
-    return r->is_paused || !credit_allows_delivery(r);
+    return r->source.is_paused || !credit_allows_delivery(r);
 }
 
 /* The messages that fill a shared prefetch can be those of another queue. */

@@ -128,7 +128,8 @@ static bool wants_delivery(const struct receiver *r)
     if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
         !credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
         return false;
-    return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
+    return r->poll != NULL ? r->poll->delivered < r->poll->position
+                           : r->options.is_consumer && !r->source.is_paused;
 }
 
 /* Returns the number of messages that the pending poll may still deliver. */
@@ -244,7 +245,7 @@ static void deliver(struct receiver *r)
 
 static void complete_poll(struct receiver *r, int status)
 {
-    struct receiver_req *req = r->poll;
+    struct source_req *req = r->poll;
     r->poll = NULL;
     for (uint32_t i = 0; i < r->logs.count; i++)
         req->remaining += r->holders[i]->remaining;
@@ -285,18 +286,6 @@ static void advance_poll(struct receiver *r)
         complete_poll(r, 0);
 }
 
-static void advance_drain(struct receiver *r)
-{
-    if (r->goal == HOLDER_STAY && !(r->is_opened && credit_is_drained(r)))
-        return;
-    struct receiver_req *req = r->drain;
-    r->drain = NULL;
-    receiver_set_credit(r, 0);
-    async_complete(&req->async, r->goal == HOLDER_STAY ? 0
-                                : r->end_status != 0   ? r->end_status
-                                                       : ERR_CANCELED);
-}
-
 static void report_available(struct receiver *r)
 {
     for (uint32_t i = 0; i < r->logs.count; i++) {
@@ -309,7 +298,7 @@ static void report_available(struct receiver *r)
 
 /* ---- other requests ---- */
 
-static bool holder_has_done(const struct holder *h, const struct receiver_req *req)
+static bool holder_has_done(const struct holder *h, const struct source_req *req)
 {
     switch ((enum request_kind)req->kind) {
     case REQUEST_FLUSH:
@@ -322,7 +311,7 @@ static bool holder_has_done(const struct holder *h, const struct receiver_req *r
     return h->has_ended;
 }
 
-static bool is_done(const struct receiver *r, const struct receiver_req *req)
+static bool is_done(const struct receiver *r, const struct source_req *req)
 {
     for (uint32_t i = 0; i < r->logs.count; i++)
         if (!holder_has_done(r->holders[i], req))
@@ -331,7 +320,7 @@ static bool is_done(const struct receiver *r, const struct receiver_req *req)
 }
 
 /* The settlements for a deleted queue count as committed. */
-static int status_of(const struct receiver *r, const struct receiver_req *req)
+static int status_of(const struct receiver *r, const struct source_req *req)
 {
     if (req->kind == REQUEST_FLUSH && r->end_status != 0 && r->end_status != ERR_UNKNOWN_QUEUE)
         return r->end_status;
@@ -343,7 +332,7 @@ static void complete_requests(struct receiver *r)
 {
     struct list *last = list_last(&r->requests);
     for (bool was_last = list_empty(&r->requests); !was_last;) {
-        struct receiver_req *req = LIST_ITEM(list_first(&r->requests), struct receiver_req, node);
+        struct source_req *req = LIST_ITEM(list_first(&r->requests), struct source_req, node);
         if (!is_done(r, req))
             return;
         was_last = &req->node == last;
@@ -352,14 +341,10 @@ static void complete_requests(struct receiver *r)
     }
 }
 
-ASYNC_DEFINE_DELIVER(deliver_result, struct receiver_req)
-
-static const struct async_type request_type = {.deliver = deliver_result};
-
-static void add_request(struct receiver *r, struct receiver_req *req, enum request_kind kind, receiver_cb cb)
+static void add_request(struct receiver *r, struct source_req *req, enum request_kind kind, source_cb cb)
 {
     req->kind = (int)kind;
-    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
+    async_begin(&req->async, &source_req_type, r->owner.router->env, NULL);
     req->cb = cb;
     req->position = r->owner.settle_position;
     list_push(&r->requests, &req->node);
@@ -426,15 +411,15 @@ static void on_run(struct env_task *task)
     deliver(r);
     last_attempt_advance(r);
     bool have_ended = advance_holders(r);
-    if (r->drain != NULL)
-        advance_drain(r);
+    if (r->source.drained != NULL && r->goal == HOLDER_STAY && r->is_opened)
+        source_advance_drain(&r->source, credit_is_drained(r));
     credit_replenish(r);
     if (r->poll != NULL)
         advance_poll(r);
     else if (r->options.available != NULL && r->goal == HOLDER_STAY)
         report_available(r);
     complete_requests(r);
-    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL && r->drain == NULL)
+    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL)
         free_receiver(r);
 }
 
@@ -556,6 +541,33 @@ void receivers_destroy(struct queue_router *router)
     }
 }
 
+/* ---- the source ---- */
+
+static void wake_source(struct message_source *s)
+{
+    receiver_wake(container_of(s, struct receiver, source));
+}
+
+static void begin_drain(struct message_source *s)
+{
+    struct receiver *r = container_of(s, struct receiver, source);
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        holder_begin_drain(r->holders[i]);
+}
+
+static int settle(struct message_source *s, struct message_ref ref, enum message_outcome outcome)
+{
+    return receiver_settle(container_of(s, struct receiver, source), ref, outcome, -1, NULL);
+}
+
+static bool close_source(struct message_source *s, struct source_req *req, source_cb cb)
+{
+    receiver_close(container_of(s, struct receiver, source), req, cb);
+    return true;
+}
+
+static const struct source_type receiver_type = {wake_source, begin_drain, settle, close_source};
+
 /* ---- the interface ---- */
 
 /* The leaders compile the selector too, but one may be unreachable. */
@@ -618,6 +630,9 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .changed = on_holder_changed,
                                      .lease_lost = on_lease_lost,
                                      .failed = on_holder_failed};
+    ASSERT(options->is_consumer || !options->has_credit);
+    r->source = (struct message_source){&receiver_type, router->env, options->data,
+                                        .has_credit = options->has_credit};
     r->session = session;
     r->options = *options;
     if (options->has_partition)
@@ -640,23 +655,9 @@ void receiver_set_name(struct receiver *r, const char *name, size_t size)
     r->name[size] = '\0';
 }
 
-void receiver_pause(struct receiver *r, bool paused)
+struct message_source *receiver_source(struct receiver *r)
 {
-    if (r->is_paused && !paused)
-        receiver_wake(r);
-    r->is_paused = paused;
-}
-
-void receiver_set_credit(struct receiver *r, uint32_t messages)
-{
-    ASSERT(r->options.has_credit && r->options.is_consumer);
-    r->credit = messages;
-    receiver_wake(r);
-}
-
-uint32_t receiver_credit(const struct receiver *r)
-{
-    return r->credit;
+    return &r->source;
 }
 
 int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
@@ -739,10 +740,10 @@ void receiver_limit_polls(struct receiver *r, size_t max_bytes)
     r->poll_max_bytes = max_bytes;
 }
 
-void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb)
+void receiver_poll(struct receiver *r, struct source_req *req, uint32_t max, source_cb cb)
 {
     ASSERT(r->poll == NULL && !r->options.is_consumer);
-    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
+    async_begin(&req->async, &source_req_type, r->owner.router->env, NULL);
     req->cb = cb;
     req->position = max;
     req->delivered = 0;
@@ -754,24 +755,12 @@ void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, r
     async_submitted(&req->async);
 }
 
-void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb)
-{
-    ASSERT(r->drain == NULL && r->options.has_credit);
-    async_begin(&req->async, &request_type, r->owner.router->env, NULL);
-    req->cb = cb;
-    r->drain = req;
-    for (uint32_t i = 0; i < r->logs.count; i++)
-        holder_begin_drain(r->holders[i]);
-    receiver_wake(r);
-    async_submitted(&req->async);
-}
-
-void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+void receiver_flush(struct receiver *r, struct source_req *req, source_cb cb)
 {
     add_request(r, req, REQUEST_FLUSH, cb);
 }
 
-void receiver_end_deliveries(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+void receiver_end_deliveries(struct receiver *r, struct source_req *req, source_cb cb)
 {
     if (r->goal == HOLDER_STAY)
         r->goal = HOLDER_CANCEL;
@@ -779,7 +768,7 @@ void receiver_end_deliveries(struct receiver *r, struct receiver_req *req, recei
     add_request(r, req, REQUEST_CANCEL, cb);
 }
 
-void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+void receiver_close(struct receiver *r, struct source_req *req, source_cb cb)
 {
     /* The messages did not cause the node's stop, so it must not count against their attempts. */
     if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)

@@ -7,10 +7,8 @@
 #define SERVICE_QUEUES_CONSUME_RECEIVER_H
 
 #include "node/base/buf.h"
-#include "node/env/async.h"
 #include "node/selector/selector.h"
-#include "node/service/service.h"
-#include "proto/queue/settings.h"
+#include "node/service/queues/consume/source.h"
 
 enum { PREFETCH_MAX = 65535 };
 
@@ -73,7 +71,7 @@ struct receiver_options {
      * is copied. An invalid one ends the receiver with ERR_INVALID_SELECTOR. */
     const char *selector;
     enum selector_syntax selector_syntax;
-    bool has_credit; /* receiver_set_credit limits the consumer, and `prefetch` is only shown. */
+    bool has_credit; /* source_set_credit limits the consumer, and `prefetch` is only shown. */
     /* Its acknowledgements count even if another receiver has the message by then, and queue_seek_evicting
      * ends it with ERR_LEASE_LOST. */
     bool is_topic_consumer;
@@ -115,15 +113,8 @@ struct receiver *receiver_open(const struct session *session, const struct recei
 /* Copies the name under which operators see the receiver (consumers.h). */
 void receiver_set_name(struct receiver *r, const char *name, size_t size);
 
-/* Stops or resumes `deliver` for a consumer, for example while its socket is full. It takes effect
- * immediately. */
-void receiver_pause(struct receiver *r, bool paused);
-
-/* Sets the number of further messages that a consumer with `has_credit` may get, however many it has settled.
- * It starts at 0, and takes effect immediately. Messages that were leased beyond it return to the queue. */
-void receiver_set_credit(struct receiver *r, uint32_t messages);
-/* Returns the credit that is left. During `deliver`, that message has used its credit. */
-uint32_t receiver_credit(const struct receiver *r);
+/* Returns the same object as a source. Its credit, pause and drain apply only to a consumer. */
+struct message_source *receiver_source(struct receiver *r);
 
 /* Reports the outcome of a delivery. `delay_ms` is the back-off or the new duration of the lease, and -1
  * selects the queue's setting. `error` may be NULL, and is copied. Returns 0, or ERR_INVALID_ARGUMENT if this
@@ -148,41 +139,21 @@ int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t fir
 void receiver_rewind(struct receiver *r);
 uint32_t receiver_unsettled(const struct receiver *r);
 
-/* A request for one of the operations below. It completes even if the receiver is closed meanwhile, and only
- * that ends it early. */
-struct receiver_req {
-    ASYNC_HEADER;
-
-    uint32_t
-        delivered; /* Results of receiver_poll: the messages delivered, and the ready ones that remain. */
-    uint64_t remaining;
-
-    void (*cb)(struct receiver_req *req, int status); /* This field and the following ones are private. */
-    struct list node;
-    int kind;
-    uint64_t position;
-};
-typedef void (*receiver_cb)(struct receiver_req *req, int status);
-
 /* Delivers up to `max` messages that are ready now, and then calls back. Only one poll may be pending, and a
  * consumer cannot poll. Fails with the status of `ended`, with ERR_CANCELED, or with ERR_OVERLOADED while
  * PREFETCH_MAX messages are unsettled. */
-void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
-/* Delivers the messages that are ready now, within the credit, then sets the credit to 0 and calls back. Only
- * one drain may be pending. It waits for partitions without a leader, and while the consumer is paused, but
- * not for settlements. Fails with the status of `ended`, or with ERR_CANCELED. */
-void receiver_drain(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+void receiver_poll(struct receiver *r, struct source_req *req, uint32_t max, source_cb cb);
 /* Limits the bytes that later polls lease from a partition. The last message may exceed the limit. */
 void receiver_limit_polls(struct receiver *r, size_t max_bytes);
 /* Calls back when the earlier settlements are committed. `lease_lost` has reported those without an effect.
  */
-void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+void receiver_flush(struct receiver *r, struct source_req *req, source_cb cb);
 /* Ends the deliveries immediately, and calls back when the queue no longer counts the receiver as a consumer.
  * The delivered messages stay leased and can be settled. */
-void receiver_end_deliveries(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+void receiver_end_deliveries(struct receiver *r, struct source_req *req, source_cb cb);
 /* Ends the callbacks of the options immediately. Commits the earlier settlements, returns the other delivered
  * messages with a failure each, frees the receiver, and calls back. While the node stops, the messages return
  * without a failure. `req` and `cb` may be NULL. */
-void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+void receiver_close(struct receiver *r, struct source_req *req, source_cb cb);
 
 #endif

@@ -19,6 +19,7 @@ struct prefetch_pool {
 };
 
 struct receiver {
+    struct message_source source;
     struct holder_owner owner;
     struct list node;
     const struct session *session; /* Invalid once the receiver is closed. */
@@ -33,13 +34,12 @@ struct receiver {
     struct holder **holders;           /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
-    struct list requests;      /* The receiver_reqs other than the poll and the drain. */
-    struct receiver_req *poll; /* Its `position` is the number of messages that it asks for. */
+    struct list requests;    /* The source_reqs other than the poll. */
+    struct source_req *poll; /* Its `position` is the number of messages that it asks for. */
     size_t poll_max_bytes;
-    struct receiver_req *drain;
 
     enum holder_goal goal;
-    bool is_opened, is_paused, is_closed;
+    bool is_opened, is_closed;
     bool is_excused;    /* See queue_transaction_excuse. */
     bool awaits_output; /* See session_may_output. `quota_delay` times the next attempt. */
     int end_status;     /* Not 0 once no more messages will come because of an error. */
@@ -55,7 +55,6 @@ struct receiver {
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;
-    uint32_t credit;   /* With options.has_credit. */
     bool is_rewinding; /* The credit does not count until all leased messages have returned. */
     struct prefetch_pool *pool;
     struct list pool_node;

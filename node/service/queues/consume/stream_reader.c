@@ -4,6 +4,7 @@
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
 
+#include "node/base/assert.h"
 #include "node/cluster/role.h"
 #include "node/service/data/reader_position.h"
 #include "node/service/queue_access.h"
@@ -136,7 +137,8 @@ static void on_page(struct page_wait *wait, int status, struct page *page)
 
 static bool wants_delivery(const struct stream_reader *r)
 {
-    return r->state == READER_OPEN && r->credit > 0 && !r->is_paused && !env_timer_running(&r->delay) &&
+    return r->state == READER_OPEN && source_may_deliver(&r->source) &&
+           (r->source.has_credit || r->unsettled < r->options.prefetch) && !env_timer_running(&r->delay) &&
            !pace_is_waiting(&r->pace);
 }
 
@@ -151,6 +153,17 @@ static bool pay(struct stream_reader *r, const struct page_record *p, uint64_t *
     *unpaced_cost += cost;
     pace_charge(r->router->env, cost);
     return true;
+}
+
+/* Returns true if the client has taken the record. */
+static bool offer(struct stream_reader *r, const struct page_record *p)
+{
+    bool has_credit = r->source.has_credit;
+    r->source.credit -= has_credit;
+    bool is_taken = r->options.deliver(r->options.data, &p->record, p->owner);
+    r->source.credit += has_credit && !is_taken;
+    r->unsettled += !has_credit && is_taken;
+    return is_taken;
 }
 
 static void deliver(struct stream_reader *r)
@@ -170,9 +183,8 @@ static void deliver(struct stream_reader *r)
         r->offset = p->record.offset + 1;
         bytes += p->size_bytes;
         bool is_early = r->options.start == STREAM_START_OFFSET && p->record.offset < r->options.start_at;
-        if (is_early || !r->options.deliver(r->options.data, &p->record, p->owner))
+        if (is_early || !offer(r, p))
             continue;
-        r->credit--;
         r->router->counters.delivered++;
         r->router->counters.delivered_bytes += p->size_bytes;
     }
@@ -240,7 +252,7 @@ static void advance(struct stream_reader *r)
         r->options.ended(r->options.data, status, message);
         return;
     }
-    bool needs_end = r->state == READER_OPEN && r->drained != NULL && r->drain_end < 0;
+    bool needs_end = r->state == READER_OPEN && r->source.drained != NULL && r->drain_end < 0;
     if ((r->state == READER_LOCATING || needs_end) && !async_is_pending(&r->location.async) &&
         !env_timer_running(&r->delay))
         locate(r);
@@ -250,11 +262,8 @@ static void advance(struct stream_reader *r)
     }
     if (r->page != NULL)
         deliver(r);
-    if (r->state == READER_OPEN && r->drained != NULL && r->drain_end >= 0 && r->offset >= r->drain_end) {
-        void (*drained)(void *data) = r->drained;
-        r->drained = NULL;
-        drained(r->options.data);
-    }
+    if (r->state == READER_OPEN)
+        source_advance_drain(&r->source, r->drain_end >= 0 && r->offset >= r->drain_end);
     if (r->page != NULL || r->wait.read != NULL || !wants_delivery(r))
         return;
     r->asked_ms = env_now_ms(r->router->env);
@@ -290,6 +299,46 @@ void stream_readers_check(struct queue_router *router)
         wake(LIST_ITEM(node, struct stream_reader, node));
 }
 
+/* ---- the source ---- */
+
+static void wake_source(struct message_source *s)
+{
+    wake(container_of(s, struct stream_reader, source));
+}
+
+static void begin_drain(struct message_source *s)
+{
+    struct stream_reader *r = container_of(s, struct stream_reader, source);
+    if (r->state == READER_OPEN)
+        async_cancel(&r->location.async);
+    r->drain_end = -1;
+}
+
+static int settle(struct message_source *s, struct message_ref ref, enum message_outcome outcome)
+{
+    struct stream_reader *r = container_of(s, struct stream_reader, source);
+    (void)ref, (void)outcome;
+    if (!s->has_credit && r->unsettled-- == r->options.prefetch)
+        wake(r);
+    return 0;
+}
+
+static bool close_source(struct message_source *s, struct source_req *req, source_cb cb)
+{
+    struct stream_reader *r = container_of(s, struct stream_reader, source);
+    (void)req, (void)cb;
+    stop(r);
+    list_remove(&r->node);
+    fair_hold_close(&r->slot);
+    fair_hold_close(&r->memory);
+    r->is_closed = true;
+    if (!r->is_running)
+        destroy(r);
+    return false;
+}
+
+static const struct source_type reader_type = {wake_source, begin_drain, settle, close_source};
+
 /* ---- the interface ---- */
 
 bool queue_is_stream(const struct session *session, uint64_t queue_id)
@@ -312,16 +361,17 @@ static void find_topic(struct stream_reader *r)
         memcpy(r->topic_id, stream->topic_id, sizeof r->topic_id);
 }
 
-struct stream_reader *stream_reader_open(const struct session *session,
-                                         const struct stream_reader_options *options)
+struct message_source *stream_reader_open(const struct session *session,
+                                          const struct stream_reader_options *options)
 {
     struct stream_reader *r = memory_alloc(sizeof *r);
-    *r = (struct stream_reader){.router = session->service->queue_router,
-                                .session = session,
-                                .options = *options,
-                                .credit = options->prefetch,
-                                .wait = {on_page, &r->topic_session},
-                                .pace.owner = turn_owner_of(session->user)};
+    *r = (struct stream_reader){
+        .router = session->service->queue_router,
+        .session = session,
+        .options = *options,
+        .source = {&reader_type, session->service->env, options->data, .has_credit = options->has_credit},
+        .wait = {on_page, &r->topic_session},
+        .pace.owner = turn_owner_of(session->user)};
     session_init_charged(&r->topic_session, session);
     r->options.name = memory_strdup(options->name);
     r->options.topic = options->topic != NULL ? memory_strdup(options->topic) : NULL;
@@ -337,46 +387,13 @@ struct stream_reader *stream_reader_open(const struct session *session,
         !session_take(session, POOL_CLIENT_STATE_BYTES, sizeof *r + options->filter_bytes, &r->memory))
         r->status = ERR_OVERLOADED;
     wake(r);
-    return r;
+    return &r->source;
 }
 
-void stream_reader_add_credit(struct stream_reader *r, uint32_t messages)
+int64_t stream_reader_offset(const struct message_source *reader)
 {
-    if (r->credit == 0)
-        wake(r);
-    r->credit += messages;
-}
-
-int64_t stream_reader_offset(const struct stream_reader *r)
-{
-    return r->offset;
-}
-
-void stream_reader_pause(struct stream_reader *r, bool paused)
-{
-    if (r->is_paused && !paused)
-        wake(r);
-    r->is_paused = paused;
-}
-
-void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data))
-{
-    if (r->state == READER_OPEN)
-        async_cancel(&r->location.async);
-    r->drained = drained;
-    r->drain_end = -1;
-    wake(r);
-}
-
-void stream_reader_close(struct stream_reader *r)
-{
-    stop(r);
-    list_remove(&r->node);
-    fair_hold_close(&r->slot);
-    fair_hold_close(&r->memory);
-    r->is_closed = true;
-    if (!r->is_running)
-        destroy(r);
+    ASSERT(reader->type == &reader_type);
+    return container_of(reader, struct stream_reader, source)->offset;
 }
 
 /* ---- monitoring ---- */

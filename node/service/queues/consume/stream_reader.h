@@ -1,17 +1,13 @@
-/* A stream reader delivers the messages of a stream, or of a topic's partition, to one client, in order, from
- * an offset that the client chooses (decision 138). It runs on any node, and keeps its position across
- * elections. It gets what a read_committed consumer of the topic gets, and stores nothing.
- *
- * Callbacks never run from inside a call to this module. They may call any function of the service, including
- * stream_reader_close. */
+/* A stream reader is a source (source.h) that delivers the messages of a stream, or of a topic's partition,
+ * to one client, in order, from an offset that the client chooses (decision 138). It runs on any node, and
+ * keeps its position across elections. It gets what a read_committed consumer of the topic gets, and stores
+ * nothing. */
 #ifndef SERVICE_QUEUES_CONSUME_STREAM_READER_H
 #define SERVICE_QUEUES_CONSUME_STREAM_READER_H
 
 #include "node/base/buf.h"
-#include "node/service/service.h"
+#include "node/service/queues/consume/source.h"
 #include "proto/batch.h"
-
-struct stream_reader;
 
 enum stream_start {
     STREAM_START_NEXT,   /* After the messages that are confirmed now. */
@@ -27,7 +23,8 @@ struct stream_reader_options {
     uint32_t partition;
     enum stream_start start;
     int64_t start_at;    /* Not negative. */
-    uint32_t prefetch;   /* The initial credit, in messages. */
+    bool has_credit;     /* source_set_credit limits the reader, and `prefetch` is only shown. */
+    uint32_t prefetch;   /* Limit on the unsettled messages. */
     const char *name;    /* As in consumers.h. It is copied. */
     size_t filter_bytes; /* The size of the caller's filter, which `deliver` reads for each message. */
 
@@ -46,20 +43,11 @@ struct stream_reader_options {
 
 /* Returns false for other queues and for unknown ones. It needs no right. */
 bool queue_is_stream(const struct session *session, uint64_t queue_id);
-/* Needs the right to read the stream or the topic. The session must remain valid until stream_reader_close.
- */
-struct stream_reader *stream_reader_open(const struct session *session,
-                                         const struct stream_reader_options *options);
-/* Each delivered message takes one credit. The sum must not overflow. */
-void stream_reader_add_credit(struct stream_reader *r, uint32_t messages);
+/* Needs the right to read the stream or the topic. The session must remain valid until source_close. */
+struct message_source *stream_reader_open(const struct session *session,
+                                          const struct stream_reader_options *options);
 /* Returns the first offset that an opened reader has not passed. */
-int64_t stream_reader_offset(const struct stream_reader *r);
-/* Stops or resumes `deliver` immediately. */
-void stream_reader_pause(struct stream_reader *r, bool paused);
-/* Calls back when the reader has passed the messages that are confirmed now. It replaces an earlier drain. */
-void stream_reader_drain(struct stream_reader *r, void (*drained)(void *data));
-/* Ends the callbacks immediately, and frees the reader. */
-void stream_reader_close(struct stream_reader *r);
+int64_t stream_reader_offset(const struct message_source *reader);
 
 struct group_position;
 /* Visits the position (groups/positions.h) of this node's slowest reader in each partition. Monitoring

@@ -10,6 +10,7 @@
 #include "node/session/authorize.h"
 
 struct stream_reader {
+    struct message_source source;
     struct queue_router *router;
     struct list node;
     uint64_t id; /* From the same sequence as those of holders. */
@@ -22,12 +23,11 @@ struct stream_reader {
 
     enum { READER_LOCATING, READER_LOCATED, READER_OPEN, READER_ENDED } state;
     int status; /* If not 0, the next run ends the reader. */
-    bool is_paused, is_running, is_closed;
-    uint32_t credit;
-    int64_t offset; /* The first one that it has not passed. */
+    bool is_running, is_closed;
+    uint32_t unsettled; /* Counted only without `has_credit`. */
+    int64_t offset;     /* The first one that it has not passed. */
     bool is_at_end;
-    void (*drained)(void *data); /* NULL without a drain. */
-    int64_t drain_end;           /* -1 until it is located. */
+    int64_t drain_end; /* -1 until it is located. */
 
     struct partition_query location;
     struct page_wait wait;

@@ -177,12 +177,12 @@ static void test_stream_consumer_on_another_node_pauses_during_an_outage(void **
                                                   .deliver = on_stream_record,
                                                   .ended = on_stream_ended};
     set_bucket_down(true);
-    struct stream_reader *reader = stream_reader_open(&visitor.session, &options);
+    struct message_source *reader = stream_reader_open(&visitor.session, &options);
     run(6 * BUCKET_WAIT_MS);
     assert_int_equal(next_offset, 0);
     set_latency(LATENCY_MS);
     WAIT_UNTIL(next_offset == leading()->high_watermark);
-    stream_reader_close(reader);
+    source_close(reader, NULL, NULL);
 }
 
 static bool is_duplicate(const char *id)

@@ -352,13 +352,13 @@ static void test_abandoned_read_of_stream_counts_for_its_user(void **state)
         bool is_open = false;
         session_init_delegated(&alice, &service->sessions, "alice", "127.0.0.1:1");
         uint64_t id = metadata_queue(cluster_metadata(service->cluster), VHOST_DEFAULT, "s")->id;
-        struct stream_reader *reader = stream_reader_open(
+        struct message_source *reader = stream_reader_open(
             &alice,
             &(struct stream_reader_options){
                 .queue_id = id, .name = "", .prefetch = 1, .opened = on_reader_opened, .data = &is_open});
         sim_run_for(node.cluster.sim, 500 * NS_PER_MS);
         assert_true(is_open);
-        stream_reader_close(reader);
+        source_close(reader, NULL, NULL);
         relaying_nodes += fair_pool_room(pool, "alice", false) < fair_pool_room(pool, "bob", false);
         sim_run_for(node.cluster.sim, 3 * NS_PER_S);
         assert_int_equal(pool->used, 0);

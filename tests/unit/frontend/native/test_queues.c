@@ -267,7 +267,7 @@ static void test_receiver_of_a_client_that_does_not_read_pauses(void **state)
     env_stream_read_stop(reader.wire.stream);
     post(&reader, FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1000", NULL);
     run_loop_for(cluster.env, 2000);
-    assert_in_range(cluster.nodes[0]->server.unsent_bytes, 1, 2 * RECEIVERS_WINDOW_BYTES);
+    assert_in_range(cluster.nodes[0]->server.unsent_bytes, 1, 2 * DELIVERY_PAUSE_BYTES);
     env_stream_read_resume(reader.wire.stream);
     for (size_t count = 0; count < COUNT;)
         count += next_delivery(&reader)->messages->n_failures;

@@ -13,7 +13,7 @@ static struct test_publisher *const p = &f.publishers[0];
 static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
 
 static struct call_outcome outcome;
-static struct receiver_req req = {.data = &outcome};
+static struct source_req req = {.data = &outcome};
 
 /* The state is the queue's settings. */
 static int set_up(void **state)
@@ -40,14 +40,23 @@ static uint64_t in_flight(void)
     return visitor_describe(&f.at[f.follower], f.queue_id).in_flight;
 }
 
+static bool is_drained;
+
+static void on_drained(void *data)
+{
+    (void)data;
+    is_drained = true;
+}
+
 /* Returns the number of messages that the drain has delivered. */
 static unsigned drain(uint32_t credit)
 {
     unsigned before = r->count;
-    receiver_set_credit(r->receiver, credit);
-    receiver_drain(r->receiver, &req, on_receiver_done);
-    assert_int_equal(await_call(cluster, &outcome), 0);
-    assert_int_equal(receiver_credit(r->receiver), 0);
+    source_set_credit(receiver_source(r->receiver), credit);
+    is_drained = false;
+    source_drain(receiver_source(r->receiver), on_drained);
+    AWAIT(is_drained);
+    assert_int_equal(receiver_source(r->receiver)->credit, 0);
     return r->count - before;
 }
 
@@ -57,24 +66,24 @@ static void test_credit_limits_leases_whatever_is_settled(void **state)
     publish(10);
     test_receiver_expect(r, 0);
     assert_int_equal(in_flight(), 0);
-    receiver_set_credit(r->receiver, 3);
+    source_set_credit(receiver_source(r->receiver), 3);
     test_receiver_expect(r, 3);
     test_settle(r, 3, OUTCOME_DONE);
     test_receiver_expect(r, 3);
     assert_int_equal(in_flight(), 0);
-    receiver_set_credit(r->receiver, UINT32_MAX);
+    source_set_credit(receiver_source(r->receiver), UINT32_MAX);
     test_receiver_expect(r, 10);
 }
 
 static void test_lowered_credit_returns_leases_without_an_attempt(void **state)
 {
     (void)state;
-    receiver_set_credit(r->receiver, 100);
+    source_set_credit(receiver_source(r->receiver), 100);
     router_fixture_run(&f, SETTLE_MS);
-    receiver_pause(r->receiver, true);
+    source_pause(receiver_source(r->receiver), true);
     publish(10);
-    receiver_set_credit(r->receiver, 2);
-    receiver_pause(r->receiver, false);
+    source_set_credit(receiver_source(r->receiver), 2);
+    source_pause(receiver_source(r->receiver), false);
     test_receiver_expect(r, 2);
     publish(2);
     assert_int_equal(in_flight(), 2);
@@ -89,7 +98,7 @@ static void test_drain_finds_each_confirmed_message_and_leaves_no_credit(void **
     (void)state;
     for (unsigned i = 0; i < 8; i++) {
         if (i % 2 == 1) { /* The credit is at the leader when the drain begins. */
-            receiver_set_credit(r->receiver, 1);
+            source_set_credit(receiver_source(r->receiver), 1);
             router_fixture_run(&f, 10);
         }
         assert_int_equal(drain(1), 0);
@@ -121,7 +130,7 @@ static void test_drain_during_an_election_waits_for_the_leader(void **state)
 static void test_credit_outlives_the_leader(void **state)
 {
     (void)state;
-    receiver_set_credit(r->receiver, 5);
+    source_set_credit(receiver_source(r->receiver), 5);
     publish(2);
     local_nodes_kill_node(cluster, f.leader);
     publish(6);
@@ -142,13 +151,13 @@ static void test_rewind_keeps_the_order_if_its_result_is_lost(void **state)
 {
     (void)state;
     for (unsigned step = 0; step < RESET_STEPS; step++) {
-        receiver_set_credit(r->receiver, 1);
+        source_set_credit(receiver_source(r->receiver), 1);
         router_fixture_run(&f, SETTLE_MS);
-        receiver_pause(r->receiver, true);
+        source_pause(receiver_source(r->receiver), true);
         publish(2); /* The first is buffered. */
         receiver_rewind(r->receiver);
-        receiver_set_credit(r->receiver, 2);
-        receiver_pause(r->receiver, false);
+        source_set_credit(receiver_source(r->receiver), 2);
+        source_pause(receiver_source(r->receiver), false);
         reset_link_at(step);
         AWAIT(r->count == p->sent);
         test_receiver_expect_in_order(r, p->sent);
@@ -185,15 +194,6 @@ static void test_drain_does_not_wait_for_a_last_attempt(void **state)
     assert_int_equal(r->messages[2].failures, 1);
 }
 
-static void test_drain_pending_at_close_is_canceled(void **state)
-{
-    (void)state;
-    receiver_set_credit(r->receiver, 1);
-    receiver_drain(r->receiver, &req, on_receiver_done);
-    test_receiver_close(r);
-    assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
-}
-
 #define TEST(name, settings)                                                                                 \
     {                                                                                                        \
 #name " " settings, name, set_up, router_fixture_tear_down, (void *)settings                         \
@@ -212,7 +212,6 @@ int main(void)
         TEST(test_rewind_keeps_the_order_if_its_result_is_lost, ""),
         TEST(test_poll_keeps_the_order_if_the_result_of_a_return_is_lost, ""),
         TEST(test_drain_does_not_wait_for_a_last_attempt, "max-attempts=2"),
-        TEST(test_drain_pending_at_close_is_canceled, ""),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -208,7 +208,7 @@ static void act_at_random(struct prefetch_pool *pool)
     } else if (action < 7) {
         prefetch_pool_set_limit(pool, (uint32_t)sim_random(sim, 4));
     } else if (action < 15) {
-        receiver_pause(receiver->receiver, sim_random(sim, 3) == 0);
+        source_pause(receiver_source(receiver->receiver), sim_random(sim, 3) == 0);
     } else if (action < 40) {
         test_publish(p, "q", 1);
     } else if (receiver->settled < receiver->count) {
@@ -221,7 +221,7 @@ static bool drain_step(void)
 {
     for (struct test_receiver *receiver = f.receivers; receiver < f.receivers + FIXTURE_RECEIVERS;
          receiver++) {
-        receiver_pause(receiver->receiver, false);
+        source_pause(receiver_source(receiver->receiver), false);
         while (receiver->settled < receiver->count)
             settle_next(receiver, OUTCOME_DONE);
     }

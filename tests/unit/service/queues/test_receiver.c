@@ -155,13 +155,13 @@ static void test_paused_consumer_buffers_a_limited_number_of_bytes(void **state)
     (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
-    receiver_pause(r->receiver, true);
+    source_pause(receiver_source(r->receiver), true);
     p->padding = 100000;
     test_publish(p, "q", 200);
     test_publisher_confirm(p);
     test_receiver_expect(r, 0);
     assert_in_range(stats().in_flight, 1, 50);
-    receiver_pause(r->receiver, false);
+    source_pause(receiver_source(r->receiver), false);
     test_receiver_expect_in_order(r, 200);
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_buffered_bytes") == 0);
 }
@@ -172,10 +172,10 @@ static void test_cancel_returns_buffered_messages_and_keeps_delivered_ones(void 
     fill_queue("", 2);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 2);
-    receiver_pause(r->receiver, true);
+    source_pause(receiver_source(r->receiver), true);
     test_publish(p, "q", 3);
     test_publisher_confirm(p);
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_end_deliveries(r->receiver, &req, on_receiver_done);
     assert_int_equal(await_call(cluster, &outcome), 0);
     assert_true(stats().consumers == 0 && stats().in_flight == 2);
@@ -222,10 +222,10 @@ static void test_buffered_message_with_lost_lease_is_not_delivered(void **state)
     (void)state;
     router_fixture_declare(&f, "lease=1s max-attempts=1 dead-letter=drop");
     open_receiver(r, (struct receiver_options){.is_consumer = true});
-    receiver_pause(r->receiver, true);
+    source_pause(receiver_source(r->receiver), true);
     test_publish(p, "q", 2);
     router_fixture_run(&f, 3000);
-    receiver_pause(r->receiver, false);
+    source_pause(receiver_source(r->receiver), false);
     test_receiver_expect(r, 0);
     assert_true(stats().dropped == 2 && r->lost == 0);
 }
@@ -343,7 +343,7 @@ static void test_poll_finds_each_confirmed_message_and_leases_no_more(void **sta
     }
     test_publish(p, "q", 5);
     test_publisher_confirm(p);
-    struct receiver_req req = test_poll(r, 2);
+    struct source_req req = test_poll(r, 2);
     assert_true(req.delivered == 2 && req.remaining == 3);
     assert_true(stats().in_flight == 22 && stats().consumers == 0);
     assert_int_equal(test_poll(r, 10).delivered, 3);
@@ -354,7 +354,7 @@ static void test_poll_pending_at_close_completes(void **state)
     (void)state;
     fill_queue("", 1);
     open_receiver(r, (struct receiver_options){0});
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_poll(r->receiver, &req, 1, on_receiver_done);
     sim_run_for(cluster->sim, 100000);
     test_receiver_close(r);
@@ -389,7 +389,7 @@ static void test_large_messages_wait_in_their_queue_while_output_is_excessive(vo
     assert_int_equal(stats().in_flight, 1);
 
     open_receiver(second, (struct receiver_options){0});
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     receiver_poll(second->receiver, &req, 1, on_receiver_done);
     sim_run_for(cluster->sim, 1000 * 1000 * 1000);
     test_receiver_close(r);
@@ -497,13 +497,13 @@ static void test_scan_visits_all_partitions_and_redrives(void **state)
 /* The active consumer keeps message 0, and its router has buffered the next two. */
 static void cancel_active_consumer(const char *settings, bool hands_over)
 {
-    struct receiver_req req = {.data = &outcome};
+    struct source_req req = {.data = &outcome};
     fill_queue(settings, 1);
     open_receiver(
         r, (struct receiver_options){.is_consumer = true, .prefetch = 3, .hands_over_on_cancel = hands_over});
     test_receiver_expect(r, 1);
     test_consume(second, &f.at[f.leader], f.queue_id, 0);
-    receiver_pause(r->receiver, true);
+    source_pause(receiver_source(r->receiver), true);
     test_publish(p, "q", 4);
     test_publisher_confirm(p);
     receiver_end_deliveries(r->receiver, &req, on_receiver_done);
@@ -561,7 +561,7 @@ static void test_router_stop_completes_all_pending_work(void **state)
     test_receiver_expect(r, 1);
     local_nodes_stop_node(cluster, f.leader, false);
     struct call_outcome flushed = {0};
-    struct receiver_req flush = {.data = &flushed};
+    struct source_req flush = {.data = &flushed};
     struct inspect_req req = {.data = &outcome};
     test_settle(r, 1, OUTCOME_DONE);
     receiver_flush(r->receiver, &flush, on_receiver_done);
@@ -608,13 +608,13 @@ static void on_browser_ended(void *data, int status, const char *message)
 static unsigned browse(void)
 {
     bool has_ended = false;
-    struct browser *b =
-        browser_open(&f.at[f.follower].session,
-                     &(struct browser_options){f.queue_id, NULL, &has_ended, on_browsed, on_browser_ended});
+    struct message_source *b = browser_open(
+        &f.at[f.follower].session,
+        &(struct browser_options){f.queue_id, NULL, &has_ended, on_browsed, on_browser_ended, true});
     browsed_offsets = 0;
-    browser_set_credit(b, 10);
+    source_set_credit(b, 10);
     AWAIT(has_ended);
-    browser_close(b);
+    source_close(b, NULL, NULL);
     return browsed_offsets;
 }
 
@@ -644,22 +644,22 @@ static void test_idle_browser_learns_of_the_deletion(void **state)
 {
     (void)state;
     int statuses[2] = {1, 1};
-    struct browser *browsers[2];
+    struct message_source *browsers[2];
     uint64_t count;
     router_fixture_declare(&f, "");
     test_publish(p, "q", 1);
     test_publisher_confirm(p);
     for (unsigned i = 0; i < 2; i++)
-        browsers[i] = browser_open(
-            &f.at[f.follower].session,
-            &(struct browser_options){f.queue_id, NULL, &statuses[i], on_browsed, store_browser_status});
-    browser_set_credit(browsers[0], 10);
+        browsers[i] = browser_open(&f.at[f.follower].session,
+                                   &(struct browser_options){f.queue_id, NULL, &statuses[i], on_browsed,
+                                                             store_browser_status, true});
+    source_set_credit(browsers[0], 10);
     router_fixture_run(&f, 2000);
     assert_true(statuses[0] == 0 && statuses[1] == 1);
     assert_int_equal(delete_if(false, false, &count), 0);
     router_fixture_run(&f, 2000);
     for (unsigned i = 0; i < 2; i++) {
-        browser_close(browsers[i]);
+        source_close(browsers[i], NULL, NULL);
         assert_int_equal(statuses[i], ERR_UNKNOWN_QUEUE);
     }
 }

@@ -317,7 +317,7 @@ static void assert_no_revival_during_moves(const char *settings)
     assert_int_equal(await_call(cluster, &consumed), ERR_UNKNOWN_QUEUE);
     AWAIT(queue() == NULL && taken.is_done);
     assert_int_equal(visitor_describe(&f.at[f.follower], target).in_flight, count);
-    struct receiver_req close = {.data = &consumed};
+    struct source_req close = {.data = &consumed};
     receiver_close(consumer, &close, on_receiver_done);
     await_call(cluster, &consumed);
 }
@@ -345,7 +345,7 @@ static void test_auto_delete_queue_does_not_revive_in_an_unused_partition(void *
     router_fixture_declare(&f, "partitions=2 auto-delete=true");
     struct receiver_options options = {f.queue_id, .is_consumer = true, .has_partition = true};
     test_receiver_open(r, &f.at[f.leader], options);
-    struct receiver_req close = {.data = &deletion};
+    struct source_req close = {.data = &deletion};
     receiver_close(r->receiver, &close, on_receiver_done);
     options.partition = 1;
     assert_true(sim_run_until(cluster->sim, NS_PER_S, is_done, &deletion));

@@ -1,0 +1,172 @@
+/* Tests that every kind of source keeps the contract of source.h, on three simulated nodes. */
+#include "node/frontend/common/destinations/browser.h"
+#include "node/service/queues/consume/stream_reader.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 12, MESSAGES = 10 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct message_source *source;
+static unsigned delivered, drains;
+static uint32_t credit_in_delivery;
+
+static void on_opened(void *data)
+{
+    (void)data;
+}
+
+static bool on_record(void *data, const struct record *record, struct buf *owner)
+{
+    (void)data, (void)owner;
+    assert_int_equal(record->offset, delivered++);
+    credit_in_delivery = source->credit;
+    return true;
+}
+
+static void on_delivery(void *data, const struct delivery *d)
+{
+    on_record(data, &d->record, d->owner);
+}
+
+static void on_ended(void *data, int status, const char *message)
+{
+    (void)data, (void)message;
+    assert_int_equal(status, 0);
+}
+
+static void on_drained(void *data)
+{
+    (void)data;
+    drains++;
+}
+
+static const struct session *fill_queue(void **state, const char *settings)
+{
+    *state = &f;
+    delivered = drains = 0;
+    router_fixture_open(&f, SEED, false);
+    f.queue_id = visitor_declare(&f.at[0], "q", settings);
+    test_publisher_open(&f.publishers[0], &f.at[0], (struct publisher_options){0});
+    test_publish(&f.publishers[0], "q", MESSAGES);
+    test_publisher_confirm(&f.publishers[0]);
+    return &f.at[0].session;
+}
+
+static int open_receiver(void **state)
+{
+    const struct session *session = fill_queue(state, "");
+    const struct receiver_options options = {f.queue_id, .is_consumer = true, .has_credit = true,
+                                             .deliver = on_delivery, .ended = on_ended};
+    source = receiver_source(receiver_open(session, &options));
+    return 0;
+}
+
+static int open_stream_reader(void **state)
+{
+    const struct session *session = fill_queue(state, "stream=true");
+    const struct stream_reader_options options = {.queue_id = f.queue_id,
+                                                  .start = STREAM_START_OFFSET,
+                                                  .has_credit = true,
+                                                  .name = "",
+                                                  .opened = on_opened,
+                                                  .deliver = on_record,
+                                                  .ended = on_ended};
+    source = stream_reader_open(session, &options);
+    return 0;
+}
+
+static int open_browser(void **state)
+{
+    const struct session *session = fill_queue(state, "");
+    const struct browser_options options = {f.queue_id, .deliver = on_delivery, .ended = on_ended,
+                                            .has_credit = true};
+    source = browser_open(session, &options);
+    return 0;
+}
+
+#define EXPECT(messages, completed_drains, credit_left)                                                      \
+    do {                                                                                                     \
+        router_fixture_run(&f, 1000);                                                                        \
+        assert_int_equal(delivered, messages);                                                               \
+        assert_int_equal(drains, completed_drains);                                                          \
+        assert_int_equal(source->credit, credit_left);                                                       \
+    } while (0)
+
+static void test_credit_is_replaced_and_survives_a_pause(void **state)
+{
+    (void)state;
+    EXPECT(0, 0, 0);
+    source_set_credit(source, 5);
+    source_set_credit(source, 2);
+    EXPECT(2, 0, 0);
+    assert_int_equal(credit_in_delivery, 0);
+    assert_int_equal(source_settle(source, (struct message_ref){.delivery = 1}, OUTCOME_DONE), 0);
+    EXPECT(2, 0, 0);
+    source_set_credit(source, 3);
+    source_pause(source, true);
+    EXPECT(2, 0, 3);
+    source_pause(source, false);
+    EXPECT(5, 0, 0);
+    source_close(source, NULL, NULL);
+}
+
+static void drain(uint32_t credit, void (*drained)(void *data))
+{
+    source_set_credit(source, credit);
+    source_drain(source, drained);
+}
+
+static void close_when_drained(void *data)
+{
+    on_drained(data);
+    source_close(source, NULL, NULL);
+}
+
+static void test_drain_ends_with_the_credit_or_the_messages(void **state)
+{
+    (void)state;
+    drain(3, on_drained);
+    EXPECT(3, 1, 0);
+    source_pause(source, true);
+    drain(100, on_drained);
+    EXPECT(3, 1, 100);
+    source_pause(source, false);
+    EXPECT(MESSAGES, 2, 0);
+    drain(1, close_when_drained);
+    AWAIT(drains == 3);
+}
+
+static void test_drain_that_is_stopped_or_closed_does_not_call_back(void **state)
+{
+    (void)state;
+    struct call_outcome outcome = {0};
+    struct source_req req = {.data = &outcome};
+    drain(100, on_drained);
+    source_drain(source, NULL);
+    EXPECT(MESSAGES, 0, 100 - MESSAGES);
+    source_drain(source, on_drained);
+    source_close(source, &req, on_receiver_done);
+    assert_true(async_is_pending(&req.async));
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    router_fixture_run(&f, 1000);
+    assert_int_equal(drains, 0);
+}
+
+#define TEST(name, kind)                                                                                     \
+    ((struct CMUnitTest){#name " " #kind, name, open_##kind, router_fixture_tear_down, NULL})
+#define TEST_ALL(name) TEST(name, receiver), TEST(name, stream_reader), TEST(name, browser)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST_ALL(test_credit_is_replaced_and_survives_a_pause),
+        TEST_ALL(test_drain_ends_with_the_credit_or_the_messages),
+        TEST_ALL(test_drain_that_is_stopped_or_closed_does_not_call_back),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
