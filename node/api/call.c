@@ -4,6 +4,7 @@
 #include "node/api/decoding.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
+#include "node/base/assert.h"
 #include "node/config/config.h"
 #include "node/env/activity.h"
 #include "proto/util/memory.h"
@@ -174,9 +175,22 @@ static void deliver(struct async *header)
     free(call);
 }
 
+/* Aborts if a result disagrees with /openapi.json (decision 175). That document omits the parts that nodes
+ * run on each other, and the routes that imitate other products. */
+static void check_result(const struct api_call *call, json_t *result)
+{
+    const struct api_operation *o = call->operation;
+    char reason[SCHEMA_REASON_SIZE];
+    if (!call->is_relayed && o->id != NULL && operation_for_client(o->id, reason) == o &&
+        !operation_describes(o, result, reason))
+        assert_failed(reason, __FILE__, __LINE__, o->id);
+}
+
 static void complete(void *data, unsigned status, json_t *body)
 {
     struct timed_call *t = data;
+    if (status < 400 && env_is_simulated(t->call.service->env))
+        check_result(&t->call, body);
     t->status = status;
     t->body = body;
     async_complete(&t->call.async, status >= 400 ? problem_error(body) : 0);

@@ -129,3 +129,17 @@ bool operation_accepts(const struct api_operation *operation, json_t *arguments,
     json_decref(body);
     return is_valid;
 }
+
+bool operation_describes(const struct api_operation *operation, json_t *result,
+                         char reason[SCHEMA_REASON_SIZE])
+{
+    if (!operation->is_stream)
+        return (operation->result == NULL && result == NULL) ||
+               schema_check_result(operation->result, result, reason);
+    const json_t *events = json_object_get(result, "events");
+    for (size_t i = 0; i < json_array_size(events); i++)
+        if (!schema_check_result(operation->result, json_object_get(json_array_get(events, i), "data"),
+                                 reason))
+            return false;
+    return true;
+}

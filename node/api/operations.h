@@ -43,6 +43,9 @@ bool operation_has_in_path(const struct api_operation *operation, const char *pa
  */
 bool operation_accepts(const struct api_operation *operation, json_t *arguments,
                        char reason[SCHEMA_REASON_SIZE]);
+/* Returns true if the operation's rows describe `result`, which may be NULL. Otherwise writes the reason. */
+bool operation_describes(const struct api_operation *operation, json_t *result,
+                         char reason[SCHEMA_REASON_SIZE]);
 bool operation_is_read(const struct api_operation *operation);
 /* Returns true if a call may be repeated although it may have taken effect. */
 bool operation_may_repeat(const struct api_operation *operation);

@@ -21,6 +21,11 @@ const struct field *schema_find(const struct field *fields, const char *name)
 
 /* ---- validation. `path` names the value for the client, such as records[2].key ---- */
 
+struct check {
+    size_t max_items; /* Of each list and map. */
+    char *reason;
+};
+
 __attribute__((format(printf, 2, 3))) static bool reject(char *reason, const char *format, ...)
 {
     va_list values;
@@ -35,54 +40,54 @@ static bool is_in_range(const struct field *f, int64_t value)
     return f->max == 0 || (value >= f->min && value <= f->max);
 }
 
-static bool check_map(json_t *map, const char *path, char *reason)
+static bool check_map(json_t *map, const char *path, const struct check *c)
 {
     const char *name;
     json_t *value;
-    if (!json_is_object(map) || json_object_size(map) > SCHEMA_ITEMS_MAX)
-        return reject(reason, "%s must be an object with at most %d members", path, SCHEMA_ITEMS_MAX);
+    if (!json_is_object(map) || json_object_size(map) > c->max_items)
+        return reject(c->reason, "%s must be an object with at most %zu members", path, c->max_items);
     json_object_foreach (map, name, value)
         if (!json_is_string(value) && !json_is_null(value))
-            return reject(reason, "%s.%.100s must be a string or null; put numbers in quotes", path, name);
+            return reject(c->reason, "%s.%.100s must be a string or null; put numbers in quotes", path, name);
     return true;
 }
 
-static bool check_object(const struct field *fields, json_t *object, const char *path, char *reason);
+static bool check_object(const struct field *fields, json_t *object, const char *path, const struct check *c);
 
-static bool check_value(const struct field *f, json_t *value, const char *path, char *reason)
+static bool check_value(const struct field *f, json_t *value, const char *path, const struct check *c)
 {
     if (json_is_null(value) && !(f->flags & REQUIRED))
-        return reject(reason, "%s cannot be null; omit it instead", path);
+        return reject(c->reason, "%s cannot be null; omit it instead", path);
     switch (f->type) {
     case FIELD_STRING:
         if (!json_is_string(value))
-            return reject(reason, "%s must be a string", path);
+            return reject(c->reason, "%s must be a string", path);
         return is_in_range(f, (int64_t)json_string_length(value)) ||
-               reject(reason, "%s must have %" PRId64 " to %" PRId64 " bytes", path, f->min, f->max);
+               reject(c->reason, "%s must have %" PRId64 " to %" PRId64 " bytes", path, f->min, f->max);
     case FIELD_INTEGER:
         if (!json_is_integer(value))
-            return reject(reason, "%s must be an integer", path);
+            return reject(c->reason, "%s must be an integer", path);
         return is_in_range(f, json_integer_value(value)) ||
-               reject(reason, "%s must be %" PRId64 " to %" PRId64, path, f->min, f->max);
+               reject(c->reason, "%s must be %" PRId64 " to %" PRId64, path, f->min, f->max);
     case FIELD_NUMBER:
-        return json_is_number(value) || reject(reason, "%s must be a number", path);
+        return json_is_number(value) || reject(c->reason, "%s must be a number", path);
     case FIELD_BOOLEAN:
-        return json_is_boolean(value) || reject(reason, "%s must be true or false", path);
+        return json_is_boolean(value) || reject(c->reason, "%s must be true or false", path);
     case FIELD_MAP:
-        return check_map(value, path, reason);
+        return check_map(value, path, c);
     default:
-        return check_object(f->members, value, path, reason);
+        return check_object(f->members, value, path, c);
     }
 }
 
-static bool check_list(const struct field *f, json_t *list, const char *path, char *reason)
+static bool check_list(const struct field *f, json_t *list, const char *path, const struct check *c)
 {
-    if (!json_is_array(list) || json_array_size(list) > SCHEMA_ITEMS_MAX)
-        return reject(reason, "%s must be an array of at most %d items", path, SCHEMA_ITEMS_MAX);
+    if (!json_is_array(list) || json_array_size(list) > c->max_items)
+        return reject(c->reason, "%s must be an array of at most %zu items", path, c->max_items);
     for (size_t i = 0; i < json_array_size(list); i++) {
         char item[PATH_SIZE];
         snprintf(item, sizeof(item), "%.120s[%zu]", path, i);
-        if (!check_value(f, json_array_get(list, i), item, reason))
+        if (!check_value(f, json_array_get(list, i), item, c))
             return false;
     }
     return true;
@@ -98,22 +103,22 @@ static bool reject_unknown(const struct field *fields, const char *name, char *r
     return false;
 }
 
-static bool check_object(const struct field *fields, json_t *object, const char *path, char *reason)
+static bool check_object(const struct field *fields, json_t *object, const char *path, const struct check *c)
 {
     const char *name;
     json_t *value;
     if (!json_is_object(object))
-        return reject(reason, "%s must be a JSON object", path[0] != '\0' ? path : "the body");
+        return reject(c->reason, "%s must be a JSON object", path[0] != '\0' ? path : "the body");
     json_object_foreach (object, name, value)
         if (schema_find(fields, name) == NULL)
-            return reject_unknown(fields, name, reason);
+            return reject_unknown(fields, name, c->reason);
     FIELDS_FOREACH (f, fields) {
         char member[PATH_SIZE];
         snprintf(member, sizeof(member), "%.100s%s%.40s", path, path[0] != '\0' ? "." : "", f->name);
         value = json_object_get(object, f->name);
         if (value == NULL && (f->flags & REQUIRED))
-            return reject(reason, "%s is required", member);
-        if (value != NULL && !((f->flags & LIST) ? check_list : check_value)(f, value, member, reason))
+            return reject(c->reason, "%s is required", member);
+        if (value != NULL && !((f->flags & LIST) ? check_list : check_value)(f, value, member, c))
             return false;
     }
     return true;
@@ -121,7 +126,12 @@ static bool check_object(const struct field *fields, json_t *object, const char 
 
 bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE])
 {
-    return check_object(fields, object, "", reason);
+    return check_object(fields, object, "", &(struct check){SCHEMA_ITEMS_MAX, reason});
+}
+
+bool schema_check_result(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE])
+{
+    return check_object(fields, object, "", &(struct check){SIZE_MAX, reason});
 }
 
 json_t *schema_parse_parameter(const struct field *field, const char *text)

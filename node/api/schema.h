@@ -55,6 +55,8 @@ const struct field *schema_find(const struct field *fields, const char *name);
 /* Returns true if `object` has the required fields, no others than `fields`, and valid values. Otherwise
  * writes a reason that names the offending field. `fields` may be NULL, which allows only an empty object. */
 bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE]);
+/* Does the same without SCHEMA_ITEMS_MAX. */
+bool schema_check_result(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE]);
 /* Converts the text of a parameter to the field's type. Returns a string if the text does not have that type,
  * so that schema_check reports it, and NULL if the text is not UTF-8. */
 json_t *schema_parse_parameter(const struct field *field, const char *text);

@@ -22,6 +22,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     memset(env->costly_jobs, 0, sizeof(env->costly_jobs));
     decode_pool_init(&env->decode_pool);
     env->activity = NULL;
+    env->is_simulated = false;
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
@@ -33,6 +34,11 @@ void env_close(struct env *env)
     turn_queue_close(&env->pacer.waiting);
     turn_queue_close(&env->costly_jobs[0].waiting);
     turn_queue_close(&env->costly_jobs[1].waiting);
+}
+
+bool env_is_simulated(const struct env *env)
+{
+    return env->is_simulated;
 }
 
 #if SABOTAGE_IS_BUILT

@@ -256,4 +256,7 @@ int env_on_signal(struct env *env, int signal, void (*cb)(void *data, int signal
  * streams and listeners must have been closed. */
 void env_destroy(struct env *env);
 
+/* Returns true in the simulator and the unit tests that use it. It may only enable costly assertions. */
+bool env_is_simulated(const struct env *env);
+
 #endif

@@ -64,7 +64,8 @@ struct env {
     struct pacer pacer;
     struct costly_jobs costly_jobs[2];
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
-    enum sabotage sabotage;          /* SABOTAGE_NONE outside the simulator. */
+    bool is_simulated;
+    enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */

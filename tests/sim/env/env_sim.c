@@ -1,7 +1,7 @@
 /* The event loop of the simulated environment: virtual time, hosts and their processes. */
-#include "tests/sim/env/env_sim.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
+#include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -404,6 +404,7 @@ static struct sim_process *process_create(struct sim_host *host)
     struct sim_process *p = memory_zalloc(sizeof(*p));
     struct sim *sim = host->sim;
     env_init(&p->env, &process_ops);
+    p->env.is_simulated = true;
     p->host = host;
     sim_bucket_connect(p);
     prng_init(&p->prng, prng_next(&sim->prng));

@@ -1,4 +1,5 @@
 /* Tests CALL as a transport: validation, retries and disconnections. */
+#include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/env/work/costly_job.h"
 #include "proto/error.h"
@@ -222,9 +223,27 @@ static void test_node_that_is_behind_finds_a_new_topic(void **state)
     client_close(&late);
 }
 
+static void test_result_with_an_undeclared_member_disagrees_with_every_operation(void **state)
+{
+    (void)state;
+    char reason[SCHEMA_REASON_SIZE];
+    json_t *result = json_pack("{si}", "undeclared", 1),
+           *stream = json_pack("{s[{sO}]}", "events", "data", result);
+    const struct api_operation *o;
+    for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++) {
+        assert_false(operation_describes(o, o->is_stream ? stream : result, reason));
+        assert_non_null(strstr(reason, "undeclared"));
+    }
+    json_decref(stream);
+    json_decref(result);
+    assert_true(env_is_simulated(cluster.nodes[0]->service.env));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_result_with_an_undeclared_member_disagrees_with_every_operation,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_invalid_call_is_rejected_with_the_reason, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_retry_that_finds_its_change_done_succeeds, set_up, tear_down),
         cmocka_unit_test_teardown(test_node_that_is_behind_finds_a_new_topic, tear_down),
