@@ -1,4 +1,4 @@
-/* The STOMP frontend (docs/reference/stomp.md), on service/destinations. */
+/* The STOMP frontend (docs/reference/stomp.md), on common/destinations/. */
 #ifndef FRONTEND_STOMP_STOMP_FRONTEND_H
 #define FRONTEND_STOMP_STOMP_FRONTEND_H
 
