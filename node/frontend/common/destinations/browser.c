@@ -1,5 +1,4 @@
 /* Lists a queue with queue_scan, and applies the selector on this node; see browser.h. */
-#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/frontend/common/destinations/browser.h"
 #include "node/selector/selector.h"
 #include "node/service/data/record_copy.h"
