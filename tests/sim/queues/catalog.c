@@ -1,9 +1,9 @@
 /* Follows the queue definitions in the metadata of all nodes. */
-#include "tests/sim/queues/catalog.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/liveness.h"
+#include "tests/sim/queues/catalog.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -68,6 +68,7 @@ static struct definition *add_definition(struct catalog *c, const struct queue_m
     *d = (struct definition){.id = q->id,
                              .storage = q->storage,
                              .settings = q->settings,
+                             .rules = q->management.rules,
                              .color = digit != NULL ? *digit - '0' : -1};
     snprintf(d->name, sizeof(d->name), "%s", q->name);
     snprintf(d->dead_letter_queue, sizeof(d->dead_letter_queue), "%.*s", SIM_QUEUE_NAME_SIZE - 1, target);

@@ -42,6 +42,7 @@ struct definition {
     /* The first settings that were seen, without their strings. `rate` and the length limits are changed to
      * whichever later value allows more. */
     struct queue_settings settings;
+    uint32_t rules;
     int color; /* The color that the filter selects, or -1. */
     uint32_t partitions;
     uint64_t log_ids[HISTORY_PARTITIONS];

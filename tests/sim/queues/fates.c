@@ -65,7 +65,7 @@ static bool must_precede(struct queue_model *q, int64_t earlier, int64_t offset)
     const struct copy *c = replay_copy(q, earlier);
     bool waits = c->fate == FATE_BACKLOG || c->fate == MESSAGE_READY ||
                  (c->fate == MESSAGE_DELAYED && range_set_at(&s->open, earlier)->affinity_hash != 0);
-    return waits && earlier < offset && a->facts.due_ms == 0 && b->facts.due_ms == 0 &&
+    return waits && earlier < offset && replay_due_ms(q, earlier) == 0 && replay_due_ms(q, offset) == 0 &&
            a->color == b->color && level_of(q, earlier) == level_of(q, offset) && c->move.target_id == 0 &&
            replay_copy(q, offset)->move.target_id == 0 && !q->log->has_size_limit;
 }
@@ -138,7 +138,7 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
     for (int64_t earlier = q->unsettled_from; earlier < offset; earlier++) {
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
-            !r->is_carried && r->facts.due_ms == 0 && level_of(q, earlier) > lease->level &&
+            !r->is_carried && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
             selects(terms, r) &&
             (r->facts.key_hash == 0 ||
              queue_table_find(&q->log->table, q->definition->id)->assignments.count == 0))
@@ -156,7 +156,7 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         replay_fail(q, offset, "is leased while it is leased or moving");
     if (lease->deliveries != c->deliveries + 1)
         replay_fail(q, offset, "gets delivery %u after delivery %u", lease->deliveries, c->deliveries);
-    if (facts->due_ms > q->log->latest_ms)
+    if (replay_due_ms(q, offset) > q->log->latest_ms)
         replay_fail(q, offset, "is leased %" PRId64 " ms before it is due",
                     facts->due_ms - q->log->latest_ms);
     if (c->fate == MESSAGE_DELAYED)
@@ -170,6 +170,8 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
     c->client_id = NULL;
     c->has_settlement = false;
     count(q, "queue_leases", true);
+    count(q, "queue_leases_under_rules", d->rules != 0);
+    count(q, "queue_delays_ignored", facts->due_ms > q->log->latest_ms);
     count(q, "queue_leases_repeated", lease->deliveries > 1);
     count(q, "queue_leases_delayed", facts->due_ms > 0);
     count(q, "queue_leases_prioritized", lease->level > 0);
@@ -225,7 +227,8 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
 {
     const struct message_facts *f = &replay_record(q->log, offset)->facts;
     const struct queue_settings *s = &q->definition->settings;
-    int64_t age_ms = q->log->latest_ms - (f->due_ms > f->timestamp_ms ? f->due_ms : f->timestamp_ms);
+    int64_t age_ms =
+        q->log->latest_ms - (replay_due_ms(q, offset) > f->timestamp_ms ? f->due_ms : f->timestamp_ms);
     bool is_leased = replay_copy(q, offset)->fate == MESSAGE_LEASED;
     switch (reason) {
     case DEATH_REJECTED:

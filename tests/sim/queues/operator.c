@@ -62,8 +62,8 @@ static void run(struct queue_operator *o, const char *operation, json_t *argumen
     client_call_operation(o->workload->admin, operation, arguments, CALL_MS, on_response, o);
 }
 
-static void change_queue(struct queue_operator *o, const char *operation, const char *name,
-                         const struct queue_setting *settings, size_t count)
+static json_t *queue_arguments(struct queue_operator *o, const char *name,
+                               const struct queue_setting *settings, size_t count)
 {
     json_t *map = count > 0 ? json_object() : NULL;
     for (size_t i = 0; i < count; i++) {
@@ -71,7 +71,13 @@ static void change_queue(struct queue_operator *o, const char *operation, const 
         if (o->workload->verbose)
             fprintf(stderr, "    %s=%s\n", settings[i].name, settings[i].value);
     }
-    run(o, operation, json_pack("{ss so*}", "queue", name, "settings", map));
+    return json_pack("{ss so*}", "queue", name, "settings", map);
+}
+
+static void change_queue(struct queue_operator *o, const char *operation, const char *name,
+                         const struct queue_setting *settings, size_t count)
+{
+    run(o, operation, queue_arguments(o, name, settings, count));
 }
 
 static void change_binding(struct queue_operator *o, const char *operation, const struct destination *to)
@@ -183,10 +189,16 @@ static void create_queue(struct queue_operator *o, struct slot *s)
     o->slot = s;
     begin(o, "queues_created", s->name, on_queue_created);
     list_settings(s, settings);
-    if (s->kind == SLOT_TRANSIENT)
+    if (s->kind == SLOT_TRANSIENT) {
         declare_transient(o);
-    else
-        change_queue(o, "putQueue", s->name, settings, s->setting_count);
+        return;
+    }
+    char rules[RULES_TEXT_SIZE];
+    json_t *arguments = queue_arguments(o, s->name, settings, s->setting_count);
+    json_object_set_new(arguments, "rules", json_string(rules_format(s->rules, rules)));
+    if (o->workload->verbose)
+        fprintf(stderr, "    rules=%s\n", rules);
+    run(o, "putQueue", arguments);
 }
 
 /* Without faults every node is reachable, and must have the binding when it is confirmed. */

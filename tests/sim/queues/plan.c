@@ -1,6 +1,6 @@
 /* Draws the queues of a run and their settings. */
-#include "tests/sim/queues/plan.h"
 #include "node/base/assert.h"
+#include "tests/sim/queues/plan.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -103,6 +103,14 @@ static void draw_deaths(const struct plan *p, struct slot *s)
         set(s, "dead-letter-queue", "%s", p->slots[0].name);
 }
 
+/* Three rules restrict which message may be next, which excludes the workers' selectors and key affinity, or
+ * the limits on progress. */
+static uint32_t draw_rules(const struct plan *p, const struct slot *s)
+{
+    const uint32_t excluded = RULE_REDELIVERS_IN_ORDER | RULE_LIMITS_UNSETTLED | RULE_KEEPS_ORIGINAL_PACE;
+    return s->kind >= SLOT_SHARED && one_in(p, 2) ? draw(p, RULES_OF_QUEUES + 1) & ~excluded : 0;
+}
+
 void plan_renew(struct plan *p, struct slot *s)
 {
     snprintf(s->name, sizeof(s->name), "q%c%u", (char)('a' + (s - p->slots)), ++s->generation);
@@ -110,6 +118,7 @@ void plan_renew(struct plan *p, struct slot *s)
     s->is_created = false;
     draw_storage(p, s);
     draw_delivery(p, s);
+    s->rules = draw_rules(p, s);
     if ((s - p->slots) % 2 == 1)
         set(s, "count-backlog", "true");
     if (s->is_sink)

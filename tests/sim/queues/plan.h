@@ -28,6 +28,7 @@ struct slot {
         char value[SIM_QUEUE_NAME_SIZE];
     } settings[SLOT_SETTINGS_MAX];
     unsigned setting_count;
+    uint32_t rules;
     bool is_created; /* True once the creation is confirmed. */
 };
 

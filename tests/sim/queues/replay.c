@@ -157,12 +157,18 @@ void replay_check_start(struct log_model *log, int64_t offset)
     }
 }
 
+int64_t replay_due_ms(const struct queue_model *q, int64_t offset)
+{
+    return (q->definition->rules & RULE_IGNORES_DELAYS) != 0 ? 0
+                                                             : replay_record(q->log, offset)->facts.due_ms;
+}
+
 static bool is_taken_up(const struct queue_model *q, const struct queue_state *s, int64_t offset)
 {
     const struct message_facts *facts = &replay_record(q->log, offset)->facts;
     const struct queue_settings *settings = &q->definition->settings;
     uint32_t level = facts->priority < 0 ? settings->default_priority : (uint32_t)facts->priority;
-    bool is_deferred = facts->due_ms > 0 && !settings->ordered_by_key &&
+    bool is_deferred = replay_due_ms(q, offset) > 0 && !settings->ordered_by_key &&
                        due_position_before(s->timer, (struct due_position){facts->due_ms, offset});
     return offset < s->floor || range_set_at(&s->skipped, offset) != NULL ||
            (offset < s->next[level < s->levels ? level : s->levels - 1] && !is_deferred);

@@ -1,5 +1,4 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue host. */
-#include "tests/sim/queues/taps.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/queue/leader/limits.h"
@@ -8,6 +7,7 @@
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/replay.h"
+#include "tests/sim/queues/taps.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -83,7 +83,7 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
     uint64_t ready = served->state->open.messages_in[MESSAGE_READY];
     for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end; offset++)
         ready += replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
-                 replay_record(t->model, offset)->facts.due_ms == 0;
+                 replay_due_ms(q, offset) == 0;
     verifier_count(t->host->verifier, "queue_backlogs_compared", ready > 0);
     if (limits_counted_ready(served) != ready)
         replay_fail(q, end, "follows %" PRIu64 " ready messages, but the leader counts %" PRIu64, ready,
