@@ -538,6 +538,7 @@ test(compat/avro LONG NEEDS avro_driver COMMAND compat/avro/run $<TARGET_FILE:av
 # Rules that the compiler cannot check.
 test(style/includes COMMAND style/test_includes.sh)
 test(style/globals COMMAND style/test_globals.sh)
+test(style/labels COMMAND style/test_labels.sh)
 test(style/wall_clock COMMAND style/test_wall_clock.sh)
 test(style/console COMMAND style/test_console.sh)
 test(style/links COMMAND style/test_links.py)
