@@ -177,9 +177,13 @@ static void test_arguments_and_policies_combine_as_in_rabbitmq(void **state)
         struct policy_outcome outcome;
         json_t *queue = parse("{'arguments': {%s}}", cases[i][0]);
         assert_true(amqp_plan_queue_json(&plan, queue, &error));
-        const struct policy_subject subject = {"q",   plan.settings,         plan.setting_count,
-                                               false, plan.declaration.data, plan.declaration.size,
-                                               false};
+        const struct policy_subject subject = {"q",
+                                               plan.settings,
+                                               plan.setting_count,
+                                               false,
+                                               plan.declaration.data,
+                                               plan.declaration.size,
+                                               .is_only_compacted = false};
         policy_resolve(&subject, hold(&policy, cases[i][1], false), hold(&cap, cases[i][2], true), &outcome);
         assert_string_equal(outcome.conflict, "");
         assert_settings(&outcome.settings, cases[i][3], i);
