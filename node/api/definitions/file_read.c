@@ -104,7 +104,7 @@ static void read_property(struct file_reader *r, struct definition *d, const str
         add_property(r, d, (struct property){e->key, value, e->line, is_secret});
 }
 
-/* Takes over `object`. A permission becomes a property, with the name and the text of its note. */
+/* Takes over `object`. A permission becomes a property, with its name and its text in JSON. */
 static void add_permission(struct file_reader *r, struct definition *d, json_t *object, size_t line)
 {
     json_t *permission = permission_normalize(object);

@@ -58,9 +58,12 @@ static Flotilla__QueueSettingRecord **queue_records(struct definition *d, struct
     return list;
 }
 
-static Flotilla__Management *define_management(struct definition *d, const struct management *source)
+/* Under its former name, the manager's clients find the object again. */
+static Flotilla__Management *define_management(struct definition *d, const char *former_name,
+                                               const struct management *source)
 {
-    const struct management copy = management_of_copy(source);
+    const struct management copy =
+        strcmp(d->query->name, former_name) == 0 ? *source : management_of_copy(source);
     struct settings attributes = {0};
     if (management_is_empty(&copy))
         return NULL;
@@ -222,7 +225,7 @@ static int define_topic(struct definition *d, const struct topic_meta *source)
         return 0;
     job->topic->name = copy_text(d, d->query->name);
     job->topic->owner = copy_text(d, source->owner);
-    job->topic->management = define_management(d, &source->management);
+    job->topic->management = define_management(d, source->name, &source->management);
     return define_topic_settings(d, source);
 }
 
@@ -232,7 +235,7 @@ static int define_queue(struct definition *d, const struct queue_meta *source, i
     flotilla__queue_record__init(queue);
     queue->vhost = copy_text(d, source->vhost);
     queue->name = copy_text(d, d->query->name);
-    queue->management = define_management(d, &source->management);
+    queue->management = define_management(d, source->name, &source->management);
     queue->user = copy_text(d, source->user);
     queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->moment_ms + 1);
     d->job->source_queue_id = source->id;

@@ -97,15 +97,17 @@ static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
     return tables_update_queue(m, q, &record);
 }
 
-static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change)
+static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
+                        Flotilla__Management *management)
 {
     struct queue_tables *t = &m->queues;
     struct setting_list set = {.count = 0};
     struct queue_settings settings;
-    if (change->queue == NULL || !merge_settings(&set, change->queue->settings, change->queue->n_settings))
+    if (!merge_settings(&set, change->queue->settings, change->queue->n_settings))
         return ERR_INVALID_ARGUMENT;
     Flotilla__QueueRecord record = *change->queue;
     record.id = t->last_queue_id + 1;
+    record.management = management;
     record.settings = set.items;
     record.n_settings = set.count;
     record.topic_id = record.inbox_topic_id = (ProtobufCBinaryData){0, NULL};
@@ -131,16 +133,21 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change)
             return rc;
         record.topic_id = change->topic->id;
     }
-    rc = merge_management(NULL, change->queue->management, RULES_OF_QUEUES, &record.management);
-    rc = rc != 0 ? rc : tables_add_queue(m, &record);
-    free(record.management);
-    return rc;
+    return tables_add_queue(m, &record);
 }
 
 int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return command->create_queue->inbox_of != 0 ? add_inbox(m, command->create_queue)
-                                                : create_queue(m, command->create_queue);
+    const Flotilla__CreateQueue *change = command->create_queue;
+    if (change->inbox_of != 0)
+        return add_inbox(m, change);
+    if (change->queue == NULL)
+        return ERR_INVALID_ARGUMENT;
+    Flotilla__Management *management;
+    int rc = merge_management(NULL, change->queue->management, RULES_OF_QUEUES, &management);
+    rc = rc != 0 ? rc : create_queue(m, change, management);
+    free(management);
+    return rc;
 }
 
 static int check_consumer_change(const struct metadata *m, const struct queue_meta *q,

@@ -283,15 +283,22 @@ static void exchange_destroy(void *item)
     free(e);
 }
 
+/* The tables keep the record as it is, so unlike a change, it may neither remove nor repeat an attribute. */
+static bool is_storable(const Flotilla__Management *record, uint32_t allowed)
+{
+    struct merged_management merged;
+    return record == NULL || (management_merge_record(&merged, NULL, record, allowed, NULL, 0) == 0 &&
+                              merged.value.attribute_count == record->n_attributes);
+}
+
 static bool has_valid_settings(const Flotilla__ExchangeRecord *record)
 {
     struct label_usage usage = {0};
-    struct merged_management management;
     for (size_t i = 0; i < record->n_settings; i++)
         if (exchange_setting_check(&usage, record->settings[i]->name, record->settings[i]->value, NULL, 0) !=
             0)
             return false;
-    return management_merge_record(&management, NULL, record->management, RULES_OF_EXCHANGES, NULL, 0) == 0;
+    return is_storable(record->management, RULES_OF_EXCHANGES);
 }
 
 /* Points the exchange's public struct to a copy of the record. */
@@ -411,11 +418,11 @@ static int parse_settings(const Flotilla__QueueRecord *record, struct queue_sett
         return ERR_INVALID_CONFIG;
     for (size_t i = 0; i < record->n_settings; i++)
         set[i] = (struct queue_setting){record->settings[i]->name, record->settings[i]->value};
-    struct merged_management management;
+    if (!is_storable(record->management, RULES_OF_QUEUES))
+        return ERR_INVALID_CONFIG;
+    uint32_t rules = record->management != NULL ? record->management->rules : 0;
     int rc = queue_settings_parse(settings, set, record->n_settings, NULL, 0);
-    if (rc == 0)
-        rc = management_merge_record(&management, NULL, record->management, RULES_OF_QUEUES, NULL, 0);
-    return rc == 0 && rules_conflict(management.value.rules, settings) != NULL ? ERR_INVALID_CONFIG : rc;
+    return rc == 0 && rules_conflict(rules, settings) != NULL ? ERR_INVALID_CONFIG : rc;
 }
 
 int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *record,

@@ -263,10 +263,10 @@ static void recreate_from_export(const struct object *o)
     free(text);
 }
 
-static void check_copy(const struct metadata *archived, const struct object *o)
+static void check_copy(const struct metadata *archived, const struct object *o, const char *name)
 {
     Flotilla__Archive__Header header = FLOTILLA__ARCHIVE__HEADER__INIT;
-    const struct copy_query query = {"", o->kind == QUEUE ? VHOST_DEFAULT : NULL, o->name, "copy", 0};
+    const struct copy_query query = {"", o->kind == QUEUE ? VHOST_DEFAULT : NULL, o->name, name, 0};
     Flotilla__CopyJob job;
     struct arena arena;
     char message[COPY_MESSAGE_SIZE];
@@ -276,8 +276,12 @@ static void check_copy(const struct metadata *archived, const struct object *o)
                      0);
     struct management copy =
         management_decode(o->kind == QUEUE ? job.queue->management : job.topic->management);
-    assert_null(copy.manager);
-    assert_int_equal(copy.rules, management_in(archived, o)->rules & RULE_IGNORES_DELAYS);
+    if (name == o->name) {
+        assert_same(&copy, management_in(archived, o));
+    } else {
+        assert_null(copy.manager);
+        assert_int_equal(copy.rules, management_in(archived, o)->rules & RULE_IGNORES_DELAYS);
+    }
     assert_int_equal(management_bytes(&copy), management_bytes(management_in(archived, o)));
     for (size_t i = 0; i < job.topic->n_config; i++)
         assert_string_not_equal(job.topic->config[i]->name, "subjects");
@@ -294,7 +298,10 @@ static void restore(const struct object *o)
     struct metadata *archived = restored_metadata();
     assert_same(management_in(archived, o), management_in(metadata(), o));
     if (o->kind != EXCHANGE)
-        check_copy(archived, o);
+        check_copy(archived, o, "copy");
+    const struct queue_meta *q = metadata_queue(archived, VHOST_DEFAULT, o->name);
+    if (o->kind == TOPIC || (q != NULL && q->storage == QUEUE_OWN_TOPIC))
+        check_copy(archived, o, o->name);
     metadata_destroy(archived);
 }
 
@@ -424,6 +431,28 @@ static void test_invalid_management_is_rejected(void **state)
     }
 }
 
+static void test_snapshot_with_a_removed_attribute_is_rejected(void **state)
+{
+    (void)state;
+    apply(&admin, "queues: {q: {attribute.a.b: c}}\nexchanges: {e: {attribute.a.b: c}}", false);
+    for (enum kind kind = QUEUE; kind <= EXCHANGE; kind++) {
+        struct bytes valid = {0};
+        metadata_snapshot(metadata(), &valid);
+        Flotilla__MetadataSnapshot *s = flotilla__metadata_snapshot__unpack(NULL, valid.size, valid.data);
+        Flotilla__Management *record =
+            kind == QUEUE ? s->queues->queues[0]->management : s->queues->exchanges[0]->management;
+        record->attributes[0]->is_reset = true;
+        uint8_t *packed = malloc(flotilla__metadata_snapshot__get_packed_size(s));
+        struct metadata *m = metadata_create();
+        assert_int_equal(metadata_restore(m, packed, flotilla__metadata_snapshot__pack(s, packed)),
+                         ERR_CORRUPT);
+        metadata_destroy(m);
+        free(packed);
+        flotilla__metadata_snapshot__free_unpacked(s, NULL);
+        bytes_close(&valid);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -432,6 +461,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_plain_queue_keeps_its_protections_and_attributes, set_up_node,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_invalid_management_is_rejected, set_up_node, tear_down),
+        cmocka_unit_test_setup_teardown(test_snapshot_with_a_removed_attribute_is_rejected, set_up_node,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
