@@ -218,6 +218,7 @@ static void publish_message(struct amqp_channel *ch, const struct amqp_message *
                                             .hidden_key_count = import->hidden_key_count,
                                             .record = import->record,
                                             .delay_ms = is_delayed ? import->delay_ms : 0,
+                                            .has_user_property = true,
                                             .is_mandatory = message->is_mandatory};
     if (ch->mode == AMQP_MODE_TRANSACTION) {
         amqp_transaction_add(ch, &publication, sizeof *message + message->header.size + message->body.size);
