@@ -33,9 +33,16 @@ static void end_reading(struct apply_task *task, int error, const char *detail)
     apply_task_end(task, error == ERR_UNKNOWN_SCHEMA_SUBJECT ? 0 : error, detail);
 }
 
-static void on_listed(void *data, const struct registry_result *result)
+static struct registry_call *create_call(struct apply_task *task)
 {
-    struct apply_task *task = data;
+    struct registry_call *req = apply_task_alloc(task, sizeof(*req));
+    req->data = task;
+    return req;
+}
+
+static void on_listed(struct registry_call *req, const struct registry_result *result)
+{
+    struct apply_task *task = req->data;
     struct apply_job *job = task->job;
     for (size_t i = 0; i < result->count; i++) {
         const struct registry_entry *e = &result->entries[i];
@@ -51,8 +58,8 @@ static void list_subjects(struct apply_task *task)
 {
     struct apply_job *job = task->job;
     if (job->is_export || definitions_cover(&job->wanted, KIND_SCHEMA, job->prunes))
-        registry_submit(job->session, &(struct registry_request){.operation = REGISTRY_LIST_SUBJECTS},
-                        on_listed, task);
+        registry_submit(job->session, create_call(task),
+                        &(struct registry_request){.operation = REGISTRY_LIST_SUBJECTS}, on_listed);
     else
         apply_task_end(task, 0, NULL);
 }
@@ -180,9 +187,9 @@ static void add_planned(struct apply_task *task, const struct definition *d, str
     }
 }
 
-static void on_tested(void *data, const struct registry_result *result)
+static void on_tested(struct registry_call *req, const struct registry_result *result)
 {
-    struct apply_task *task = data;
+    struct apply_task *task = req->data;
     const struct definition *d = task->job->plan.steps[task->index].definition;
     char title[DEFINITION_TEXT_SIZE];
     bool is_rejected = result->status == ERR_INVALID_SCHEMA || result->status == ERR_INVALID_ARGUMENT;
@@ -203,7 +210,7 @@ static void test_schema(struct apply_task *task)
     struct registry_request request = {REGISTRY_REHEARSE, d->name, .schema = schema_of(task, d),
                                        .setting = level, .planned = planned};
     add_planned(task, d, planned, &request.planned_count);
-    registry_submit(task->job->session, &request, on_tested, task);
+    registry_submit(task->job->session, create_call(task), &request, on_tested);
 }
 
 static size_t count_steps(const struct apply_job *job)

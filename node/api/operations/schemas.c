@@ -42,9 +42,16 @@ static struct registry_request decode_request(struct api_call *call, enum regist
     };
 }
 
-static void on_result(void *data, const struct registry_result *result)
+static struct registry_call *create_call(struct api_call *call, void *data)
 {
-    struct pending *p = data;
+    struct registry_call *req = api_allocate(call, sizeof(*req));
+    req->data = data;
+    return req;
+}
+
+static void on_result(struct registry_call *req, const struct registry_result *result)
+{
+    struct pending *p = req->data;
     if (result->status != 0)
         api_fail(p->call, result->status, result->message);
     else
@@ -64,7 +71,7 @@ static void submit(struct pending *p, enum registry_operation operation,
 {
     const struct registry_request request = decode_request(p->call, operation);
     p->next = next;
-    registry_submit(p->call->session, &request, on_result, p);
+    registry_submit(p->call->session, create_call(p->call, p), &request, on_result);
 }
 
 /* ---- versions ---- */
@@ -132,9 +139,9 @@ static void find_schema(struct api_call *call)
     submit(begin(call), REGISTRY_LOOK_UP, respond_version);
 }
 
-static void on_subject_read(void *data, const struct registry_result *result)
+static void on_subject_read(struct registry_call *req, const struct registry_result *result)
 {
-    const struct pending *p = data;
+    const struct pending *p = req->data;
     if (result->status == 0 || result->status == ERR_UNKNOWN_SCHEMA_SUBJECT)
         json_object_set_new(p->result, "new_subject", json_boolean(result->status != 0));
     api_respond(p->call, json_incref(p->result));
@@ -150,7 +157,7 @@ static void on_checked(struct pending *p, const struct registry_result *result)
         json_array_append_new(problems, value_of_text(result->problems[i]));
     json_object_set_new(p->result, "compatible", json_boolean(result->problem_count == 0));
     json_object_set_new(p->result, "problems", problems);
-    registry_submit(p->call->session, &request, on_subject_read, p);
+    registry_submit(p->call->session, create_call(p->call, p), &request, on_subject_read);
 }
 
 static void check_schema(struct api_call *call)
@@ -159,18 +166,18 @@ static void check_schema(struct api_call *call)
 }
 
 /* Reports everything that is gone with one error, by which a repeated deletion is recognized. */
-static void on_deleted(void *call, const struct registry_result *result)
+static void on_deleted(struct registry_call *req, const struct registry_result *result)
 {
     bool is_gone = result->status == ERR_UNKNOWN_SCHEMA_SUBJECT ||
                    result->status == ERR_UNKNOWN_SCHEMA_VERSION || result->cause == REGISTRY_SOFT_DELETED;
-    api_finish(call, is_gone ? ERR_UNKNOWN_SCHEMA : result->status, result->message);
+    api_finish(req->data, is_gone ? ERR_UNKNOWN_SCHEMA : result->status, result->message);
 }
 
 static void delete_schema(struct api_call *call)
 {
     const struct registry_request request = decode_request(
         call, api_integer(call, "version", 0) > 0 ? REGISTRY_DELETE_VERSION : REGISTRY_DELETE_SUBJECT);
-    registry_submit(call->session, &request, on_deleted, call);
+    registry_submit(call->session, create_call(call, call), &request, on_deleted);
 }
 
 /* ---- settings ---- */
@@ -200,13 +207,13 @@ static void get_settings(struct api_call *call)
     submit(begin(call), REGISTRY_GET_COMPATIBILITY, on_compatibility);
 }
 
-static void on_setting_changed(void *call, const struct registry_result *result)
+static void on_setting_changed(struct registry_call *req, const struct registry_result *result)
 {
     /* That error means that a reset has found nothing to remove. */
     if (result->status == 0 || result->status == ERR_UNKNOWN_SCHEMA_SUBJECT)
-        get_settings(call);
+        get_settings(req->data);
     else
-        api_fail(call, result->status, result->message);
+        api_fail(req->data, result->status, result->message);
 }
 
 static void alter_settings(struct api_call *call)
@@ -221,7 +228,7 @@ static void alter_settings(struct api_call *call)
         decode_request(call, mode != NULL ? REGISTRY_SET_MODE : REGISTRY_SET_COMPATIBILITY);
     const char *value = mode != NULL ? mode : level;
     request.setting = strcasecmp(value, "default") != 0 ? value : NULL;
-    registry_submit(call->session, &request, on_setting_changed, call);
+    registry_submit(call->session, create_call(call, call), &request, on_setting_changed);
 }
 
 /* ---- the table ---- */

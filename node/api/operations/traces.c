@@ -136,8 +136,11 @@ static json_t *value_of_message(struct api_call *call, const Flotilla__Trace__Me
     return object;
 }
 
-static void on_traced(void *call, const Flotilla__Trace__Response *result)
+static void on_traced(struct trace_req *req, int status)
 {
+    (void)status;
+    struct api_call *call = req->data;
+    const Flotilla__Trace__Response *result = req->result;
     json_t *problems = json_array(), *messages = json_array();
     for (size_t i = 0; i < result->n_problems; i++)
         json_array_append_new(problems, value_of_text(result->problems[i]));
@@ -147,32 +150,26 @@ static void on_traced(void *call, const Flotilla__Trace__Response *result)
                                 "messages", messages));
 }
 
-static void cancel(struct api_call *call)
-{
-    trace_cancel(call->state);
-}
-
 static void get_trace(struct api_call *call)
 {
-    Flotilla__Trace__Request request = FLOTILLA__TRACE__REQUEST__INIT;
     const char *id = api_string(call, "id", "");
-    struct trace *trace;
-    request.id = (ProtobufCBinaryData){strlen(id), (uint8_t *)(uintptr_t)id};
-    request.timeout_ms = (uint32_t)api_integer(call, "timeout_ms", (int64_t)call->timeout_ms);
+    size_t size = strlen(id);
+    unsigned char decoded[TRACE_ID_MAX];
+    struct trace_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    req->timeout_ms = (uint64_t)api_integer(call, "timeout_ms", (int64_t)call->timeout_ms);
     if (api_boolean(call, "hex")) {
-        request.id.data = api_allocate(call, TRACE_ID_MAX);
-        if (sodium_hex2bin(request.id.data, TRACE_ID_MAX, id, strlen(id), NULL, &request.id.len, NULL) != 0) {
+        if (sodium_hex2bin(decoded, sizeof(decoded), id, strlen(id), NULL, &size, NULL) != 0) {
             api_fail(call, ERR_INVALID_ARGUMENT, "with hex, the id must be pairs of hexadecimal digits");
             return;
         }
+        id = (const char *)decoded;
     }
-    int error = trace_start(call->monitoring->tracer, call->session, &request, &trace, on_traced, call);
-    if (error != 0) {
+    int error = trace_start(call->monitoring->tracer, call->session, req, id, size, on_traced);
+    if (error != 0)
         api_fail(call, error, trace_start_error(error));
-        return;
-    }
-    call->state = trace;
-    api_on_cancel(call, cancel);
+    else
+        api_cancel_with(call, &req->async);
 }
 
 const struct api_operation trace_operations[] = {

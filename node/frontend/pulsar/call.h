@@ -6,6 +6,7 @@
 #include "node/frontend/pulsar/message.h"
 #include "node/frontend/pulsar/pulsar_connection.h"
 #include "node/service/metadata_view.h"
+#include "node/service/schemas/registry.h"
 
 struct pulsar_call {
     struct pulsar_connection *connection; /* NULL once it has closed. */
@@ -27,6 +28,7 @@ struct pulsar_call {
     struct env_timer poll;
     struct bytes schema_text;
     char subject[PULSAR_TOPIC_SIZE + sizeof "-value"];
+    struct registry_call registry;
 };
 
 /* ---- call.c ---- */

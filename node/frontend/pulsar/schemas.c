@@ -117,9 +117,9 @@ static void send_schema(struct pulsar_call *call, const struct registry_entry *e
     pulsar_send(call->connection, PULSAR__COMMAND__TYPE__GET_SCHEMA_RESPONSE, &response);
 }
 
-static void on_result(void *data, const struct registry_result *result)
+static void on_result(struct registry_call *req, const struct registry_result *result)
 {
-    struct pulsar_call *call = data;
+    struct pulsar_call *call = req->data;
     if (!pulsar_call_resume(call))
         return;
     Pulsar__Command__Type type = call->command->type;
@@ -177,5 +177,6 @@ void pulsar_call_consult_registry(struct pulsar_call *call)
                                                   .size = call->schema_text.size - 1};
     }
     call->is_busy = true;
-    registry_submit(&call->connection->base.session, &request, on_result, call);
+    call->registry.data = call;
+    registry_submit(&call->connection->base.session, &call->registry, &request, on_result);
 }

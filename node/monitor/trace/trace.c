@@ -43,10 +43,8 @@ struct trace {
     uint64_t started_ns;
     struct list parts;
     struct env_task next;
-    bool is_canceled;
     struct findings findings;
-    trace_cb cb;
-    void *data;
+    struct trace_req *req;
 };
 
 static void on_step_ended(struct env_task *task);
@@ -197,8 +195,8 @@ static void finish(struct trace *t)
     t->tracer->incomplete += result.n_problems > 0;
     fair_hold_close(&t->slot);
     list_remove(&t->node);
-    t->is_canceled = true; /* A response can close its connection, which cancels the trace. */
-    t->cb(t->data, &result);
+    t->req->result = &result;
+    async_complete(&t->req->async, 0);
     env_task_stop(s->env, &t->next);
     findings_close(&t->findings);
     free(t);
@@ -212,7 +210,7 @@ static void on_step_ended(struct env_task *task)
         timeline_arrange(&t->findings);
         timeline_list_partitions(&t->findings, &t->request);
     }
-    if (is_first && t->request.n_partitions > 0 && !t->is_canceled) {
+    if (is_first && t->request.n_partitions > 0 && !t->req->async.is_canceled) {
         assign_coordinators(t);
         assign_live_nodes(t);
         send_parts(t, GROUPS_PERCENT);
@@ -221,12 +219,32 @@ static void on_step_ended(struct env_task *task)
     }
 }
 
-int trace_start(struct tracer *tracer, const struct session *session, const Flotilla__Trace__Request *request,
-                struct trace **trace, trace_cb cb, void *data)
+ASYNC_DEFINE_DELIVER(deliver, struct trace_req)
+
+static void cancel(struct async *a)
+{
+    struct trace *t = container_of(a, struct trace_req, async)->trace;
+    findings_add_problem(&t->findings, "the trace was canceled");
+    while (!list_empty(&t->parts)) {
+        struct part *part = LIST_ITEM(list_first(&t->parts), struct part, node);
+        list_remove(&part->node);
+        part->trace = NULL;
+        if (part->local != NULL)
+            node_search_cancel(part->local);
+        else
+            relay_cancel(t->session.service, part->ticket);
+    }
+    env_defer(t->session.service->env, &t->next, on_step_ended);
+}
+
+static const struct async_type trace_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
+
+int trace_start(struct tracer *tracer, const struct session *session, struct trace_req *req, const void *id,
+                size_t id_size, void (*cb)(struct trace_req *req, int status))
 {
     struct service *s = session->service;
-    struct trace_id id;
-    if (request->id.len > TRACE_ID_MAX || !trace_id_parse(request->id.data, request->id.len, &id))
+    struct trace_id parsed;
+    if (id_size > TRACE_ID_MAX || !trace_id_parse(id, id_size, &parsed))
         return ERR_INVALID_ARGUMENT;
     if (tracer == NULL || s->draining)
         return ERR_SHUTTING_DOWN;
@@ -236,24 +254,27 @@ int trace_start(struct tracer *tracer, const struct session *session, const Flot
     if (session_charge(session, QUOTA_FETCH, 0) > 0 || !session_take(session, POOL_TRACES, 1, &slot))
         return ERR_OVERLOADED;
 
-    uint32_t timeout_ms = request->timeout_ms > 0 ? request->timeout_ms : TRACE_TIMEOUT_DEFAULT_MS;
-    struct trace *t = *trace = memory_alloc(sizeof(*t));
+    uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TRACE_TIMEOUT_DEFAULT_MS;
+    struct trace *t = req->trace = memory_alloc(sizeof(*t));
     *t = (struct trace){.tracer = tracer,
                         .session = *session,
                         .slot = slot,
                         .request = FLOTILLA__TRACE__PEER_REQUEST__INIT,
-                        .timeout_ms = timeout_ms < TRACE_TIMEOUT_MAX_MS ? timeout_ms : TRACE_TIMEOUT_MAX_MS,
+                        .timeout_ms =
+                            timeout_ms < TRACE_TIMEOUT_MAX_MS ? (uint32_t)timeout_ms : TRACE_TIMEOUT_MAX_MS,
                         .started_ns = env_now_ns(s->env),
-                        .cb = cb,
-                        .data = data};
+                        .req = req};
+    req->cb = cb;
+    async_begin(&req->async, &trace_type, s->env, NULL);
     findings_init(&t->findings);
-    t->request.id.len = request->id.len;
-    t->request.id.data = findings_copy(&t->findings, request->id.data, request->id.len);
+    t->request.id.len = id_size;
+    t->request.id.data = findings_copy(&t->findings, id, id_size);
     list_init(&t->parts);
     list_push(&tracer->traces, &t->node);
     metadata_each_stored_topic(view_metadata(s), assign_topic, t);
     metadata_each_queue(view_metadata(s), assign_transient_queue, t);
     send_parts(t, MESSAGES_PERCENT);
+    async_submitted(&req->async);
     return 0;
 }
 
@@ -269,24 +290,6 @@ const char *trace_start_error(int error)
     default:
         return NULL;
     }
-}
-
-void trace_cancel(struct trace *t)
-{
-    if (t->is_canceled)
-        return;
-    t->is_canceled = true;
-    findings_add_problem(&t->findings, "the trace was canceled");
-    while (!list_empty(&t->parts)) {
-        struct part *part = LIST_ITEM(list_first(&t->parts), struct part, node);
-        list_remove(&part->node);
-        part->trace = NULL;
-        if (part->local != NULL)
-            node_search_cancel(part->local);
-        else
-            relay_cancel(t->session.service, part->ticket);
-    }
-    env_defer(t->session.service->env, &t->next, on_step_ended);
 }
 
 /* ---- the tracer ---- */
@@ -315,7 +318,7 @@ void tracer_stop(struct tracer *tracer)
 {
     while (!list_empty(&tracer->traces)) {
         struct trace *t = LIST_ITEM(list_first(&tracer->traces), struct trace, node);
-        trace_cancel(t);
+        async_cancel(&t->req->async);
         on_step_ended(&t->next);
     }
     node_search_end_all(tracer);

@@ -12,27 +12,31 @@
 #ifndef MONITOR_TRACE_TRACE_H
 #define MONITOR_TRACE_TRACE_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 #include "proto/schema/client_trace.pb-c.h"
 
 enum { TRACE_TIMEOUT_DEFAULT_MS = 10000, TRACE_TIMEOUT_MAX_MS = 60000 };
 
-struct trace;
 struct tracer;
 
-/* `result` has no status, and is valid during the callback. The trace is freed afterwards. */
-typedef void (*trace_cb)(void *data, const Flotilla__Trace__Response *result);
+/* A `timeout_ms` of 0 selects the default. A canceled trace stops on all nodes, and succeeds with what it has
+ * found. */
+struct trace_req {
+    ASYNC_HEADER;
+    const Flotilla__Trace__Response *result; /* It has no status, and is valid during the callback. */
 
-/* Starts a trace. The session and the request are copied. Returns 0, and then calls `cb` once, never from
- * inside this call. Otherwise returns ERR_INVALID_ARGUMENT, ERR_OVERLOADED, ERR_LEADER_NOT_AVAILABLE or
- * ERR_SHUTTING_DOWN, which is also the result for a NULL tracer. */
-int trace_start(struct tracer *tracer, const struct session *session, const Flotilla__Trace__Request *request,
-                struct trace **trace, trace_cb cb, void *data);
+    /* Private. */
+    void (*cb)(struct trace_req *req, int status);
+    struct trace *trace;
+};
+
+/* Starts a trace. The session and the id are copied. Returns 0, ERR_INVALID_ARGUMENT, ERR_OVERLOADED,
+ * ERR_LEADER_NOT_AVAILABLE or ERR_SHUTTING_DOWN, which is also the result for a NULL tracer. */
+int trace_start(struct tracer *tracer, const struct session *session, struct trace_req *req, const void *id,
+                size_t id_size, void (*cb)(struct trace_req *req, int status));
 /* Returns the explanation for an error of trace_start, or NULL if the standard text applies. */
 const char *trace_start_error(int error);
-/* Makes a pending trace stop on all nodes, and call back soon with what it has found. The callback still
- * runs. */
-void trace_cancel(struct trace *t);
 
 /* Starts to index and to serve other nodes. The lower layers must be set. */
 struct tracer *tracer_start(struct service *s);

@@ -56,38 +56,26 @@ void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequ
     response->throttle_rate = throttle_rate(t);
 }
 
-struct throttle_call {
-    background_io_cb cb;
-    void *data;
-    struct background_io_state state;
-};
+ASYNC_DEFINE_DELIVER(deliver, struct throttle_req)
 
 /* Each core has the host's limits, and uses its share of its rate. The host's rate is therefore the mean. */
 static void on_cores_throttled(void *data, const struct sibling_result *results, size_t count)
 {
-    struct throttle_call *c = data;
-    char message[200] = "";
-    int status = siblings_check(results, count, message, sizeof(message));
+    struct throttle_req *req = data;
+    int status = siblings_check(results, count, req->text, sizeof(req->text));
     for (size_t i = 0; status == 0 && i < count; i++)
-        c->state.rate += results[i].response->throttle_rate;
-    c->state.rate /= count + 1;
-    c->cb(c->data, status, status == 0 ? &c->state : NULL, message);
-    free(c);
+        req->state.rate += results[i].response->throttle_rate;
+    req->state.rate /= count + 1;
+    async_complete_soon(&req->async, status);
 }
 
-void admin_throttle(const struct session *session, uint64_t min, uint64_t max, background_io_cb cb,
-                    void *data)
+static void throttle_cores(const struct session *session, struct throttle_req *req, uint64_t min,
+                           uint64_t max)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
     Flotilla__Monitor__SiblingResponse own = FLOTILLA__MONITOR__SIBLING_RESPONSE__INIT;
     struct service *s = session->service;
     const struct throttle_limits *limits = &s->throttle->limits;
-    const char *message;
-    int status = check(session, min, max, &message);
-    if (status != 0) {
-        cb(data, status, NULL, message);
-        return;
-    }
     request.kind = FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__THROTTLE;
     request.throttle_min = min;
     request.throttle_max = max;
@@ -97,7 +85,20 @@ void admin_throttle(const struct session *session, uint64_t min, uint64_t max, b
         LOG(s->logger, LOG_INFO, "throttle limits changed", "min=%" PRIu64 " max=%" PRIu64 " client=%s",
             limits->min, limits->max, session->peer);
     }
-    const struct throttle_call call = {cb, data, {limits->min, limits->max, own.throttle_rate}};
-    siblings_ask(s, siblings_cores(s), &request, SIBLINGS_COMMAND_TIMEOUT_MS, on_cores_throttled,
-                 memory_dup(&call, sizeof(call)));
+    req->state = (struct background_io_state){limits->min, limits->max, own.throttle_rate};
+    siblings_ask(s, siblings_cores(s), &request, SIBLINGS_COMMAND_TIMEOUT_MS, on_cores_throttled, req);
+}
+
+void admin_throttle(const struct session *session, struct throttle_req *req, uint64_t min, uint64_t max,
+                    void (*cb)(struct throttle_req *req, int status))
+{
+    static const struct async_type type = {.deliver = deliver};
+    req->cb = cb;
+    async_begin(&req->async, &type, session->service->env, req->text);
+    int status = check(session, min, max, &req->message);
+    if (status != 0)
+        async_complete_later(&req->async, status);
+    else
+        throttle_cores(session, req, min, max);
+    async_submitted(&req->async);
 }

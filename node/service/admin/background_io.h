@@ -3,6 +3,7 @@
 #ifndef SERVICE_ADMIN_BACKGROUND_IO_H
 #define SERVICE_ADMIN_BACKGROUND_IO_H
 
+#include "node/env/async.h"
 #include "node/service/siblings.h"
 
 #include <stdint.h>
@@ -14,14 +15,19 @@ struct background_io_state {
     uint64_t rate; /* The current limit, between `min` and `max`. */
 };
 
-/* `state` and `message` are valid during the call. `state` is NULL after an error. */
-typedef void (*background_io_cb)(void *data, int status, const struct background_io_state *state,
-                                 const char *message);
+struct throttle_req {
+    ASYNC_HEADER;
+    struct background_io_state state; /* The result. */
+
+    /* Private. */
+    void (*cb)(struct throttle_req *req, int status);
+    char text[200];
+};
 /* Sets the limits on all cores; 0 leaves a limit unchanged. A maximum below the minimum also lowers the
  * minimum in effect, until the maximum is raised again. After ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT,
- * nothing has changed. `cb` runs exactly once, possibly before this function returns. */
-void admin_throttle(const struct session *session, uint64_t min, uint64_t max, background_io_cb cb,
-                    void *data);
+ * nothing has changed. */
+void admin_throttle(const struct session *session, struct throttle_req *req, uint64_t min, uint64_t max,
+                    void (*cb)(struct throttle_req *req, int status));
 /* Applies a valid request to this core. */
 void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequest *request,
                          Flotilla__Monitor__SiblingResponse *response);

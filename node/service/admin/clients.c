@@ -68,6 +68,17 @@ static const char *id_of(const struct client_entry *entry, char id[ID_SIZE])
     return id;
 }
 
+ASYNC_DEFINE_DELIVER(deliver, struct clients_req)
+
+static const struct async_type status_type = {.deliver = deliver};
+
+static void reject(struct service *s, struct clients_req *req, int status)
+{
+    async_begin(&req->async, &status_type, s->env, NULL);
+    async_complete_later(&req->async, status);
+    async_submitted(&req->async);
+}
+
 /* ---- listing ---- */
 
 static bool matches(const struct session *session, const char *search)
@@ -130,9 +141,8 @@ static void on_list_request(void *data, struct rpc_call *call, const struct rpc_
     flotilla__monitor__connections_request__free_unpacked(request, NULL);
 }
 
-struct listing {
-    clients_list_cb cb;
-    void *data;
+struct client_listing {
+    struct clients_req *req;
     uint32_t skip, limit;
     unsigned pending, node_count;
     struct node_listing {
@@ -142,10 +152,10 @@ struct listing {
     } nodes[];
 };
 
-static void release_listing(struct listing *l)
+static void deliver_page(struct async *a)
 {
-    if (--l->pending > 0)
-        return;
+    struct clients_req *req = container_of(a, struct clients_req, async);
+    struct client_listing *l = req->listing;
     connection_page page = FLOTILLA__MONITOR__CONNECTIONS_RESPONSE__INIT;
     Flotilla__Monitor__Connection *connections[CLIENTS_PAGE_MAX];
     uint32_t missing[CLUSTER_NODES_MAX];
@@ -162,10 +172,19 @@ static void release_listing(struct listing *l)
                 connections[page.n_connections++] = n->page->connections[i];
         page.total += n->page->total;
     }
-    l->cb(l->data, 0, &page);
+    req->page = &page;
+    req->cb(req, 0);
     for (unsigned i = 0; i < l->node_count; i++)
         flotilla__monitor__connections_response__free_unpacked(l->nodes[i].page, NULL);
     free(l);
+}
+
+static const struct async_type page_type = {.deliver = deliver_page};
+
+static void release_listing(struct client_listing *l)
+{
+    if (--l->pending == 0)
+        async_complete_soon(&l->req->async, 0);
 }
 
 static void on_listed(struct rpc_request *req, int status, const struct rpc_received *response)
@@ -184,24 +203,27 @@ static int compare_by_host(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-void clients_list(const struct session *session, const char *search, uint32_t skip, uint32_t limit,
-                  clients_list_cb cb, void *data)
+void clients_list(const struct session *session, struct clients_req *req, const char *search, uint32_t skip,
+                  uint32_t limit, clients_cb cb)
 {
     struct service *s = session->service;
+    req->cb = cb;
     int status = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (status == 0 &&
         (skip > CLIENTS_SKIP_MAX || limit > CLIENTS_PAGE_MAX || strlen(search) > CLIENTS_TEXT_MAX))
         status = ERR_INVALID_ARGUMENT;
     if (status != 0) {
-        cb(data, status, NULL);
+        reject(s, req, status);
         return;
     }
     Flotilla__Monitor__ConnectionsRequest request = FLOTILLA__MONITOR__CONNECTIONS_REQUEST__INIT;
     request.search = (char *)(uintptr_t)search;
     request.limit = skip + limit;
     unsigned count = cluster_peer_count(s->cluster);
-    struct listing *l = memory_zalloc(sizeof(*l) + count * sizeof(l->nodes[0]));
-    *l = (struct listing){cb, data, skip, limit, .pending = 1, .node_count = count};
+    struct client_listing *l = memory_zalloc(sizeof(*l) + count * sizeof(l->nodes[0]));
+    *l = (struct client_listing){req, skip, limit, .pending = 1, .node_count = count};
+    req->listing = l;
+    async_begin(&req->async, &page_type, s->env, NULL);
     for (unsigned i = 0; i < count; i++)
         l->nodes[i].id = cluster_peer_at(s->cluster, i).id;
     qsort(l->nodes, count, sizeof(l->nodes[0]), compare_by_host);
@@ -216,6 +238,7 @@ void clients_list(const struct session *session, const char *search, uint32_t sk
             l->pending++;
     }
     release_listing(l);
+    async_submitted(&req->async);
 }
 
 int clients_each_with_channels(const struct session *session,
@@ -260,7 +283,6 @@ static void on_disconnect_request(void *data, struct rpc_call *call, const struc
 struct disconnection {
     struct rpc_request request;
     struct audited_change *change;
-    void (*cb)(void *data, int status, const char *message);
 };
 
 static void on_disconnected(struct rpc_request *req, int status, const struct rpc_received *response)
@@ -268,35 +290,39 @@ static void on_disconnected(struct rpc_request *req, int status, const struct rp
     (void)response;
     struct disconnection *d = container_of(req, struct disconnection, request);
     access_change_end(d->change, status);
-    d->cb(req->data, status,
-          status == ERR_NOT_FOUND ? "no open connection has this id; list the connections again" : NULL);
+    struct async *a = req->data;
     free(d);
+    if (status == ERR_NOT_FOUND)
+        a->message = "no open connection has this id; list the connections again";
+    async_complete_soon(a, status);
 }
 
-void clients_disconnect(const struct session *session, const char *id,
-                        void (*cb)(void *data, int status, const char *message), void *data)
+void clients_disconnect(const struct session *session, struct clients_req *req, const char *id, clients_cb cb)
 {
     struct service *s = session->service;
+    req->cb = cb;
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (status != 0) {
-        cb(data, status, NULL);
+        reject(s, req, status);
         return;
     }
     struct disconnection *d = memory_alloc(sizeof(*d));
-    *d = (struct disconnection){
-        {.data = data}, access_change_begin(session, "close-connection", "connection", id, ""), cb};
+    *d = (struct disconnection){{.data = &req->async},
+                                access_change_begin(session, "close-connection", "connection", id, "")};
+    async_begin(&req->async, &status_type, s->env, NULL);
     uint32_t node_id = clients_node_of_id(id);
     if (node_id == s->config->node_id || !cluster_has_peer(s->cluster, node_id) || strlen(id) >= ID_SIZE) {
         on_disconnected(&d->request, disconnect_local(s, id), NULL);
-        return;
+    } else {
+        Flotilla__Monitor__DisconnectRequest request = FLOTILLA__MONITOR__DISCONNECT_REQUEST__INIT;
+        request.id = (char *)(uintptr_t)id;
+        status = rpc_request_send(s->rpc, &d->request, node_id, RPC_REQUEST_DISCONNECT,
+                                  &(struct rpc_body){.header = &request.base}, DISCONNECT_TIMEOUT_MS,
+                                  on_disconnected);
+        if (status != 0)
+            on_disconnected(&d->request, status, NULL);
     }
-    Flotilla__Monitor__DisconnectRequest request = FLOTILLA__MONITOR__DISCONNECT_REQUEST__INIT;
-    request.id = (char *)(uintptr_t)id;
-    status =
-        rpc_request_send(s->rpc, &d->request, node_id, RPC_REQUEST_DISCONNECT,
-                         &(struct rpc_body){.header = &request.base}, DISCONNECT_TIMEOUT_MS, on_disconnected);
-    if (status != 0)
-        on_disconnected(&d->request, status, NULL);
+    async_submitted(&req->async);
 }
 
 void clients_start(struct service *s)

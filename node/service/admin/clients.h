@@ -4,6 +4,7 @@
 #ifndef SERVICE_ADMIN_CLIENTS_H
 #define SERVICE_ADMIN_CLIENTS_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 
 /* Start and stop to serve the other nodes. */
@@ -40,16 +41,24 @@ void clients_format_id(const struct service *s, uint64_t session_id, char id[CLI
 /* Returns the node that an id names, or 0. */
 uint32_t clients_node_of_id(const char *id);
 
-struct Flotilla__Monitor__ConnectionsResponse;
-/* `page` (client_monitor.proto) is valid during the call, and NULL after an error. */
-typedef void (*clients_list_cb)(void *data, int status,
-                                const struct Flotilla__Monitor__ConnectionsResponse *page);
+struct clients_req;
+typedef void (*clients_cb)(struct clients_req *req, int status);
+
+struct clients_req {
+    ASYNC_HEADER;
+    /* The result of a successful clients_list (client_monitor.proto). Valid during the callback. */
+    const struct Flotilla__Monitor__ConnectionsResponse *page;
+
+    /* Private. */
+    clients_cb cb;
+    struct client_listing *listing;
+};
+
 /* Lists the connections whose protocol, listener, address, user or client id contains `search` in either
  * case, by host, core and then oldest first. A node that does not respond within half a second is reported as
- * missing. Needs the right to describe the cluster. `cb` runs exactly once, possibly before this function
- * returns. */
-void clients_list(const struct session *session, const char *search, uint32_t skip, uint32_t limit,
-                  clients_list_cb cb, void *data);
+ * missing. Needs the right to describe the cluster. */
+void clients_list(const struct session *session, struct clients_req *req, const char *search, uint32_t skip,
+                  uint32_t limit, clients_cb cb);
 
 /* Visits this node's open connections that have `describe`, oldest first. Needs the right to describe the
  * cluster, and returns 0 or the denial. */
@@ -57,8 +66,8 @@ int clients_each_with_channels(const struct session *session,
                                void (*each)(void *data, const struct client_entry *entry), void *data);
 
 /* Closes the connection with this id, or fails with ERR_NOT_FOUND. Needs the right to alter the cluster, and
- * is audited. `cb` runs exactly once, possibly before this function returns. Its `message` may be NULL. */
-void clients_disconnect(const struct session *session, const char *id,
-                        void (*cb)(void *data, int status, const char *message), void *data);
+ * is audited. */
+void clients_disconnect(const struct session *session, struct clients_req *req, const char *id,
+                        clients_cb cb);
 
 #endif

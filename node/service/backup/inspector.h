@@ -6,6 +6,7 @@
 #ifndef SERVICE_BACKUP_INSPECTOR_H
 #define SERVICE_BACKUP_INSPECTOR_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"
 
@@ -17,7 +18,6 @@ void inspector_stop(struct service *s);
 
 /* ---- listing. It reads one cut per moment, and a few more to find the ends of the window. ---- */
 
-struct listing;
 struct listing_query {
     const char *url; /* NULL selects the cluster's archive, which needs only `describe` on the cluster. */
     int64_t at_ms;   /* Later moments are omitted. INT64_MAX omits none. */
@@ -31,17 +31,21 @@ struct listing_result {
         int64_t time_ms;
     } moments[LISTED_MOMENTS_MAX]; /* Newest first. */
     unsigned count;
-    /* Why the listing has failed. After a success: the bad cut that has ended it early, or "". */
-    char message[INSPECTOR_MESSAGE_SIZE];
 };
-/* The result is valid during the call. */
-typedef void (*listing_cb)(void *data, int status, const struct listing_result *result);
+/* After a success, `message` names the bad cut that has ended the listing early, if any. */
+struct listing_req {
+    ASYNC_HEADER;
+    const struct listing_result *result; /* Valid during the callback, after a success. */
 
-/* Returns an error, or 0 and then calls `cb` exactly once unless the listing is stopped, never from inside
- * this call. */
-int listing_start(const struct session *session, const struct listing_query *query, struct listing **listing,
-                  char message[INSPECTOR_MESSAGE_SIZE], listing_cb cb, void *data);
-void listing_stop(struct listing *l);
+    /* Private. */
+    void (*cb)(struct listing_req *req, int status);
+    struct listing *listing;
+    char text[INSPECTOR_MESSAGE_SIZE];
+};
+
+/* Uses the session and the query only during this call. */
+void listing_start(const struct session *session, struct listing_req *req, const struct listing_query *query,
+                   void (*cb)(struct listing_req *req, int status));
 
 /* ---- verifying (node/archive/verify.h). The job continues without its client, until the node stops. ---- */
 

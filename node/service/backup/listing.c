@@ -10,8 +10,7 @@ struct listing {
     struct service *service;
     struct bucket *bucket;
     unsigned limit;
-    listing_cb cb;
-    void *data;
+    struct listing_req *req;
     int64_t at_ms;
     struct history_req history;
     Flotilla__Archive__Header *newest;
@@ -22,7 +21,7 @@ struct listing {
     uint64_t probe;
 };
 
-void listing_stop(struct listing *l)
+static void destroy(struct listing *l)
 {
     history_close(&l->history);
     archive_header_free(l->newest);
@@ -34,11 +33,12 @@ void listing_stop(struct listing *l)
 static void finish(struct listing *l, int status)
 {
     if (status != 0)
-        snprintf(l->result.message, sizeof l->result.message, "%s", l->history.message);
+        snprintf(l->req->text, sizeof l->req->text, "%s", l->history.message);
     l->result.newest = l->newest;
+    l->req->result = &l->result;
     /* Clients would take these two errors for a failure of the node, and for a lack of their own rights. */
-    l->cb(l->data, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status, &l->result);
-    listing_stop(l);
+    async_complete(&l->req->async, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status);
+    destroy(l);
 }
 
 static void read_cut(struct listing *l, uint64_t number, void (*cb)(struct history_req *req, int status))
@@ -100,7 +100,7 @@ static void on_walked(struct history_req *req, int status)
     struct listing *l = req->data;
     const Flotilla__Archive__Header *h = req->found;
     if (is_bad_cut(status)) {
-        snprintf(l->result.message, sizeof l->result.message, "%s", req->message);
+        snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
     } else if (status != 0) {
         finish(l, status);
         return;
@@ -120,7 +120,7 @@ static void on_found(struct history_req *req, int status)
     struct listing *l = req->data;
     if (status == ERR_CORRUPT && req->newest == NULL && req->bad_cut > req->oldest_cut) {
         /* The moments before a damaged newest cut are what the operator needs now. */
-        snprintf(l->result.message, sizeof l->result.message, "%s", req->message);
+        snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
         history_load(
             req, l->bucket,
             (struct history_query){.target = HISTORY_MOMENT, .number = req->bad_cut, .at_ms = l->at_ms}, NULL,
@@ -137,9 +137,9 @@ static void on_found(struct history_req *req, int status)
         on_walked(req, status);
 }
 
-int listing_start(const struct session *session, const struct listing_query *query, struct listing **listing,
-                  char message[INSPECTOR_MESSAGE_SIZE], listing_cb cb, void *data)
+static int start(const struct session *session, struct listing_req *req, const struct listing_query *query)
 {
+    char *message = req->text;
     struct service *s = session->service;
     struct bucket *bucket;
     int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_DESCRIBE, message);
@@ -152,10 +152,34 @@ int listing_start(const struct session *session, const struct listing_query *que
     }
     if ((status = inspector_open_bucket(s, query->url, &bucket, message)) != 0)
         return status;
-    struct listing *l = *listing = memory_alloc(sizeof *l);
-    *l = (struct listing){s, bucket, query->limit, cb, data, query->at_ms, .history.data = l};
+    struct listing *l = req->listing = memory_alloc(sizeof *l);
+    *l = (struct listing){s, bucket, query->limit, req, query->at_ms, .history.data = l};
     s->inspector->listings++;
     history_load(&l->history, bucket, (struct history_query){.target = HISTORY_MOMENT, .at_ms = query->at_ms},
                  NULL, on_found);
     return 0;
+}
+
+ASYNC_DEFINE_DELIVER(deliver, struct listing_req)
+
+static void cancel(struct async *a)
+{
+    struct listing_req *req = container_of(a, struct listing_req, async);
+    if (async_is_completing(a))
+        return;
+    destroy(req->listing);
+    req->text[0] = '\0';
+    async_complete_later(a, ERR_CANCELED);
+}
+
+void listing_start(const struct session *session, struct listing_req *req, const struct listing_query *query,
+                   void (*cb)(struct listing_req *req, int status))
+{
+    static const struct async_type type = {.deliver = deliver, .cancel = cancel};
+    req->cb = cb;
+    async_begin(&req->async, &type, session->service->env, req->text);
+    int status = start(session, req, query);
+    if (status != 0)
+        async_complete_later(&req->async, status);
+    async_submitted(&req->async);
 }

@@ -47,8 +47,7 @@ struct schema_op {
 
     /* Private to registry.c. */
     struct registry *registry;
-    registry_cb cb;
-    void *data;
+    struct registry_call *call;
     uint64_t deadline_ns;
     bool has_proposed;
     struct fair_hold hold; /* Open once the operation has had to wait. */

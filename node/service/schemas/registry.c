@@ -346,7 +346,9 @@ static void finish(struct schema_op *op, int status)
     }
     audit(op, status);
     op->registry->incompatible += status == ERR_INCOMPATIBLE_SCHEMA;
-    op->cb(op->data, &a->result);
+    op->call->result = &a->result;
+    op->call->message = a->result.message;
+    async_complete(&op->call->async, status);
     op->registry->operations--;
     fair_hold_close(&op->hold);
     reset_attempt(op);
@@ -399,21 +401,30 @@ static int admit(struct schema_op *op)
                                                                                  : catch_up(op);
 }
 
-void registry_submit(const struct session *session, const struct registry_request *request, registry_cb cb,
-                     void *data)
+static void deliver(struct async *a)
 {
+    struct registry_call *call = container_of(a, struct registry_call, async);
+    call->cb(call, call->result);
+}
+
+void registry_submit(const struct session *session, struct registry_call *call,
+                     const struct registry_request *request, registry_cb cb)
+{
+    static const struct async_type type = {.deliver = deliver};
     struct service *s = session->service;
     struct schema_op *op = memory_alloc(sizeof(*op));
     *op = (struct schema_op){.session = *session,
                              .request = *request,
                              .registry = s->registry,
-                             .cb = cb,
-                             .data = data,
+                             .call = call,
                              .deadline_ns = env_now_ns(s->env) + TIMEOUT_MS * NS_PER_MS,
                              .next = admit};
     arena_init(&op->attempt.arena, SIZE_MAX);
     s->registry->operations++;
+    call->cb = cb;
+    async_begin(&call->async, &type, s->env, NULL);
     env_defer(s->env, &op->task, on_task);
+    async_submitted(&call->async);
 }
 
 /* ---- the registry ---- */

@@ -13,6 +13,7 @@
 #ifndef SERVICE_SCHEMAS_REGISTRY_H
 #define SERVICE_SCHEMAS_REGISTRY_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 
 enum { REGISTRY_LATEST = -1 };
@@ -115,13 +116,23 @@ struct registry_result {
     bool is_inherited; /* The subject has no setting of its own, so `setting` is the global one. */
 };
 
+struct registry_call;
 /* The result is valid only during the callback. */
-typedef void (*registry_cb)(void *data, const struct registry_result *result);
+typedef void (*registry_cb)(struct registry_call *call, const struct registry_result *result);
+
+/* A canceled call runs to its end. */
+struct registry_call {
+    ASYNC_HEADER;
+
+    /* Private. */
+    registry_cb cb;
+    const struct registry_result *result;
+};
 
 /* Starts an operation. The session and `request` are copied, but everything that the request points to must
- * stay in place until the callback. The callback runs exactly once, never from inside this call. */
-void registry_submit(const struct session *session, const struct registry_request *request, registry_cb cb,
-                     void *data);
+ * stay in place until the callback. */
+void registry_submit(const struct session *session, struct registry_call *call,
+                     const struct registry_request *request, registry_cb cb);
 
 /* The service owns the registry. Every operation must have completed before it is destroyed. */
 struct registry *registry_create(struct service *s);

@@ -47,6 +47,7 @@ struct client {
     struct inspect_req scan;
     struct publisher *publisher;
     unsigned first; /* The number of the burst's first message. */
+    struct registry_call registry;
 };
 
 struct checked_queues {
@@ -84,9 +85,9 @@ static bool begin_call(struct checked_queues *w, struct client *c)
 
 /* ---- the definitions ---- */
 
-static void on_registered(void *data, const struct registry_result *result)
+static void on_registered(struct registry_call *req, const struct registry_result *result)
 {
-    struct client *c = data;
+    struct client *c = req->data;
     c->workload->stage += result->status == 0;
     c->node = NULL;
 }
@@ -105,8 +106,9 @@ static void define(struct checked_queues *w, struct client *c)
 {
     static const struct registry_request request = {REGISTRY_REGISTER, "checked-value",
                                                     .schema = {"JSON", SCHEMA, .size = sizeof SCHEMA - 1}};
+    c->registry = (struct registry_call){.data = c};
     if (w->stage == REGISTER)
-        registry_submit(&c->session, &request, on_registered, c);
+        registry_submit(&c->session, &c->registry, &request, on_registered);
     else if (w->stage < BIND)
         queue_declare(&c->session, &c->definition, &queues[w->stage - DECLARE], on_defined);
     else

@@ -50,6 +50,7 @@ struct checked_topic {
     struct fetch_call fetch;
     struct fetch_partition position;
     bool has_read_all;
+    struct registry_call registry;
 };
 
 static unsigned draw(struct checked_topic *t, unsigned limit)
@@ -96,9 +97,9 @@ static void create_topic(struct checked_topic *t)
     admin_create_topic(&t->admin.session, &t->creation, &spec, on_created);
 }
 
-static void on_registered(void *data, const struct registry_result *result)
+static void on_registered(struct registry_call *req, const struct registry_result *result)
 {
-    struct checked_topic *t = data;
+    struct checked_topic *t = req->data;
     if (result->status == 0)
         t->ids[++t->latest] = result->entries[0].id;
     t->admin.node = NULL;
@@ -112,7 +113,8 @@ static void register_version(struct checked_topic *t)
     strcpy(at - 1, "]}");
     const struct registry_request request = {REGISTRY_REGISTER, TOPIC "-value",
                                              .schema = {.text = t->schema, .size = strlen(t->schema)}};
-    registry_submit(&t->admin.session, &request, on_registered, t);
+    t->registry = (struct registry_call){.data = t};
+    registry_submit(&t->admin.session, &t->registry, &request, on_registered);
 }
 
 /* ---- producing ---- */

@@ -1,7 +1,6 @@
 /* Each schema is an Avro enum, which the checker represents as a bit mask of its symbols. A version is
  * backward compatible exactly if it has all symbols of its predecessor. Clients add a random symbol to the
  * latest known version, so two concurrent registrations are each valid, but usually exclude each other. */
-#include "tests/sim/schemas/schema_workload.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
@@ -9,6 +8,7 @@
 #include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/schemas/checked_topic.h"
+#include "tests/sim/schemas/schema_workload.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -31,6 +31,7 @@ struct client {
     struct session session;
     struct decoder_item item;
     unsigned char value[SCHEMA_PREFIX_SIZE + 1];
+    struct registry_call registry;
 };
 
 struct schema_workload {
@@ -127,9 +128,9 @@ static void check_entry(struct client *c, const struct registry_entry *entry)
                  c->operation == REGISTRY_REGISTER ? "schemas_registered" : "schemas_read", 1);
 }
 
-static void on_result(void *data, const struct registry_result *result)
+static void on_result(struct registry_call *req, const struct registry_result *result)
 {
-    struct client *c = data;
+    struct client *c = req->data;
     struct schema_workload *w = c->workload;
     switch (result->status) {
     case 0:
@@ -209,10 +210,11 @@ void schema_workload_step(struct schema_workload *w)
         *c = (struct client){.workload = w, .node = n, .incarnation = n->incarnation, .session = session};
         const struct registry_request request = choose_request(w, c);
         c->operation = request.operation;
+        c->registry.data = c;
         if (request.operation == REGISTRY_READ_ID && draw(w, 2) == 0)
             decode_first_symbol(c, request.id);
         else
-            registry_submit(&session, &request, on_result, c);
+            registry_submit(&session, &c->registry, &request, on_result);
     }
 }
 

@@ -266,10 +266,9 @@ static void test_commands_reach_all_cores_of_a_host(void **state)
     }
 }
 
-static void on_throttled(void *data, int status, const struct background_io_state *state, const char *message)
+static void on_throttled(struct throttle_req *req, int status)
 {
-    (void)state, (void)message;
-    *(int *)data = status;
+    *(int *)req->data = status;
 }
 
 static void test_core_that_starts_late_obeys_earlier_commands(void **state)
@@ -289,7 +288,8 @@ static void test_core_that_starts_late_obeys_earlier_commands(void **state)
     AWAIT(status == 0);
     assert_int_not_equal(cluster.configs[0].log_level, LOG_WARN);
     status = 1;
-    admin_throttle(&session, 3000000, 50000000, on_throttled, &status);
+    struct throttle_req throttle = {.data = &status};
+    admin_throttle(&session, &throttle, 3000000, 50000000, on_throttled);
     AWAIT(status == 0);
     assert_null(cluster.cores[0][CORES]);
     sim_host_rejoin(cluster.hosts[0]);

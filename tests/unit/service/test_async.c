@@ -2,9 +2,13 @@
  * requests, so a sanitizer finds any later use. tests/style/test_async.py keeps the table complete. */
 #include "node/api/call.h"
 #include "node/api/operations.h"
+#include "node/monitor/trace/trace.h"
 #include "node/service/admin/admin.h"
+#include "node/service/admin/background_io.h"
+#include "node/service/admin/clients.h"
 #include "node/service/admin/election.h"
 #include "node/service/backup/copy.h"
+#include "node/service/backup/inspector.h"
 #include "node/service/backup/restore.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/partition_query.h"
@@ -168,6 +172,34 @@ REQUEST(restore_req)
     return &req->req.async;
 }
 
+REQUEST(trace_req)
+{
+    struct trace_req *req = NEW(trace_req, 0);
+    assert_int_equal(trace_start(monitoring_of(s->service)->tracer, s, req, "id", 2, on_trace_req), 0);
+    return &req->async;
+}
+
+REQUEST(listing_req)
+{
+    struct listing_req *req = NEW(listing_req, 0);
+    listing_start(s, req, &(struct listing_query){"file:///archive", INT64_MAX, 1}, on_listing_req);
+    return &req->async;
+}
+
+REQUEST(clients_req)
+{
+    struct clients_req *req = NEW(clients_req, 0);
+    clients_list(s, req, "", 0, 1, on_clients_req);
+    return &req->async;
+}
+
+REQUEST(throttle_req)
+{
+    struct throttle_req *req = NEW(throttle_req, 0);
+    admin_throttle(s, req, 0, 0, on_throttle_req);
+    return &req->async;
+}
+
 static void on_elected(struct election_req *req)
 {
     release(&req->async, 0);
@@ -267,7 +299,8 @@ int main(void)
         ROW(admin_req),      ROW(copy_req),    ROW(produce_call), ROW(list_offset_call), ROW(epoch_end_call),
         ROW(lag_call),       ROW(search_step), ROW(fetch_call),   ROW(partition_query),  ROW(transaction_req),
         ROW(definition_req), ROW(inspect_req), ROW(result_req),   ROW(group_req),        ROW(restore_req),
-        ROW(election_req),   ROW(api_call),
+        ROW(election_req),   ROW(api_call),    ROW(trace_req),    ROW(listing_req),      ROW(clients_req),
+        ROW(throttle_req),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

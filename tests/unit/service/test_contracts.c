@@ -68,15 +68,16 @@ static void finish(struct outcome *o, int status)
     o->status = status;
 }
 
-static void on_registry(void *data, const struct registry_result *result)
+static void on_registry(struct registry_call *req, const struct registry_result *result)
 {
-    finish(data, result->status);
+    finish(req->data, result->status);
 }
 
 static void run_registry(const struct registry_request *request)
 {
     struct outcome o = {0};
-    registry_submit(&session, request, on_registry, &o);
+    struct registry_call call = {.data = &o};
+    registry_submit(&session, &call, request, on_registry);
     assert_int_equal(await(&o), 0);
 }
 

@@ -40,10 +40,10 @@ static void await(bool *flag)
     run_until(node.cluster.env, is_set, flag, 60000);
 }
 
-static void on_registered(void *flag, const struct registry_result *result)
+static void on_registered(struct registry_call *req, const struct registry_result *result)
 {
     assert_int_equal(result->status, 0);
-    *(bool *)flag = true;
+    *(bool *)req->data = true;
 }
 
 static void add_schema(const char *subject, const char *text)
@@ -51,7 +51,8 @@ static void add_schema(const char *subject, const char *text)
     bool is_done = false;
     const struct registry_request request = {REGISTRY_REGISTER, subject,
                                              .schema = {.text = text, .size = strlen(text)}};
-    registry_submit(&admin, &request, on_registered, &is_done);
+    struct registry_call call = {.data = &is_done};
+    registry_submit(&admin, &call, &request, on_registered);
     await(&is_done);
 }
 

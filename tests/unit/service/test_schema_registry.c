@@ -34,17 +34,18 @@ struct call {
     size_t problems;
     char summary[256]; /* The setting, or SUBJECT/VERSION=ID for each entry. */
     char text[1024];   /* The last schema, or else the message. */
+    struct registry_call registry;
 };
 
 static struct access_node node;
 static struct session admin, alice;
 static struct call last;
 
-static void on_done(void *data, const struct registry_result *r)
+static void on_done(struct registry_call *req, const struct registry_result *r)
 {
-    struct call *c = data;
+    struct call *c = req->data;
     assert_false(c->is_done);
-    *c = (struct call){true, r->status, r->cause, r->problem_count, "", ""};
+    *c = (struct call){true, r->status, r->cause, r->problem_count, .summary = ""};
     snprintf(c->text, sizeof(c->text), "%s", r->message);
     if (r->setting != NULL)
         snprintf(c->summary, sizeof(c->summary), "%s%s", r->is_inherited ? "global " : "", r->setting);
@@ -72,7 +73,8 @@ static int await(struct call *c)
 static int run(const struct session *session, const struct registry_request *request)
 {
     last.is_done = false;
-    registry_submit(session, request, on_done, &last);
+    last.registry.data = &last;
+    registry_submit(session, &last.registry, request, on_done);
     assert_false(last.is_done);
     return await(&last);
 }
@@ -180,7 +182,8 @@ static void test_racing_registrations_are_checked_against_each_other(void **stat
 {
     (void)state;
     struct call first = {0};
-    registry_submit(&admin, REQUEST(REGISTER, "a", TEXT(INT)), on_done, &first);
+    first.registry.data = &first;
+    registry_submit(&admin, &first.registry, REQUEST(REGISTER, "a", TEXT(INT)), on_done);
     FAILS(ERR_INCOMPATIBLE_SCHEMA, REGISTER, "a", TEXT(STRING));
     assert_int_equal(await(&first), 0);
     assert_true(local_nodes_metric(&node.cluster, 0, "flotilla_schema_conflicts_total") > 0);
@@ -385,8 +388,10 @@ static void test_every_operation_completes_under_overload_and_shutdown(void **st
     enum { COUNT = 1100 };
     static struct call calls[COUNT];
     size_t overloaded = 0, stopped = 0;
-    for (size_t i = 0; i < COUNT; i++)
-        registry_submit(&admin, REQUEST(REGISTER, "a", TEXT(INT)), on_done, &calls[i]);
+    for (size_t i = 0; i < COUNT; i++) {
+        calls[i].registry.data = &calls[i];
+        registry_submit(&admin, &calls[i].registry, REQUEST(REGISTER, "a", TEXT(INT)), on_done);
+    }
     await(&calls[COUNT / 8]);
     local_nodes_stop_node(&node.cluster, 0, false);
     for (size_t i = 0; i < COUNT; i++) {
@@ -419,8 +424,10 @@ static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
     FAILS(ERR_TIMED_OUT, READ_ID, NULL, .id = 8);
     /* Operations that wait for the controller must not exclude those that do not need it. */
     static struct call waiting[1100];
-    for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++)
-        registry_submit(&admin, REQUEST(LIST_SUBJECTS, NULL), on_done, &waiting[i]);
+    for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++) {
+        waiting[i].registry.data = &waiting[i];
+        registry_submit(&admin, &waiting[i].registry, REQUEST(LIST_SUBJECTS, NULL), on_done);
+    }
     await(&waiting[sizeof(waiting) / sizeof(waiting[0]) - 1]);
     FAILS(ERR_OVERLOADED, READ_ID, NULL, .id = 8);
     OK(READ_ID, NULL, .id = 7);

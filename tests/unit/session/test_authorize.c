@@ -202,9 +202,9 @@ static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state
     assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"name\":\"orders\""), 1);
 }
 
-static void expect_success(void *data, const struct registry_result *result)
+static void expect_success(struct registry_call *req, const struct registry_result *result)
 {
-    (void)data;
+    (void)req;
     assert_int_equal(result->status, 0);
 }
 
@@ -215,7 +215,8 @@ static void test_audit_has_a_schema_only_when_it_is_new(void **state)
                                              .schema = {.text = "\"int\"", .size = 5}};
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_SCHEMA, "s"));
     for (int i = 0; i < 2; i++) {
-        registry_submit(&alice, &request, expect_success, NULL);
+        struct registry_call call = {0};
+        registry_submit(&alice, &call, &request, expect_success);
         assert_int_equal(count_audited("\"register-schema\"", ""), 1);
     }
     assert_int_equal(count_audited("\"alice\"", "\"name\":\"s\",\"detail\":\"version=1 id=1\""), 1);

@@ -144,10 +144,11 @@ static const struct field list_result[] = {
     {0},
 };
 
-static void on_listed(void *data, int status, const struct listing_result *r)
+static void on_listed(struct listing_req *req, int status)
 {
+    const struct listing_result *r = req->result;
     if (status != 0) {
-        api_fail(data, status, r->message);
+        api_fail(req->data, status, req->message);
         return;
     }
     const Flotilla__Archive__Header *h = r->newest;
@@ -161,29 +162,18 @@ static void on_listed(void *data, int status, const struct listing_result *r)
     set_known(result, "newest_ms", r->oldest_ms != 0 ? h->moment_ms : 0);
     set_known(result, "stale_ms", h->stale_moment > h->moment ? h->time_ms : 0);
     set_gaps(result, h->gaps, h->n_gaps, r->oldest_ms);
-    set_text(result, "failure", r->message);
-    api_respond(data, result);
-}
-
-static void cancel_listing(struct api_call *call)
-{
-    listing_stop(call->state);
-    api_fail(call, ERR_CANCELED, NULL);
+    set_text(result, "failure", req->message);
+    api_respond(req->data, result);
 }
 
 static void list_moments(struct api_call *call)
 {
     const struct listing_query query = {api_string(call, "url", NULL), api_integer(call, "at_ms", INT64_MAX),
                                         (unsigned)api_integer(call, "limit", LISTED_DEFAULT)};
-    char message[INSPECTOR_MESSAGE_SIZE];
-    struct listing *listing;
-    int status = listing_start(call->session, &query, &listing, message, on_listed, call);
-    if (status != 0) {
-        api_fail(call, status, message);
-        return;
-    }
-    call->state = listing;
-    api_on_cancel(call, cancel_listing);
+    struct listing_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    listing_start(call->session, req, &query, on_listed);
+    api_cancel_with(call, &req->async);
 }
 
 /* ---- verifying ---- */

@@ -160,10 +160,12 @@ static void forward_to_node(struct api_call *call)
     }
 }
 
-static void on_throttled(void *call, int status, const struct background_io_state *state, const char *message)
+static void on_throttled(struct throttle_req *req, int status)
 {
+    struct api_call *call = req->data;
+    const struct background_io_state *state = &req->state;
     if (status != 0)
-        api_fail(call, status, message);
+        api_fail(call, status, req->message);
     else
         api_respond(call, json_pack("{sI sI sI sI}", "node", (json_int_t)node_of(call), "min_bytes_per_s",
                                     (json_int_t)state->min, "max_bytes_per_s", (json_int_t)state->max,
@@ -172,11 +174,14 @@ static void on_throttled(void *call, int status, const struct background_io_stat
 
 static void throttle_node(struct api_call *call)
 {
-    if (node_of(call) != host_of_node(call->service->config->node_id))
+    if (node_of(call) != host_of_node(call->service->config->node_id)) {
         forward_to_node(call);
-    else
-        admin_throttle(call->session, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
-                       (uint64_t)api_integer(call, "max_bytes_per_s", 0), on_throttled, call);
+        return;
+    }
+    struct throttle_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    admin_throttle(call->session, req, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
+                   (uint64_t)api_integer(call, "max_bytes_per_s", 0), on_throttled);
 }
 
 /* ---- removing ---- */

@@ -200,8 +200,10 @@ static json_t *describe_connection(const Flotilla__Monitor__Connection *c)
                      (json_int_t)c->bytes_in, "bytes_out", (json_int_t)c->bytes_out);
 }
 
-static void on_connections(void *call, int error, const Flotilla__Monitor__ConnectionsResponse *page)
+static void on_connections(struct clients_req *req, int error)
 {
+    struct api_call *call = req->data;
+    const Flotilla__Monitor__ConnectionsResponse *page = req->page;
     if (error != 0) {
         api_fail(call, error, NULL);
         return;
@@ -215,18 +217,22 @@ static void on_connections(void *call, int error, const Flotilla__Monitor__Conne
 
 static void list_connections(struct api_call *call)
 {
-    clients_list(call->session, api_string(call, "search", ""), (uint32_t)api_integer(call, "skip", 0),
-                 (uint32_t)api_integer(call, "limit", API_PAGE_DEFAULT), on_connections, call);
+    struct clients_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    clients_list(call->session, req, api_string(call, "search", ""), (uint32_t)api_integer(call, "skip", 0),
+                 (uint32_t)api_integer(call, "limit", API_PAGE_DEFAULT), on_connections);
 }
 
-static void on_closed(void *call, int error, const char *message)
+static void on_closed(struct clients_req *req, int error)
 {
-    api_finish(call, error, message);
+    api_finish(req->data, error, req->message);
 }
 
 static void close_connection(struct api_call *call)
 {
-    clients_disconnect(call->session, api_string(call, "id", ""), on_closed, call);
+    struct clients_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    clients_disconnect(call->session, req, api_string(call, "id", ""), on_closed);
 }
 
 const struct api_operation monitor_operations[] = {

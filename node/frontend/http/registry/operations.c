@@ -17,6 +17,7 @@ struct pending {
     struct registry_request request;
     void (*respond)(const struct pending *p, const struct registry_result *result);
     entry_encoder encode; /* NULL if the response has no entries. */
+    struct registry_call registry;
 };
 
 /* ---- entries ---- */
@@ -202,9 +203,9 @@ static unsigned code_of(const struct registry_request *r, const struct registry_
     return code_of_status(result->status);
 }
 
-static void on_result(void *data, const struct registry_result *result)
+static void on_result(struct registry_call *req, const struct registry_result *result)
 {
-    const struct pending *p = data;
+    const struct pending *p = req->data;
     if (result->status == 0)
         p->respond(p, result);
     else
@@ -292,7 +293,7 @@ static void submit(struct api_call *call, enum registry_operation operation,
                    entry_encoder encode)
 {
     struct pending *p = api_allocate(call, sizeof(*p));
-    *p = (struct pending){call, decode_request(call, operation), respond, encode};
+    *p = (struct pending){call, decode_request(call, operation), respond, encode, .registry.data = p};
     const char *version = api_string(call, "versionId", NULL), *format = optional_string(call, "format");
     if (version != NULL && !parse_version(version, &p->request.version))
         confluent_fail(call, CONFLUENT_INVALID_VERSION, "a version must be 1 to 2147483647, latest or -1");
@@ -306,7 +307,7 @@ static void submit(struct api_call *call, enum registry_operation operation,
     else if (api_boolean(call, "fetchMaxId"))
         api_fail(call, ERR_INVALID_ARGUMENT, "fetchMaxId is not supported; /schemas lists the ids");
     else
-        registry_submit(call->session, &p->request, on_result, p);
+        registry_submit(call->session, &p->registry, &p->request, on_result);
 }
 
 /* ---- operations ---- */

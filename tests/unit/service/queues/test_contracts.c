@@ -21,9 +21,9 @@ static uint64_t checked, plain;
 static int32_t schema_id;
 static char listed[RECORDED_MAX];
 
-static void on_registered(void *data, const struct registry_result *result)
+static void on_registered(struct registry_call *req, const struct registry_result *result)
 {
-    (void)data;
+    (void)req;
     assert_int_equal(result->status, 0);
     schema_id = result->entries[0].id;
     outcome = (struct call_outcome){true, 0};
@@ -33,7 +33,8 @@ static void register_schema(const char *subject, const char *text)
 {
     const struct registry_request request = {REGISTRY_REGISTER, subject,
                                              .schema = {"JSON", text, .size = strlen(text)}};
-    registry_submit(&admin->session, &request, on_registered, NULL);
+    struct registry_call call = {0};
+    registry_submit(&admin->session, &call, &request, on_registered);
     await_call(cluster, &outcome);
 }
 
