@@ -27,7 +27,7 @@ struct decoding {
     struct api_call *call;
     json_t *result;
     api_done_cb done;
-    struct decoder_page *page;
+    struct decoder_req req;
     struct decoder_item *items;
     struct destination *destinations; /* One for each item. */
     size_t count, capacity;
@@ -98,9 +98,8 @@ static json_t *describe_schema(const struct decoder_item *item)
 }
 
 /* The JSON stays text, because the parsers of many clients would round its 64-bit integers. */
-static void respond(void *data)
+static void respond(struct decoding *d)
 {
-    struct decoding *d = data;
     for (size_t i = 0; i < d->count; i++) {
         const struct destination *to = &d->destinations[i];
         if (d->items[i].json != NULL)
@@ -110,9 +109,15 @@ static void respond(void *data)
     d->done(d->call, operation_status(d->call->operation), d->result);
 }
 
+static void on_decoded(struct decoder_req *req, int status)
+{
+    (void)status;
+    respond(container_of(req, struct decoding, req));
+}
+
 static void cancel(struct api_call *call)
 {
-    decoder_cancel(((struct decoding *)call->state)->page);
+    async_cancel(&((struct decoding *)call->state)->req.async);
 }
 
 /* Calls `visit` for each part of a message, and for each value that an edit has replaced. */
@@ -155,7 +160,6 @@ void api_decode_messages(struct api_call *call, json_t *result, api_done_cb done
     visit_messages(d, add_item);
     /* The first call of a stream is canceled so that it does not wait, but its events reach the client. */
     api_on_cancel(call, is_stream && api_is_canceled(call) ? NULL : cancel);
-    d->page = d->count > 0 ? decoder_start(call->session, d->items, d->count, respond, d) : NULL;
-    if (d->page == NULL)
+    if (d->count == 0 || !decoder_start(call->session, &d->req, d->items, d->count, on_decoded))
         respond(d);
 }

@@ -61,7 +61,7 @@ static void seed(struct cluster *c)
     Flotilla__SessionKeyRecord key = session_key_record(c);
     list.session_key = &key;
     c->access.is_seeding = true;
-    cluster_submit(c, &c->access.seeding, METADATA_COMMAND(SEED_USERS, .seed_users = &list), 0, on_seeded);
+    cluster_submit(c, &c->access.seeding, METADATA_COMMAND(SEED_USERS, .seed_users = &list), on_seeded);
     free(list.users);
 }
 

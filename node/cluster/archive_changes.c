@@ -9,13 +9,13 @@ void cluster_declare_archive(struct cluster *c)
 }
 
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
-                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                         void (*cb)(struct cluster_op *op))
 {
-    cluster_set_archive_at(c, op, wanted, 0, timeout_ms, cb);
+    cluster_set_archive_at(c, op, wanted, 0, cb);
 }
 
 void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
-                            uint64_t version, uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                            uint64_t version, void (*cb)(struct cluster_op *op))
 {
     Flotilla__SetArchive body = FLOTILLA__SET_ARCHIVE__INIT;
     Flotilla__ArchiveRecord record;
@@ -24,15 +24,15 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     body.expected_revision = wanted->revision;
     body.expected_version = version;
     body.record = &record;
-    cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), timeout_ms, cb);
+    cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
 }
 
 void cluster_change_copy(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeCopy *change,
-                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                         void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ChangeCopy body = *change;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_COPY;
     request.change_copy = &body;
-    operation_change_membership(c, op, &request, timeout_ms, cb);
+    operation_change_membership(c, op, &request, cb);
 }

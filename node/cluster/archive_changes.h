@@ -12,14 +12,14 @@ void cluster_declare_archive(struct cluster *c);
 /* Replaces the state with a copy of `wanted`, under the rules of the operations in cluster.h. Fails with
  * ERR_CONFLICT unless the stored revision is still that of `wanted`. */
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
-                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                         void (*cb)(struct cluster_op *op));
 /* Works likewise, but also fails with ERR_CONFLICT unless `version` is 0 or still the metadata's version. */
 void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
-                            uint64_t version, uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                            uint64_t version, void (*cb)(struct cluster_op *op));
 /* Starts, advances or ends the restore of one topic or queue (metadata/archive/copy_job.h). Copies `change`.
  */
 void cluster_change_copy(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeCopy *change,
-                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                         void (*cb)(struct cluster_op *op));
 /* Erases the files of the deleted Raft groups that run no replica, such as those of a canceled copy. */
 void cluster_erase_orphans(struct cluster *c);
 

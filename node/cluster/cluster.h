@@ -242,7 +242,7 @@ enum { COMMAND_BYTES_MAX = 1 << 20 };
  * exceeds COMMAND_BYTES_MAX. A batched command has the limit QUEUE_CHANGE_BYTES_MAX instead, and supports
  * neither `timeout_ms` nor `only_check`. */
 void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *command,
-                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                    void (*cb)(struct cluster_op *op));
 
 /* Creates a topic. The operation succeeds once every partition has a ready leader. It fails with
  * ERR_TIMED_OUT if the topic was created but some partitions still have no leader at the deadline.
@@ -251,22 +251,20 @@ void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__Me
  * additional information after a success. */
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
-                          uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                          void (*cb)(struct cluster_op *op));
 /* Works like cluster_create_topic for an internal topic that the cluster creates on first use. */
 void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
-                                   uint32_t partitions, uint64_t timeout_ms,
-                                   void (*cb)(struct cluster_op *op));
+                                   uint32_t partitions, void (*cb)(struct cluster_op *op));
 /* Deletes a topic. Each node then stops its replicas and erases their files. */
-void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
+void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name,
                           void (*cb)(struct cluster_op *op));
 /* Changes a topic's settings and raises its partition count to `partitions`; 0 keeps the count. */
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                         const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
+                         const struct topic_config_entry *config, size_t config_count,
                          void (*cb)(struct cluster_op *op));
 /* Changes cluster-wide defaults (metadata/defaults.h). `replace` resets those that `config` omits. */
 void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const struct topic_config_entry *config,
-                            size_t config_count, bool replace, uint64_t timeout_ms,
-                            void (*cb)(struct cluster_op *op));
+                            size_t config_count, bool replace, void (*cb)(struct cluster_op *op));
 struct cluster_partition_start {
     uint32_t index;
     int64_t offset;
@@ -274,18 +272,17 @@ struct cluster_partition_start {
 /* Raises the log start offsets of the given partitions. The offsets must be committed. Afterwards no leader
  * serves the records below them, and their disk space is freed when their segments are deleted. */
 void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint8_t topic_id[TOPIC_ID_SIZE],
-                            const struct cluster_partition_start *starts, size_t count, uint64_t timeout_ms,
+                            const struct cluster_partition_start *starts, size_t count,
                             void (*cb)(struct cluster_op *op));
 /* Sets or clears the draining flag of all cores of a host. With `drain`, waits until they have given up every
  * leadership that can be transferred, and stores the number of remaining ones in `op->still_leads`. */
 void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_id, bool drain,
-                        uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                        void (*cb)(struct cluster_op *op));
 /* Raises the feature level to the highest level that all nodes support. Succeeds without a change if no node
  * supports a higher level. If a node is down or too old, fails with ERR_UPGRADE_BLOCKED, changes nothing, and
  * names those nodes in the message. After any other error, some nodes may already reject older binaries
  * (upgrade.h). */
-void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
-                     void (*cb)(struct cluster_op *op));
+void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 /* Allocates a producer id that is unique in the cluster, from a block reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 

@@ -11,7 +11,7 @@ static void deliver(struct async *a)
 
 void cluster_op_begin(struct cluster_op *op, struct env *env, void (*cb)(struct cluster_op *op))
 {
-    static const struct async_type type = {.deliver = deliver};
+    static const struct async_type type = {.deliver = deliver, .has_timeout = true};
     async_begin(&op->async, &type, env, op->text);
     op->cb = cb;
 }

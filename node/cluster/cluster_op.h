@@ -14,7 +14,8 @@ struct replica_list {
 };
 
 struct cluster_op {
-    /* Each function takes the timeout as an argument. A canceled operation runs to its end. */
+    /* A `timeout_ms` of 0 selects the default. Catch-ups, producer ids and batched changes have fixed
+     * timeouts instead. A canceled operation runs to its end. */
     ASYNC_HEADER;
 
     /* For create, alter, upgrade and access changes: validate the request and fill in the results, but change

@@ -578,7 +578,7 @@ void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms);
 /* Starts a change of nodes or replicas, which is complete once this node has applied it. */
 void operation_change_membership(struct cluster *c, struct cluster_op *op,
-                                 const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
+                                 const Flotilla__ControllerRequest *request,
                                  void (*cb)(struct cluster_op *op));
 /* Makes an operation that has just started pass the controller's successful response to `read`. The operation
  * takes ownership of `data`, which is NULL or heap memory. */

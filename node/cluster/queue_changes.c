@@ -62,7 +62,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
         create.partitions = settings.partitions;
         create.replicas = settings.replicas;
     }
-    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), cb);
     free(record.settings);
     free(record.management);
 }
@@ -77,7 +77,7 @@ void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct qu
     create.has_share = q->user != NULL;
     create.partitions = 1;
     create.replicas = replicas > c->options.default_replicas ? replicas : 0;
-    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), cb);
 }
 
 void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
@@ -89,7 +89,7 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
     alter.management = management_encode(&op->management);
-    cluster_submit(c, op, METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &alter), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_QUEUE, .alter_queue = &alter), cb);
     free(alter.management);
     free(alter.settings);
 }
@@ -99,7 +99,7 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
 {
     Flotilla__MetadataCommand *change = METADATA_COMMAND(DELETE_QUEUE, .delete_queue = queue_id);
     change->removal = op->removal;
-    cluster_submit(c, op, change, 0, cb);
+    cluster_submit(c, op, change, cb);
 }
 
 static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__MetadataCommand *change,
@@ -110,7 +110,7 @@ static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__Meta
     cleanup.time_ms = cluster_time_ms(c);
     change->cleanup = &cleanup;
     change->removal = op->removal;
-    cluster_submit(c, op, change, 0, cb);
+    cluster_submit(c, op, change, cb);
     change->cleanup = NULL;
 }
 
@@ -127,7 +127,7 @@ void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *g
     alter.group = (char *)group;
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
-    cluster_submit(c, op, METADATA_COMMAND(ALTER_GROUP, .alter_group = &alter), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_GROUP, .alter_group = &alter), cb);
     free(alter.settings);
 }
 
@@ -242,7 +242,7 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.settings = encode_settings(exchange->set, exchange->set_count);
     record.n_settings = exchange->set_count;
     record.management = management_encode(&exchange->management);
-    cluster_submit(c, op, METADATA_COMMAND(CREATE_EXCHANGE, .create_exchange = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(CREATE_EXCHANGE, .create_exchange = &record), cb);
     free(record.settings);
     free(record.management);
 }
@@ -257,7 +257,7 @@ void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char
     record.settings = encode_settings(changes, count);
     record.n_settings = count;
     record.management = management_encode(&op->management);
-    cluster_submit(c, op, METADATA_COMMAND(ALTER_EXCHANGE, .alter_exchange = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_EXCHANGE, .alter_exchange = &record), cb);
     free(record.settings);
     free(record.management);
 }
@@ -269,7 +269,7 @@ void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char
     record.vhost = (char *)vhost;
     record.name = (char *)name;
     record.renewed_ms = cluster_time_ms(c);
-    cluster_submit(c, op, METADATA_COMMAND(RENEW_EXCHANGE, .renew_exchange = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(RENEW_EXCHANGE, .renew_exchange = &record), cb);
 }
 
 void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
@@ -279,7 +279,7 @@ void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const cha
     body.vhost = (char *)vhost;
     body.name = (char *)name;
     body.if_unused = if_unused;
-    cluster_submit(c, op, METADATA_COMMAND(DELETE_EXCHANGE, .delete_exchange = &body), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(DELETE_EXCHANGE, .delete_exchange = &body), cb);
 }
 
 /* The caller frees the arguments of the result, which are one allocation. */
@@ -311,7 +311,7 @@ void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *v
 {
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
     record.creator = creator_of(op);
-    cluster_submit(c, op, METADATA_COMMAND(ADD_BINDING, .add_binding = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(ADD_BINDING, .add_binding = &record), cb);
     free(record.arguments);
 }
 
@@ -319,7 +319,7 @@ void cluster_alter_subscription(struct cluster *c, struct cluster_op *op, const 
                                 const struct binding_meta *changes, void (*cb)(struct cluster_op *op))
 {
     Flotilla__BindingRecord record = encode_binding(vhost, changes);
-    cluster_submit(c, op, METADATA_COMMAND(ALTER_SUBSCRIPTION, .alter_subscription = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(ALTER_SUBSCRIPTION, .alter_subscription = &record), cb);
     free(record.arguments);
 }
 
@@ -327,7 +327,7 @@ void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char
                             const struct binding_meta *binding, void (*cb)(struct cluster_op *op))
 {
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
-    cluster_submit(c, op, METADATA_COMMAND(REMOVE_BINDING, .remove_binding = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(REMOVE_BINDING, .remove_binding = &record), cb);
     free(record.arguments);
 }
 
@@ -349,6 +349,6 @@ void cluster_put_policy(struct cluster *c, struct cluster_op *op, const struct p
         record.n_settings = policy->setting_count;
         record.rabbitmq = (char *)policy->rabbitmq;
     }
-    cluster_submit(c, op, METADATA_COMMAND(PUT_POLICY, .put_policy = &record), 0, cb);
+    cluster_submit(c, op, METADATA_COMMAND(PUT_POLICY, .put_policy = &record), cb);
     free(record.settings);
 }

@@ -32,6 +32,6 @@ struct schema_change {
  *     ERR_TOO_LARGE         The schema is too large, or the registry is full.
  *     ERR_INVALID_ARGUMENT */
 void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const struct schema_change *change,
-                            uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                            void (*cb)(struct cluster_op *op));
 
 #endif

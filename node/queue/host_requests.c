@@ -109,7 +109,7 @@ static void lift_fence(struct host_request *r)
     object.fence = r->fence;
     removal.objects = objects;
     removal.n_objects = 1;
-    cluster_submit(r->host->cluster, &r->op, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &removal), 0,
+    cluster_submit(r->host->cluster, &r->op, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &removal),
                    on_lifted);
 }
 

@@ -97,8 +97,9 @@ int transaction_host_require_topic(struct transaction_host *host)
     if (!cluster_metadata_loaded(host->cluster) || !cluster_metadata_current(host->cluster))
         return ERR_LEADER_NOT_AVAILABLE;
     host->is_creating = true;
+    host->creation.timeout_ms = CREATION_TIMEOUT_MS;
     cluster_create_internal_topic(host->cluster, &host->creation, TRANSACTIONS_TOPIC,
-                                  host->options.topic_partitions, CREATION_TIMEOUT_MS, on_created);
+                                  host->options.topic_partitions, on_created);
     return ERR_LEADER_NOT_AVAILABLE;
 }
 

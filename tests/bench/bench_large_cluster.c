@@ -198,7 +198,7 @@ static void create_topics(struct large_cluster *c, unsigned partitions)
         char name[32];
         snprintf(name, sizeof name, "topic-%u", created / TOPIC_PARTITIONS);
         unsigned count = partitions - created < TOPIC_PARTITIONS ? partitions - created : TOPIC_PARTITIONS;
-        cluster_create_topic(observer(c), &c->op, name, count, REPLICAS, NULL, 0, 0, on_op_done);
+        cluster_create_topic(observer(c), &c->op, name, count, REPLICAS, NULL, 0, on_op_done);
         await_op(c);
         fprintf(stderr, "\r%u of %u partitions", created + count, partitions);
     }
@@ -388,7 +388,7 @@ static void lose_nodes(struct large_cluster *c, const char *what, uint32_t first
     visit_partitions(c, false);
     check_status(c);
     for (uint32_t id = first; id <= c->count; id += stride) {
-        cluster_remove_dead_node(observer(c), &c->op, id, 0, on_op_done);
+        cluster_remove_dead_node(observer(c), &c->op, id, on_op_done);
         await_op(c);
     }
     snprintf(figure, sizeof figure, "loss of %s: from its removal until all replicas exist", what);

@@ -7,6 +7,8 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "tests/unit/service/test_async.c"
 REQUEST_LAYERS = ("session", "service", "monitor", "api")
+# Decision 174 gives the reasons.
+WITHOUT_HEADER = {"lease_settle", "relay_send", "host_health_query", "status_report_prepare", "scrape_host"}
 STRUCT = re.compile(r"^struct (\w+) \{\n(.*?)^\};", re.M | re.S)
 FUNCTION = re.compile(r"(^/\*(?:(?!\*/).)*\*/\n)?^\w[\w *]*?(\w+)\(([^;{]*)\);", re.M | re.S)
 
@@ -43,6 +45,31 @@ def check_shapes():
                 yield f"{path}: struct {name} must begin with ASYNC_HEADER"
 
 
+def check_submissions():
+    """A function that takes a completion callback from a higher layer takes a request, or can be stopped."""
+    def named(text):
+        return set(re.findall(r"struct (\w+)", text))
+
+    def is_request(name):
+        base = re.match(r"\s*(?:/\*.*?\*/\s*)?struct (\w+) \w", structs.get(name, ""), re.S)
+        return name in requests or bool(base) and is_request(base[1])
+
+    accepted = set(filter(is_request, structs))
+    for _, _, name, parameters in functions:
+        if name.endswith("_stop") and "," not in parameters:
+            accepted |= {wait for wait in named(parameters) if re.search(r"\bcb\b", structs.get(wait, ""))}
+    called = {name for path, text in sources.items() if path.parts[1] in ("api", "frontend", "app")
+              for name in re.findall(r"\b(\w+)\(", text)}
+    bare = {name: path for path, _, name, parameters in functions
+            if path.parts[1] in ("session", "service", "monitor") and name in called
+            and re.search(r"_cb\s+\w|\(\*(cb|done)\)", parameters) and not named(parameters) & accepted
+            and not name.endswith(("_open", "_stop"))}
+    for name in bare.keys() - WITHOUT_HEADER:
+        yield f"{bare[name]}: {name} must take a request that begins with ASYNC_HEADER"
+    for name in WITHOUT_HEADER - bare.keys():
+        yield f"remove {name} from WITHOUT_HEADER"
+
+
 def check_table():
     rows = set(re.findall(r"ROW\((\w+)\)", (ROOT / TABLE).read_text()))
     for path, text in sources.items():
@@ -52,5 +79,5 @@ def check_table():
                 yield f"{path}: struct {name} can be canceled, and needs a row in {TABLE}"
 
 
-problems = [*check_verbs(), *check_shapes(), *check_table()]
+problems = [*check_verbs(), *check_shapes(), *check_submissions(), *check_table()]
 sys.exit("\n".join(problems) if problems else 0)

@@ -187,7 +187,7 @@ void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remo
     wanted.remote = remote;
     c->change = memory_zalloc(sizeof *c->change);
     c->change->coordinator = c;
-    cluster_set_archive(options(c)->cluster, &c->change->op, &wanted, 0, on_state_changed);
+    cluster_set_archive(options(c)->cluster, &c->change->op, &wanted, on_state_changed);
 }
 
 void coordinator_store_meta(struct coordinator *c)

@@ -45,7 +45,7 @@ static void send_change(struct copy_runner *r, Flotilla__ChangeCopy *change)
     change->id = r->job_id;
     r->is_reporting = true;
     r->report = (struct cluster_op){0};
-    cluster_change_copy(r->options.cluster, &r->report, change, 0, on_reported);
+    cluster_change_copy(r->options.cluster, &r->report, change, on_reported);
 }
 
 static void report_failure(struct copy_runner *r, const char *reason)

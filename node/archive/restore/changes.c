@@ -135,7 +135,7 @@ static void store(struct restore_change *c, struct archive_meta wanted, const Fl
     struct slice packed = archive_pack(&job->base);
     wanted.job = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
     c->is_submitted = true;
-    cluster_set_archive_at(c->restore->options.cluster, &c->op, &wanted, version, 0, on_stored);
+    cluster_set_archive_at(c->restore->options.cluster, &c->op, &wanted, version, on_stored);
     slice_unref(&packed);
 }
 

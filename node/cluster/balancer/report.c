@@ -401,13 +401,13 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 }
 
 void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t view, struct bytes *report,
-                              uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                              void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DESCRIBE_BALANCE;
     request.describe_balance = view;
     cluster_op_begin(op, c->env, cb);
     op->private_ = report;
-    request_send(c, &request, timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS, on_response, op);
+    request_send(c, &request, op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS, on_response, op);
     async_submitted(&op->async);
 }

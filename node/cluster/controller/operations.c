@@ -404,21 +404,21 @@ static struct operation *submit_as(struct cluster *c, struct cluster_op *op, enu
 }
 
 void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *command,
-                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                    void (*cb)(struct cluster_op *op))
 {
     switch (command_type_of(command)->kind) {
     case COMMAND_BATCHED:
         queue_batches_add(c, op, command, cb);
         break;
     case COMMAND_ACCESS:
-        (void)submit_as(c, op, OPERATION_CHANGE_ACCESS, command, timeout_ms, cb);
+        (void)submit_as(c, op, OPERATION_CHANGE_ACCESS, command, op->timeout_ms, cb);
         break;
     case COMMAND_AWAITED:
-        (void)submit_as(c, op, OPERATION_AWAITED, command, timeout_ms, cb);
+        (void)submit_as(c, op, OPERATION_AWAITED, command, op->timeout_ms, cb);
         break;
     case COMMAND_PLAIN:
     case COMMAND_PLANNED: /* request_check_size rejects it. */
-        (void)submit_as(c, op, OPERATION_PLAIN, command, timeout_ms, cb);
+        (void)submit_as(c, op, OPERATION_PLAIN, command, op->timeout_ms, cb);
         break;
     }
 }
@@ -480,7 +480,7 @@ static Flotilla__ReplicaList **encode_assignment(const struct cluster_op *op)
 
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
-                          uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                          void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__CreateTopicPlan plan = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
@@ -503,15 +503,15 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     plan.config = settings.set;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
-    begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_CREATE, name, &request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
     free(plan.assignment);
     free(plan.management);
     changes_free(&settings);
 }
 
 void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
-                                   uint32_t partitions, uint64_t timeout_ms,
-                                   void (*cb)(struct cluster_op *op))
+                                   uint32_t partitions, void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__CreateTopicPlan plan = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
@@ -520,10 +520,11 @@ void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, con
     plan.internal = true;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
-    begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_CREATE, name, &request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
 }
 
-void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
+void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name,
                           void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
@@ -536,11 +537,12 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
     if (topic != NULL) {
         request.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     }
-    begin(c, op, OPERATION_DELETE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_DELETE, name, &request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
 }
 
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                         const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
+                         const struct topic_config_entry *config, size_t config_count,
                          void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
@@ -559,15 +561,15 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     plan.reset = settings.reset;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
     request.alter_topic = &plan;
-    begin(c, op, OPERATION_ALTER, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_ALTER, name, &request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
     free(plan.assignment);
     free(plan.management);
     changes_free(&settings);
 }
 
 void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const struct topic_config_entry *config,
-                            size_t config_count, bool replace, uint64_t timeout_ms,
-                            void (*cb)(struct cluster_op *op))
+                            size_t config_count, bool replace, void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__AlterDefaultsPlan plan = FLOTILLA__ALTER_DEFAULTS_PLAN__INIT;
@@ -581,12 +583,13 @@ void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const stru
     plan.reset = settings.reset;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
     request.alter_defaults = &plan;
-    begin(c, op, OPERATION_AWAITED, "", &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_AWAITED, "", &request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
     changes_free(&settings);
 }
 
 void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint8_t topic_id[TOPIC_ID_SIZE],
-                            const struct cluster_partition_start *starts, size_t count, uint64_t timeout_ms,
+                            const struct cluster_partition_start *starts, size_t count,
                             void (*cb)(struct cluster_op *op))
 {
     Flotilla__DeleteRecords body = FLOTILLA__DELETE_RECORDS__INIT;
@@ -601,25 +604,25 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
     body.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic_id};
     body.n_starts = count;
     body.starts = list;
-    cluster_submit(c, op, METADATA_COMMAND(DELETE_RECORDS, .delete_records = &body), timeout_ms, cb);
+    cluster_submit(c, op, METADATA_COMMAND(DELETE_RECORDS, .delete_records = &body), cb);
     free(list);
     free(records);
 }
 
 void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_id, bool drain,
-                        uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                        void (*cb)(struct cluster_op *op))
 {
     Flotilla__DrainNode body = FLOTILLA__DRAIN_NODE__INIT;
     body.node_id = host_id;
     body.draining = drain;
-    struct operation *o =
-        submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body), timeout_ms, cb);
+    struct operation *o = submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body),
+                                    op->timeout_ms, cb);
     o->node_id = host_id;
     o->drain = drain;
 }
 
 void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const struct schema_change *change,
-                            uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                            void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ChangeSchemas body = FLOTILLA__CHANGE_SCHEMAS__INIT;
@@ -636,7 +639,7 @@ void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const stru
     body.creator = change->creator;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS;
     request.change_schemas = &body;
-    begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, timeout_ms, cb,
+    begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, op->timeout_ms, cb,
           memory_zalloc(sizeof(struct operation)));
     arena_close(&arena);
 }
@@ -653,10 +656,10 @@ void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uin
 }
 
 void operation_change_membership(struct cluster *c, struct cluster_op *op,
-                                 const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
+                                 const Flotilla__ControllerRequest *request,
                                  void (*cb)(struct cluster_op *op))
 {
-    begin(c, op, OPERATION_PLAIN, "", request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_PLAIN, "", request, op->timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
 }
 
 void operation_read_response(struct cluster_op *op,

@@ -1,6 +1,6 @@
 /* Sends the operations of reassign.h to the controller, where reassign_plan.c serves them. */
-#include "node/cluster/moves/reassign.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/moves/reassign.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,8 +18,7 @@ static void store_results(void *data, const Flotilla__ControllerResponse *respon
 }
 
 void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
-                             const struct partition_changes *changes, uint64_t timeout_ms,
-                             void (*cb)(struct cluster_op *op))
+                             const struct partition_changes *changes, void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__MovePartitionsPlan plan = FLOTILLA__MOVE_PARTITIONS_PLAN__INIT;
@@ -40,7 +39,7 @@ void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
     plan.keep_replication_factor = changes->keep_replication_factor;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS;
     request.move_partitions = &plan;
-    operation_change_membership(c, op, &request, timeout_ms, cb);
+    operation_change_membership(c, op, &request, cb);
     struct partition_changes *results = memory_alloc(sizeof *results);
     *results = *changes;
     operation_read_response(op, store_results, results);
@@ -50,7 +49,7 @@ void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
 
 void cluster_set_replication_factor(struct cluster *c, struct cluster_op *op,
                                     const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t replicas,
-                                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                                    void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ReplicationFactorPlan plan = FLOTILLA__REPLICATION_FACTOR_PLAN__INIT;
@@ -58,5 +57,5 @@ void cluster_set_replication_factor(struct cluster *c, struct cluster_op *op,
     plan.replicas = replicas;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR;
     request.set_replication_factor = &plan;
-    operation_change_membership(c, op, &request, timeout_ms, cb);
+    operation_change_membership(c, op, &request, cb);
 }

@@ -14,8 +14,7 @@ struct cluster;
 /* Applies the valid changes atomically, and stores a result in each. The items must stay in place until the
  * callback. */
 void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
-                             const struct partition_changes *changes, uint64_t timeout_ms,
-                             void (*cb)(struct cluster_op *op));
+                             const struct partition_changes *changes, void (*cb)(struct cluster_op *op));
 
 /* Gives every partition of the topic a target of `replicas` nodes, which the controller chooses, and stops
  * the topic's automatic growth (`wanted_replicas`) and the partitions' own factors. Pins stay. Changes
@@ -23,6 +22,6 @@ void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
  * free capacity, or ERR_UNSAFE as above. */
 void cluster_set_replication_factor(struct cluster *c, struct cluster_op *op,
                                     const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t replicas,
-                                    uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                                    void (*cb)(struct cluster_op *op));
 
 #endif

@@ -27,14 +27,12 @@ enum decommission_mode {
  * a replication factor or a majority, ERR_CONFLICT if the node is still joining, and ERR_NODE_RETIRED if it
  * is too late to cancel. */
 void cluster_decommission_node(struct cluster *c, struct cluster_op *op, uint32_t node_id,
-                               enum decommission_mode mode, uint64_t timeout_ms,
-                               void (*cb)(struct cluster_op *op));
+                               enum decommission_mode mode, void (*cb)(struct cluster_op *op));
 /* Retires the node immediately. Fails with ERR_UNSAFE if the controller can reach it. */
-void cluster_remove_dead_node(struct cluster *c, struct cluster_op *op, uint32_t node_id, uint64_t timeout_ms,
+void cluster_remove_dead_node(struct cluster *c, struct cluster_op *op, uint32_t node_id,
                               void (*cb)(struct cluster_op *op));
 /* Changes nothing, and is complete once this node's metadata is at least as new as the controller's was. */
-void cluster_refresh_nodes(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
-                           void (*cb)(struct cluster_op *op));
+void cluster_refresh_nodes(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 
 /* Describes the node from this node's metadata, and visits every partition. Returns 0 or ERR_NOT_FOUND. */
 int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct departure *departure);

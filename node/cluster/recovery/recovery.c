@@ -203,7 +203,7 @@ static void begin(struct env_timer *timer)
 }
 
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,
-                     struct recovery_report *report, uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+                     struct recovery_report *report, void (*cb)(struct cluster_op *op))
 {
     struct recovery *r = memory_zalloc(sizeof *r);
     cluster_op_begin(op, c->env, cb);
@@ -215,7 +215,8 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
     for (size_t i = 0; i < lost_count && i < CLUSTER_HOSTS_MAX; i++)
         r->lost[i] = lost[i];
     r->responded_ns = env_now_ns(c->env);
-    r->deadline_ns = r->responded_ns + (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
+    r->deadline_ns =
+        r->responded_ns + (op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
     list_push(&c->recoveries, &r->node);
     env_timer_start(c->env, &r->timer, 0, begin);
     async_submitted(&op->async);

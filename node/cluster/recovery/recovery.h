@@ -27,7 +27,7 @@
  *   ERR_CONFLICT      This node runs another recovery.
  *   ERR_TIMED_OUT     The recovery is incomplete. */
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,
-                     struct recovery_report *report, uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+                     struct recovery_report *report, void (*cb)(struct cluster_op *op));
 
 /* Fails the recoveries that this node runs. Call it before requests_close. */
 void recoveries_close(struct cluster *c);

@@ -281,8 +281,7 @@ bool upgrade_is_incomplete(const struct cluster *c)
     return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
 }
 
-void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
-                     void (*cb)(struct cluster_op *op))
+void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
     struct upgrade *u = memory_zalloc(sizeof *u + c->peer_count * sizeof u->participants[0]);
     u->participant_count = c->peer_count;
@@ -292,7 +291,7 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     cluster_op_begin(op, c->env, cb);
     u->cluster = c;
     u->op = op;
-    uint64_t timeout_ns = (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
+    uint64_t timeout_ns = (op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
     uint64_t probe_ns = ATTEMPT_TIMEOUT_MS * NS_PER_MS;
     u->deadline_ns = env_now_ns(c->env) + timeout_ns;
     /* The probe leaves at least half of the time for the steps that cannot be undone. */

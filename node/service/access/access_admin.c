@@ -138,8 +138,7 @@ static struct change *begin(const struct session *session, struct admin_req *req
 
 static void submit(struct change *c, const Flotilla__MetadataCommand *command)
 {
-    cluster_submit(c->session.service->cluster, &c->req->op, command, admin_timeout_ms(c->req->timeout_ms),
-                   on_done);
+    cluster_submit(c->session.service->cluster, &c->req->op, command, on_done);
 }
 
 /* ---- users ---- */

@@ -50,7 +50,9 @@ void admin_req_begin(const struct session *session, struct admin_req *req, admin
                               .validate_only = req->validate_only,
                               .conditions = req->conditions,
                               .cb = cb,
-                              .op = {.data = req, .only_check = req->validate_only}};
+                              .op = {.data = req,
+                                     .timeout_ms = admin_timeout_ms(req->timeout_ms),
+                                     .only_check = req->validate_only}};
     async_begin(&req->async, &admin_type, session->service->env, req->op.text);
     async_submitted(&req->async); /* `op` asserts that it does not complete within the call. */
 }
@@ -186,7 +188,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
-                         spec->config_count, admin_timeout_ms(req->timeout_ms), on_created);
+                         spec->config_count, on_created);
 }
 
 void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
@@ -195,16 +197,14 @@ void admin_probe_topic(const struct session *session, struct admin_req *req, con
     if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, name, cb)) {
         req->op.requester = creators_requester(session);
         req->op.owner = req->op.requester;
-        cluster_create_topic(session->service->cluster, &req->op, name, 0, 0, NULL, 0,
-                             admin_timeout_ms(req->timeout_ms), on_done);
+        cluster_create_topic(session->service->cluster, &req->op, name, 0, 0, NULL, 0, on_done);
     }
 }
 
 void admin_create_events_topic(const struct session *session, struct admin_req *req, admin_cb cb)
 {
     if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, EVENTS_TOPIC, cb))
-        cluster_create_internal_topic(session->service->cluster, &req->op, EVENTS_TOPIC, 1,
-                                      admin_timeout_ms(req->timeout_ms), on_done);
+        cluster_create_internal_topic(session->service->cluster, &req->op, EVENTS_TOPIC, 1, on_done);
 }
 
 bool admin_must_create_events_topic(const struct service *s, const char *name)
@@ -261,7 +261,7 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
-                        change.config_count, admin_timeout_ms(req->timeout_ms), on_done);
+                        change.config_count, on_done);
 }
 
 void admin_alter_defaults(const struct session *session, struct admin_req *req,
@@ -273,8 +273,7 @@ void admin_alter_defaults(const struct session *session, struct admin_req *req,
     if (!begin(session, req, ACL_ALTER_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_spec(session, req, "alter-defaults", "cluster", &spec);
-    cluster_alter_defaults(session->service->cluster, &req->op, config, config_count, reset_others,
-                           admin_timeout_ms(req->timeout_ms), on_done);
+    cluster_alter_defaults(session->service->cluster, &req->op, config, config_count, reset_others, on_done);
 }
 
 void admin_delete_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
@@ -440,8 +439,7 @@ void admin_move_partitions(const struct session *session, struct admin_req *req,
         return;
     audit_moves(session, req, changes);
     req->scratch = memcpy(memory_alloc(sizeof(*changes)), changes, sizeof(*changes));
-    cluster_move_partitions(session->service->cluster, &req->op, changes, admin_timeout_ms(req->timeout_ms),
-                            on_moved);
+    cluster_move_partitions(session->service->cluster, &req->op, changes, on_moved);
 }
 
 void admin_set_replication_factor(const struct session *session, struct admin_req *req,
@@ -451,8 +449,7 @@ void admin_set_replication_factor(const struct session *session, struct admin_re
         return;
     audit_spec(session, req, "set-replication-factor", "topic",
                &(struct topic_spec){.name = topic->name, .replicas = replicas});
-    cluster_set_replication_factor(session->service->cluster, &req->op, topic->id, replicas,
-                                   admin_timeout_ms(req->timeout_ms), on_done);
+    cluster_set_replication_factor(session->service->cluster, &req->op, topic->id, replicas, on_done);
 }
 
 /* ---- nodes ---- */
@@ -472,8 +469,8 @@ void admin_drain_node(const struct session *session, struct admin_req *req, uint
     if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
     audit_node(session, req, drain ? "drain-node" : "undrain-node", node_id, "");
-    uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
-    cluster_drain_node(s->cluster, &req->op, node_id, drain, timeout_ms, on_done);
+    req->op.timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
+    cluster_drain_node(s->cluster, &req->op, node_id, drain, on_done);
 }
 
 static void on_removal_done(struct cluster_op *op)
@@ -492,7 +489,6 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
 {
     struct cluster *cluster = session->service->cluster;
     struct admin_req *req = &removal->req;
-    uint64_t timeout_ms = admin_timeout_ms(req->timeout_ms);
     removal->departure = (struct departure){0};
     removal->service = session->service;
     removal->node_id = node_id;
@@ -500,20 +496,18 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
                ACL_CLUSTER_NAME, cb))
         return;
     if (action == REMOVAL_DESCRIBE) {
-        cluster_refresh_nodes(cluster, &req->op, timeout_ms, on_removal_done);
+        cluster_refresh_nodes(cluster, &req->op, on_removal_done);
     } else if (action == REMOVAL_DEAD) {
         audit_node(session, req, "remove-dead-node", node_id, "");
-        cluster_remove_dead_node(cluster, &req->op, node_id, timeout_ms, on_removal_done);
+        cluster_remove_dead_node(cluster, &req->op, node_id, on_removal_done);
     } else if (action == REMOVAL_CANCEL) {
         audit_node(session, req, "cancel-decommission", node_id, "");
-        cluster_decommission_node(cluster, &req->op, node_id, DECOMMISSION_CANCEL, timeout_ms,
-                                  on_removal_done);
+        cluster_decommission_node(cluster, &req->op, node_id, DECOMMISSION_CANCEL, on_removal_done);
     } else {
         bool shrinks = action == REMOVAL_SHRINK;
         audit_node(session, req, "decommission-node", node_id, shrinks ? "shrink" : "");
         cluster_decommission_node(cluster, &req->op, node_id,
-                                  shrinks ? DECOMMISSION_SHRINK : DECOMMISSION_START, timeout_ms,
-                                  on_removal_done);
+                                  shrinks ? DECOMMISSION_SHRINK : DECOMMISSION_START, on_removal_done);
     }
 }
 
@@ -524,7 +518,7 @@ void admin_upgrade_cluster(const struct session *session, struct admin_req *req,
         return;
     audit_change(session, req, "upgrade-cluster", "cluster", "", "");
     if (view_is_loaded(s))
-        cluster_upgrade(s->cluster, &req->op, admin_timeout_ms(req->timeout_ms), on_done);
+        cluster_upgrade(s->cluster, &req->op, on_done);
     else
         finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "this node has not loaded the cluster metadata yet");
 }
@@ -533,8 +527,7 @@ void admin_describe_balance(const struct session *session, struct admin_req *req
                             struct bytes *report, admin_cb cb)
 {
     if (begin(session, req, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
-        cluster_describe_balance(session->service->cluster, &req->op, view, report,
-                                 admin_timeout_ms(req->timeout_ms), on_done);
+        cluster_describe_balance(session->service->cluster, &req->op, view, report, on_done);
 }
 
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb)
@@ -545,8 +538,7 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
     Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
     body.paused = paused;
     cluster_submit(session->service->cluster, &req->op,
-                   METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body),
-                   admin_timeout_ms(req->timeout_ms), on_done);
+                   METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), on_done);
 }
 
 void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
@@ -557,7 +549,7 @@ void admin_record_definitions_file(const struct session *session, struct admin_r
     audit_change(session, req, "record-definitions-file", "cluster", "", digest);
     cluster_submit(session->service->cluster, &req->op,
                    METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = (char *)digest),
-                   admin_timeout_ms(req->timeout_ms), on_done);
+                   on_done);
 }
 
 void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
@@ -588,7 +580,7 @@ void admin_restart_backup(const struct session *session, struct admin_req *req, 
             packed = location_write_off(&wanted);
             wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
         }
-        cluster_set_archive(s->cluster, &req->op, &wanted, admin_timeout_ms(req->timeout_ms), on_done);
+        cluster_set_archive(s->cluster, &req->op, &wanted, on_done);
         slice_unref(&packed);
     }
 }
@@ -603,8 +595,7 @@ void admin_recover_cluster(const struct session *session, struct admin_req *req,
         used +=
             (size_t)snprintf(detail + used, sizeof(detail) - used, "%s%" PRIu32, i > 0 ? "," : "", lost[i]);
     audit_change(session, req, "recover-cluster", "cluster", "", detail);
-    cluster_recover(session->service->cluster, &req->op, lost, lost_count, report,
-                    admin_timeout_ms(req->timeout_ms), on_done);
+    cluster_recover(session->service->cluster, &req->op, lost, lost_count, report, on_done);
 }
 
 struct control_call {

@@ -56,12 +56,12 @@ void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequ
     response->throttle_rate = throttle_rate(t);
 }
 
-ASYNC_DEFINE_DELIVER(deliver, struct throttle_req)
+ASYNC_DEFINE_DELIVER(deliver, struct background_io_req)
 
 /* Each core has the host's limits, and uses its share of its rate. The host's rate is therefore the mean. */
 static void on_cores_throttled(void *data, const struct sibling_result *results, size_t count)
 {
-    struct throttle_req *req = data;
+    struct background_io_req *req = data;
     int status = siblings_check(results, count, req->text, sizeof(req->text));
     for (size_t i = 0; status == 0 && i < count; i++)
         req->state.rate += results[i].response->throttle_rate;
@@ -69,7 +69,7 @@ static void on_cores_throttled(void *data, const struct sibling_result *results,
     async_complete_soon(&req->async, status);
 }
 
-static void throttle_cores(const struct session *session, struct throttle_req *req, uint64_t min,
+static void throttle_cores(const struct session *session, struct background_io_req *req, uint64_t min,
                            uint64_t max)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
@@ -89,8 +89,8 @@ static void throttle_cores(const struct session *session, struct throttle_req *r
     siblings_ask(s, siblings_cores(s), &request, SIBLINGS_COMMAND_TIMEOUT_MS, on_cores_throttled, req);
 }
 
-void admin_throttle(const struct session *session, struct throttle_req *req, uint64_t min, uint64_t max,
-                    void (*cb)(struct throttle_req *req, int status))
+void admin_throttle(const struct session *session, struct background_io_req *req, uint64_t min, uint64_t max,
+                    void (*cb)(struct background_io_req *req, int status))
 {
     static const struct async_type type = {.deliver = deliver};
     req->cb = cb;

@@ -15,19 +15,19 @@ struct background_io_state {
     uint64_t rate; /* The current limit, between `min` and `max`. */
 };
 
-struct throttle_req {
+struct background_io_req {
     ASYNC_HEADER;
     struct background_io_state state; /* The result. */
 
     /* Private. */
-    void (*cb)(struct throttle_req *req, int status);
+    void (*cb)(struct background_io_req *req, int status);
     char text[200];
 };
 /* Sets the limits on all cores; 0 leaves a limit unchanged. A maximum below the minimum also lowers the
  * minimum in effect, until the maximum is raised again. After ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT,
  * nothing has changed. */
-void admin_throttle(const struct session *session, struct throttle_req *req, uint64_t min, uint64_t max,
-                    void (*cb)(struct throttle_req *req, int status));
+void admin_throttle(const struct session *session, struct background_io_req *req, uint64_t min, uint64_t max,
+                    void (*cb)(struct background_io_req *req, int status));
 /* Applies a valid request to this core. */
 void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequest *request,
                          Flotilla__Monitor__SiblingResponse *response);

@@ -85,7 +85,8 @@ static void on_planned(void *data, int status, const Flotilla__CopyJob *job, con
     env_random_bytes(req->service->env, &change.id, sizeof change.id);
     change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_START;
     change.start = (Flotilla__CopyJob *)(uintptr_t)job;
-    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_changed);
+    req->op.timeout_ms = req->timeout_ms;
+    cluster_change_copy(req->service->cluster, &req->op, &change, on_changed);
 }
 
 static void start_job(const struct session *session, struct copy_req *req)
@@ -125,7 +126,8 @@ static void abort_job(const struct session *session, struct copy_req *req)
     change.cancel = true;
     req->change = access_change_begin(session, "cancel-restore", job->queue != NULL ? "queue" : "topic",
                                       copy_job_name(job), "");
-    cluster_change_copy(req->service->cluster, &req->op, &change, req->timeout_ms, on_aborted);
+    req->op.timeout_ms = req->timeout_ms;
+    cluster_change_copy(req->service->cluster, &req->op, &change, on_aborted);
 }
 
 void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb)

@@ -23,6 +23,6 @@ void bookmarks_store(const struct session *session, struct cluster_op *op, Floti
     change.time_ms = service_time_ms(session->service);
     record->expires_ms = change.time_ms + lifetime_ms;
     *op = (struct cluster_op){.requester = creators_requester(session)};
-    cluster_submit(session->service->cluster, op, METADATA_COMMAND(PUT_BOOKMARK, .put_bookmark = &change), 0,
+    cluster_submit(session->service->cluster, op, METADATA_COMMAND(PUT_BOOKMARK, .put_bookmark = &change),
                    cb);
 }

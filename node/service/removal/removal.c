@@ -169,7 +169,7 @@ static void lift_fences(struct removal *r, void (*cb)(struct cluster_op *change)
 {
     Flotilla__Removal record = encode(r);
     r->has_fences = false;
-    cluster_submit(cluster_of(r), &r->change, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &record), 0, cb);
+    cluster_submit(cluster_of(r), &r->change, METADATA_COMMAND(LIFT_FENCES, .lift_fences = &record), cb);
     free(record.objects);
 }
 
@@ -297,15 +297,17 @@ static void submit(struct removal *r)
         .requester = r->op->requester, .removal = &record, .if_unused = (spec->conditions & IF_UNUSED) != 0};
     if (spec->action == REMOVE_QUEUE)
         queue_host_expect_deletion(r->router->service->queue_host, spec->id, true);
-    if (spec->action == REMOVE_TOPIC)
-        cluster_delete_topic(c, &r->change, r->name, max_u64(remaining_ms(r), 1), on_submitted);
-    else if (spec->action == REMOVE_SESSION_QUEUES)
+    if (spec->action == REMOVE_TOPIC) {
+        r->change.timeout_ms = max_u64(remaining_ms(r), 1);
+        cluster_delete_topic(c, &r->change, r->name, on_submitted);
+    } else if (spec->action == REMOVE_SESSION_QUEUES)
         cluster_delete_session_queues(c, &r->change, spec->id, spec->cause_version, on_submitted);
     else if (spec->cause == REMOVAL_REQUEST)
         cluster_delete_queue(c, &r->change, spec->id, on_submitted);
     else
         cluster_clean_up_queue(c, &r->change, spec->id, spec->cause_version, on_submitted);
     r->change.removal = NULL;
+    r->change.timeout_ms = 0; /* The fences are lifted also after the deadline. */
     free(record.objects);
 }
 
@@ -346,8 +348,9 @@ static void on_changed(struct cluster_op *change)
 
 static void submit_trim(struct removal *r)
 {
+    r->change.timeout_ms = remaining_ms(r);
     cluster_delete_records(cluster_of(r), &r->change, metadata_topic(router_metadata(r->router), r->name)->id,
-                           r->spec.starts, r->spec.start_count, remaining_ms(r), on_changed);
+                           r->spec.starts, r->spec.start_count, on_changed);
 }
 
 static void submit_routing_change(struct removal *r)

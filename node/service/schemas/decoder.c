@@ -58,12 +58,11 @@ struct page_catch_up {
 struct decoder_page {
     struct decoder *decoder;
     const struct session *session;
-    void (*done)(void *data);
-    void *data;
+    struct decoder_req *req;
     struct list node;
     uint64_t deadline_ms;
     struct fair_hold input;
-    bool is_canceled, has_caught_up;
+    bool has_caught_up;
 
     /* While the job runs, the following belongs to the worker thread. */
     struct decode_job job;
@@ -182,7 +181,7 @@ static const char *check_run(const struct decoder_page *p)
     const struct service *s = p->decoder->service;
     if (p->decoder->stopped != NULL)
         return REASON_STOPPING;
-    if (p->is_canceled)
+    if (p->req->async.is_canceled)
         return "the request was canceled";
     if (env_now_ms(s->env) > p->deadline_ms)
         return REASON_BUSY;
@@ -234,7 +233,7 @@ static void finish(struct decoder_page *p)
         d->decoded += p->items[i]->json != NULL;
         d->failed += p->items[i]->json == NULL;
     }
-    p->done(p->data);
+    async_complete(&p->req->async, 0);
     list_remove(&p->node);
     d->pages--;
     fair_hold_close(&p->input);
@@ -333,9 +332,12 @@ void decoder_preferred_subject(const struct service *s, const char *vhost, const
         snprintf(subject, DECODER_SUBJECT_SIZE, "%s-%s", topic != NULL ? topic->name : name, part);
 }
 
-struct decoder_page *decoder_start(const struct session *session, struct decoder_item *items, size_t count,
-                                   void (*done)(void *data), void *data)
+ASYNC_DEFINE_DELIVER(deliver, struct decoder_req)
+
+bool decoder_start(const struct session *session, struct decoder_req *req, struct decoder_item *items,
+                   size_t count, void (*cb)(struct decoder_req *req, int status))
 {
+    static const struct async_type type = {.deliver = deliver};
     struct decoder *d = session->service->decoder;
     struct fair_hold input = {0};
     size_t bytes = 0,
@@ -351,14 +353,15 @@ struct decoder_page *decoder_start(const struct session *session, struct decoder
     }
     if (rejection != NULL) {
         d->failed += count;
-        return NULL;
+        return false;
     }
+    req->cb = cb;
+    async_begin(&req->async, &type, d->service->env, NULL);
     struct decoder_page *p = memory_alloc(sizeof(*p) + count * sizeof(*p->items));
     *p = (struct decoder_page){.decoder = d,
                                .session = session,
                                .input = input,
-                               .done = done,
-                               .data = data,
+                               .req = req,
                                .deadline_ms = env_now_ms(d->service->env) + PAGE_TIMEOUT_MS,
                                .steps_left = PAGE_STEPS,
                                .count = count};
@@ -372,12 +375,8 @@ struct decoder_page *decoder_start(const struct session *session, struct decoder
         catch_up(p);
     else
         await_turn(p);
-    return p;
-}
-
-void decoder_cancel(struct decoder_page *page)
-{
-    page->is_canceled = true;
+    async_submitted(&req->async);
+    return true;
 }
 
 struct decoder *decoder_create(struct service *s)

@@ -8,6 +8,7 @@
 #ifndef SERVICE_SCHEMAS_DECODER_H
 #define SERVICE_SCHEMAS_DECODER_H
 
+#include "node/env/async.h"
 #include "node/service/service.h"
 
 enum {
@@ -36,15 +37,16 @@ enum { DECODER_SUBJECT_SIZE = 512 };
 void decoder_preferred_subject(const struct service *s, const char *vhost, const char *name, const char *part,
                                char subject[DECODER_SUBJECT_SIZE]);
 
-struct decoder_page;
+/* It always succeeds, because the items have the errors. Canceling it skips the work that has not begun. */
+struct decoder_req {
+    ASYNC_HEADER;
+    void (*cb)(struct decoder_req *req, int status); /* Private. */
+};
 
-/* Starts a page. The session, the items and what they point to must stay in place until `done`, which runs
- * exactly once, never from inside this call. The result is valid until then. If the node is overloaded or has
- * stopped, returns NULL instead: every item has a constant error, and `done` does not run. */
-struct decoder_page *decoder_start(const struct session *session, struct decoder_item *items, size_t count,
-                                   void (*done)(void *data), void *data);
-/* Skips the work that has not begun. The callback still runs, never from inside this call. */
-void decoder_cancel(struct decoder_page *page);
+/* Starts a page. The session, the items and what they point to must stay in place until the callback. If the
+ * node is overloaded or has stopped, submits nothing and returns false: every item has a constant error. */
+bool decoder_start(const struct session *session, struct decoder_req *req, struct decoder_item *items,
+                   size_t count, void (*cb)(struct decoder_req *req, int status));
 
 /* The service owns the decoder, and destroys it after the cluster has closed. */
 struct decoder *decoder_create(struct service *s);

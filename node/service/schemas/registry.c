@@ -262,7 +262,7 @@ int schema_op_propose(struct schema_op *op)
     op->proposal = (struct cluster_op){.data = op, .requester = creators_requester(&op->session)};
     op->attempt.change.subject = op->request.subject;
     op->attempt.change.creator = creators_tag(&op->session);
-    cluster_change_schemas(op->session.service->cluster, &op->proposal, &op->attempt.change, 0, on_proposed);
+    cluster_change_schemas(op->session.service->cluster, &op->proposal, &op->attempt.change, on_proposed);
     return SCHEMA_OP_PENDING;
 }
 

@@ -62,7 +62,8 @@ static void submit(struct access_changes *a, struct cluster *c, const Flotilla__
     CLUSTER_FOR_EACH_NODE (n, a->cluster)
         if (n == n->first_core || n->id == cluster_self(c) || cluster_peer_state(c, n->id) != NULL)
             p->incarnations[n->slot] = n->incarnation;
-    cluster_submit(c, &p->op, change, TIMEOUT_MS, on_done);
+    p->op.timeout_ms = TIMEOUT_MS;
+    cluster_submit(c, &p->op, change, on_done);
 }
 
 /* Creates the next user, or deletes an older one. */

@@ -1,7 +1,7 @@
 /* Reads the topic __events from its leader; see alert_events.h. */
-#include "tests/sim/checkers/alert_events.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/alert_events.h"
 #include <inttypes.h>
 
 static void on_created(struct cluster_op *op)
@@ -18,7 +18,7 @@ bool alert_events_set_up(struct alert_events *e)
         e->firing = json_object();
     if (!e->is_created && !e->is_busy && n != NULL) {
         e->is_busy = true;
-        cluster_create_internal_topic(n->node->cluster, &e->creation, EVENTS_TOPIC, 1, 0, on_created);
+        cluster_create_internal_topic(n->node->cluster, &e->creation, EVENTS_TOPIC, 1, on_created);
     }
     return e->is_created;
 }

@@ -379,7 +379,7 @@ static bool attempt_recovery(struct disaster *d, uint64_t crash_ms)
             lost[count++] = i + 1;
     d->has_result = false;
     d->op = (struct cluster_op){0}; /* A node that was killed has left it pending. */
-    cluster_recover(n->node->cluster, &d->op, lost, count, &d->report, 0, on_recovered);
+    cluster_recover(n->node->cluster, &d->op, lost, count, &d->report, on_recovered);
     run_for(d, crash_ms);
     if (crash_ms != 0 && cluster_node_is_up(victim))
         cluster_crash(victim, sim_random(d->cluster->sim, 500) * MS);

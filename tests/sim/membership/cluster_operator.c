@@ -100,7 +100,8 @@ struct operator_call {
 struct cluster_op *operator_begin(struct cluster_operator *o, const char *counter, uint32_t node_id)
 {
     struct operator_call *call = memory_alloc(sizeof(*call));
-    *call = (struct operator_call){.op.data = o, .counter = counter, .node_id = node_id};
+    *call = (struct operator_call){
+        .op = {.data = o, .timeout_ms = OPERATOR_TIMEOUT_MS}, .counter = counter, .node_id = node_id};
     print(o, counter, node_id, "(requested)");
     return &call->op;
 }

@@ -40,7 +40,7 @@ void operator_decommission(struct cluster_operator *o)
         return;
     uint32_t id = cluster_draw_node(o->cluster, active)->id;
     cluster_decommission_node(contact, operator_begin(o, "decommissions", id), id, DECOMMISSION_START,
-                              OPERATOR_TIMEOUT_MS, operator_on_done);
+                              operator_on_done);
 }
 
 void operator_cancel_decommission(struct cluster_operator *o)
@@ -51,7 +51,7 @@ void operator_cancel_decommission(struct cluster_operator *o)
         return;
     uint32_t id = cluster_draw_node(o->cluster, leaving)->id;
     cluster_decommission_node(contact, operator_begin(o, "decommissions_canceled", id), id,
-                              DECOMMISSION_CANCEL, OPERATOR_TIMEOUT_MS, operator_on_done);
+                              DECOMMISSION_CANCEL, operator_on_done);
 }
 
 void operator_restart_retired(struct cluster_operator *o)
@@ -120,9 +120,10 @@ bool operator_handle_lost_node(struct cluster_operator *o)
     struct cluster *contact = operator_contact(o);
     if (o->replaces_lost)
         operator_add_node(o, n->id);
-    else if (contact != NULL)
+    else if (contact != NULL) {
         cluster_remove_dead_node(contact, operator_begin(o, "dead_nodes_removed", n->id), n->id,
-                                 OPERATOR_TIMEOUT_MS, operator_on_done);
+                                 operator_on_done);
+    }
     return true;
 }
 

@@ -83,7 +83,8 @@ static void send_batch(struct batch *b, enum partition_action action, const char
         b->changes[i].target = (struct replica_list){b->targets[i].ids, b->targets[i].count};
     }
     const struct partition_changes changes = {.items = b->changes, .count = b->count};
-    cluster_move_partitions(contact, &b->op, &changes, OPERATOR_TIMEOUT_MS, on_batch_done);
+    b->op.timeout_ms = OPERATOR_TIMEOUT_MS;
+    cluster_move_partitions(contact, &b->op, &changes, on_batch_done);
 }
 
 /* Returns a replication factor that the plan allows. It may exceed a number of nodes that is too small. */
@@ -168,7 +169,7 @@ void operator_change_factor(struct cluster_operator *o)
         bool grows = factor > partition_target(b->partitions[0]).count;
         cluster_set_replication_factor(contact,
                                        operator_begin(o, grows ? "factors_raised" : "factors_lowered", 0),
-                                       b->changes[0].topic_id, factor, OPERATOR_TIMEOUT_MS, operator_on_done);
+                                       b->changes[0].topic_id, factor, operator_on_done);
     }
     free(b);
 }
@@ -193,10 +194,10 @@ void operator_pause_balancer(struct cluster_operator *o, bool paused)
     struct cluster *contact = operator_contact(o);
     Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
     body.paused = paused;
-    if (contact != NULL)
+    if (contact != NULL) {
         cluster_submit(contact, operator_begin(o, paused ? "balancer_pauses" : "balancer_resumptions", 0),
-                       METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), OPERATOR_TIMEOUT_MS,
-                       operator_on_done);
+                       METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), operator_on_done);
+    }
 }
 
 void operator_toggle_balancer(struct cluster_operator *o)

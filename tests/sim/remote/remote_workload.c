@@ -137,8 +137,9 @@ static void delete_records(struct remote_workload *w)
             index, end - (int64_t)draw(w, (uint64_t)(end - k->start_offset))};
         k->released_offset = max_i64(k->released_offset, start.offset);
         counters_add(w->run->counters, "remote_records_deleted", start.offset < k->evicted_offset);
-        cluster_delete_records(n->node->cluster, memory_zalloc(sizeof(struct cluster_op)), topic->id, &start,
-                               1, CALL_MS, on_deleted);
+        struct cluster_op *op = memory_zalloc(sizeof(*op));
+        op->timeout_ms = CALL_MS;
+        cluster_delete_records(n->node->cluster, op, topic->id, &start, 1, on_deleted);
     }
 }
 

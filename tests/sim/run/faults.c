@@ -55,9 +55,11 @@ static void grow_metadata_log(struct run *r)
     if (!cluster_node_is_up(n))
         return;
     const struct topic_meta *topic = metadata_topic(cluster_metadata(n->node->cluster), OFFSETS_TOPIC);
-    if (topic != NULL)
-        cluster_delete_records(n->node->cluster, memory_zalloc(sizeof(struct cluster_op)), topic->id, NULL, 0,
-                               TIMEOUT_MS, on_command_done);
+    if (topic != NULL) {
+        struct cluster_op *op = memory_zalloc(sizeof(*op));
+        op->timeout_ms = TIMEOUT_MS;
+        cluster_delete_records(n->node->cluster, op, topic->id, NULL, 0, on_command_done);
+    }
 }
 
 static void start_load(struct run *r)

@@ -32,6 +32,7 @@ struct client {
     struct decoder_item item;
     unsigned char value[SCHEMA_PREFIX_SIZE + 1];
     struct registry_call registry;
+    struct decoder_req decoding;
 };
 
 struct schema_workload {
@@ -153,9 +154,10 @@ static void on_result(struct registry_call *req, const struct registry_result *r
     c->node = NULL;
 }
 
-static void on_decoded(void *data)
+static void on_decoded(struct decoder_req *req, int status)
 {
-    struct client *c = data;
+    (void)status;
+    struct client *c = container_of(req, struct client, decoding);
     const char *json = c->item.json, *error = c->item.error;
     if (json != NULL ? mask_of(json) != (c->mask & -c->mask) : strstr(error, "the registry has no") != NULL)
         history_fail(c->workload->history, "node %u decodes the first symbol of schema %#x as: %s",
@@ -170,8 +172,8 @@ static void decode_first_symbol(struct client *c, int32_t id)
 {
     store_be32(c->value + 1, (uint32_t)id);
     c->item = (struct decoder_item){c->value, sizeof(c->value), .preferred_subject = c->subject->name};
-    if (decoder_start(&c->session, &c->item, 1, on_decoded, c) == NULL)
-        on_decoded(c);
+    if (!decoder_start(&c->session, &c->decoding, &c->item, 1, on_decoded))
+        on_decoded(&c->decoding, 0);
 }
 
 static bool has_call(const struct client *c)

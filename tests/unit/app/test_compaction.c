@@ -587,8 +587,8 @@ static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **
     (void)state;
     local_nodes_start_simulated(&cluster, 1, 3);
     struct cluster *c = cluster.nodes[0]->cluster;
-    cluster_create_topic(c, &create, "early", 1, 3, &compact, 1, 0, on_operation_done);
-    cluster_alter_defaults(c, &defaults, &retention, 1, false, 0, on_operation_done);
+    cluster_create_topic(c, &create, "early", 1, 3, &compact, 1, on_operation_done);
+    cluster_alter_defaults(c, &defaults, &retention, 1, false, on_operation_done);
     while (done < 2)
         sim_run_for(cluster.sim, 1000 * 1000);
     assert_string_equal(create.message, "");

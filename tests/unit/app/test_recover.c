@@ -142,7 +142,8 @@ static void begin_recovery(uint32_t id, const char *lost, bool accepts_loss)
     recovery_report_clear(&report);
     op = (struct cluster_op){.only_check = !accepts_loss};
     is_done = false;
-    cluster_recover(node(id), &op, ids, strlen(lost), &report, TIMEOUT_MS, on_done);
+    op.timeout_ms = TIMEOUT_MS;
+    cluster_recover(node(id), &op, ids, strlen(lost), &report, on_done);
 }
 
 static void expect(uint32_t id, const char *lost, bool accepts_loss, int status, const char *text)
@@ -370,7 +371,7 @@ static void test_partition_without_survivor_restarts_empty_despite_deleted_recor
     write_records(index, "a");
     is_done = false;
     op = (struct cluster_op){0};
-    cluster_delete_records(node(1), &op, topic_id, &(struct cluster_partition_start){index, RECORDS}, 1, 0,
+    cluster_delete_records(node(1), &op, topic_id, &(struct cluster_partition_start){index, RECORDS}, 1,
                            on_done);
     AWAIT(is_done);
     cluster_leader(node(1), partition_on(1, index)->raft_group_id, &epoch_before);
@@ -413,7 +414,7 @@ static void test_partitions_of_removed_node_recover(void **state)
     run_for(15000);
     is_done = false;
     op = (struct cluster_op){0};
-    cluster_remove_dead_node(node(1), &op, 3, 0, on_done);
+    cluster_remove_dead_node(node(1), &op, 3, on_done);
     AWAIT(is_done);
     assert_int_equal(op.status, 0);
     run_for(3000);

@@ -73,7 +73,8 @@ static void set_state(enum cluster_role role, bool is_paused)
     meta.role = role;
     meta.is_paused = is_paused;
     meta.paused_ms = is_paused ? cluster_time_ms(c) : 0;
-    cluster_set_archive(c, &op, &meta, AWAIT_MS, on_set);
+    op.timeout_ms = AWAIT_MS;
+    cluster_set_archive(c, &op, &meta, on_set);
     assert_int_equal(await_call(cluster, &outcome), 0);
     run_ms(SETTLE_MS);
 }

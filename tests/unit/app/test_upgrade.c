@@ -77,7 +77,8 @@ static struct cluster_op upgrade(struct local_nodes *cluster, bool only_check)
 {
     bool done = false;
     struct cluster_op op = {.data = &done, .only_check = only_check};
-    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    op.timeout_ms = 5000;
+    cluster_upgrade(cluster_of(cluster, 0), &op, on_done);
     AWAIT(cluster, done);
     return op;
 }
@@ -87,7 +88,7 @@ static void append_commands(struct local_nodes *cluster, unsigned count)
     for (unsigned i = 0; i < count; i++) {
         bool done = false;
         struct cluster_op op = {.data = &done};
-        cluster_drain_node(cluster_of(cluster, 0), &op, 1, false, 0, on_done);
+        cluster_drain_node(cluster_of(cluster, 0), &op, 1, false, on_done);
         AWAIT(cluster, done);
         assert_int_equal(op.status, 0);
     }
@@ -228,7 +229,8 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     bool done = false;
     struct cluster_op op = {.data = &done};
     restart_with_max_level(cluster, OLD, NEXT);
-    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    op.timeout_ms = 5000;
+    cluster_upgrade(cluster_of(cluster, 0), &op, on_done);
     while (!done && cluster_of(cluster, 0)->prepared.wanted < NEXT)
         sim_run_for(cluster->sim, NS_PER_MS / 10);
     sim_host_freeze(cluster->hosts[OLD]);
@@ -258,7 +260,8 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     bool done = false;
     struct cluster_op op = {.data = &done};
     restart_with_max_level(cluster, OLD, NEXT);
-    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    op.timeout_ms = 5000;
+    cluster_upgrade(cluster_of(cluster, 0), &op, on_done);
     while (!list_empty(&cluster_of(cluster, 0)->upgrades))
         sim_run_for(cluster->sim, NS_PER_MS / 100);
     sim_host_freeze(cluster->hosts[1]);

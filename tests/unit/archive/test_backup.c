@@ -229,7 +229,7 @@ static void test_deleted_topic_leaves_bucket_after_window(void **state)
     assert_int_equal(produce(&c, topic_id, 0, "r", RECORDS, -1, NULL), 0);
     client_close(&c);
     run_ms(SETTLE_MS);
-    cluster_delete_topic(service(0)->cluster, &op, "t", 0, on_changed);
+    cluster_delete_topic(service(0)->cluster, &op, "t", on_changed);
     run_ms(WINDOW_MS - 2 * INTERVAL_MS);
     assert_int_equal(result, 0);
     assert_true(sim_bucket_counts(store).stored_bytes > 10 * RECORDS);
@@ -566,7 +566,7 @@ static void set_role(enum cluster_role role)
     struct cluster_op op = {.data = &result};
     struct archive_meta wanted = *metadata_archive(cluster_metadata(service(0)->cluster));
     wanted.role = role;
-    cluster_set_archive(service(0)->cluster, &op, &wanted, 0, on_changed);
+    cluster_set_archive(service(0)->cluster, &op, &wanted, on_changed);
     run_ms(SETTLE_MS);
     assert_int_equal(result, 0);
 }

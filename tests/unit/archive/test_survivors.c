@@ -181,7 +181,8 @@ static bool leaves_commit_unfinished(uint64_t lead_us)
     struct cluster_op op = {.data = &outcome};
     struct archive_meta meta = *metadata_archive(cluster_metadata(c));
     meta.role = ROLE_DEMOTED;
-    cluster_set_archive(c, &op, &meta, AWAIT_MS, on_set);
+    op.timeout_ms = AWAIT_MS;
+    cluster_set_archive(c, &op, &meta, on_set);
     sim_run_for(cluster->sim, lead_us * 1000);
     assert_int_equal(test_producer_end(&producer, true), 0);
     assert_int_equal(await_call(cluster, &outcome), 0);

@@ -233,7 +233,7 @@ struct cluster *cluster_of(struct fixture *f, uint32_t id)
 int create_on(struct fixture *f, uint32_t id, const char *name, uint32_t partitions, uint32_t replicas)
 {
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, id), &o.op, name, partitions, replicas, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, id), &o.op, name, partitions, replicas, NULL, 0, on_done);
     assert_false(o.is_done);
     RUN_UNTIL(f, o.is_done);
     return o.op.status;

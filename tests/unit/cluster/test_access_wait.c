@@ -16,7 +16,7 @@ static void start_change(struct fixture *f, struct operation *o)
     change.alter_quota = &body;
     fake_world_run(&f->world, 100); /* A starting voter requires whatever version the controller has. */
     f->world.held_node = 3;
-    cluster_submit(cluster_of(f, 1), &o->op, &change, 0, on_done);
+    cluster_submit(cluster_of(f, 1), &o->op, &change, on_done);
 }
 
 static bool has_change(struct fixture *f, uint32_t id)

@@ -54,7 +54,8 @@ static void test_draining_node_gives_up_leaderships(void **state)
     assert_int_equal(create_on(f, 1, "t", 30, 3), 0);
     assert_int_equal(create_on(f, 1, "single", 3, 1), 0);
     struct operation o = {0};
-    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, 10000, on_done);
+    o.op.timeout_ms = 10000;
+    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     /* Node 2 keeps leading its single-replica partition, but gives up the metadata log. */
@@ -66,7 +67,7 @@ static void test_draining_node_gives_up_leaderships(void **state)
         assert_int_not_equal(topic_on(f, 1, "later")->partitions[i].replicas[0], 2);
     }
     o = (struct operation){0};
-    cluster_drain_node(cluster_of(f, 3), &o.op, 2, false, 0, on_done);
+    cluster_drain_node(cluster_of(f, 3), &o.op, 2, false, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     RUN_UNTIL(f, leads(f, 2) >= 10);
@@ -107,7 +108,8 @@ static void test_lagging_replica_is_not_made_leader(void **state)
         }
     }
     struct operation o = {0};
-    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, 10000, on_done);
+    o.op.timeout_ms = 10000;
+    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     fake_world_run(&f->world, 5000);

@@ -16,13 +16,13 @@ static const struct metadata *metadata_of(struct fixture *f)
 
 static int decommission(struct fixture *f, uint32_t node_id, enum decommission_mode mode)
 {
-    cluster_decommission_node(cluster_of(f, CONTROLLER), &operation.op, node_id, mode, 0, on_done);
+    cluster_decommission_node(cluster_of(f, CONTROLLER), &operation.op, node_id, mode, on_done);
     return await_operation(f, &operation);
 }
 
 static int remove_dead(struct fixture *f, uint32_t node_id)
 {
-    cluster_remove_dead_node(cluster_of(f, CONTROLLER), &operation.op, node_id, 0, on_done);
+    cluster_remove_dead_node(cluster_of(f, CONTROLLER), &operation.op, node_id, on_done);
     return await_operation(f, &operation);
 }
 
@@ -105,7 +105,7 @@ static void test_shrink_below_min_insync_replicas_is_rejected(void **state)
 {
     struct fixture *f = *state;
     const struct topic_config_entry strict = {.name = "min.insync.replicas", .value = "3"};
-    cluster_create_topic(cluster_of(f, 1), &operation.op, "ledger", 1, 3, &strict, 1, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &operation.op, "ledger", 1, 3, &strict, 1, on_done);
     assert_int_equal(await_operation(f, &operation), 0);
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), ERR_UNSAFE);
     assert_contains(operation.op.message, "topic ledger has min.insync.replicas=3");
@@ -134,7 +134,7 @@ static void test_concurrent_decommissions_keep_the_last_node(void **state)
     struct operation all[NODES] = {0};
     f->world.hold_commits = true;
     for (uint32_t id = 1; id <= NODES; id++)
-        cluster_decommission_node(cluster_of(f, id), &all[id - 1].op, id, DECOMMISSION_SHRINK, 0, on_done);
+        cluster_decommission_node(cluster_of(f, id), &all[id - 1].op, id, DECOMMISSION_SHRINK, on_done);
     fake_world_run(&f->world, 50);
     f->world.hold_commits = false;
     fake_world_commit(&f->world);

@@ -34,7 +34,7 @@ static void test_topic_created_through_any_node_appears_on_all_nodes(void **stat
         char name[16];
         struct operation o = {0};
         (void)snprintf(name, sizeof name, "topic-%u", id);
-        cluster_create_topic(cluster_of(f, id), &o.op, name, 6, 0, NULL, 0, 0, on_done);
+        cluster_create_topic(cluster_of(f, id), &o.op, name, 6, 0, NULL, 0, on_done);
         RUN_UNTIL(f, o.is_done);
         assert_int_equal(o.op.status, 0);
         assert_int_equal(o.op.partitions, 6);
@@ -63,7 +63,7 @@ static void test_topic_created_during_bootstrap_gets_all_replicas(void **state)
     for (unsigned i = 0; i < 20; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "topic-%u", i);
-        cluster_create_topic(cluster_of(f, 2), &many[i].op, name, 1, 0, NULL, 0, 0, on_done);
+        cluster_create_topic(cluster_of(f, 2), &many[i].op, name, 1, 0, NULL, 0, on_done);
         fake_world_step(&f->world);
     }
     for (unsigned i = 0; i < 20; i++) {
@@ -78,7 +78,7 @@ static void test_operation_completes_only_after_local_apply(void **state)
     struct fixture *f = *state;
     struct operation o = {0};
     f->world.held_node = 3;
-    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 3, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 3, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 1000);
     assert_non_null(topic_on(f, 1, "t"));
     assert_false(o.is_done);
@@ -89,7 +89,7 @@ static void test_operation_completes_only_after_local_apply(void **state)
     assert_non_null(topic_on(f, 3, "t"));
     f->world.held_node = 3;
     o = (struct operation){0};
-    cluster_delete_topic(cluster_of(f, 3), &o.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 3), &o.op, "t", on_done);
     fake_world_run(&f->world, 1000);
     assert_false(o.is_done);
     f->world.held_node = 0;
@@ -106,11 +106,11 @@ static void test_operation_fails_early_when_metadata_replica_has_failed(void **s
     struct fixture *f = *state;
     struct operation before = {0}, after = {0};
     f->world.held_node = 3;
-    cluster_create_topic(cluster_of(f, 3), &before.op, "t", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &before.op, "t", 1, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 1000);
     assert_false(before.is_done);
     fake_world_fail(&f->world, 3, ERR_IO);
-    cluster_create_topic(cluster_of(f, 3), &after.op, "u", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &after.op, "u", 1, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 100);
     assert_true(before.is_done);
     assert_int_equal(before.op.status, ERR_TIMED_OUT);
@@ -125,7 +125,7 @@ static void test_invalid_requests_fail_with_specific_errors(void **state)
     struct fixture *f = *state;
     struct operation o = {0};
     const struct topic_config_entry config = {.name = "retention.mss", .value = "1"};
-    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, &config, 1, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, &config, 1, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_CONFIG);
     assert_non_null(strstr(o.op.message, "did you mean retention.ms?"));
@@ -134,15 +134,15 @@ static void test_invalid_requests_fail_with_specific_errors(void **state)
     assert_int_equal(create_on(f, 2, "t", 1, 4), ERR_INVALID_REPLICATION);
     assert_int_equal(create_on(f, 2, "t", 10001, 1), ERR_INVALID_PARTITIONS);
     o = (struct operation){0};
-    cluster_delete_topic(cluster_of(f, 3), &o.op, "nowhere", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 3), &o.op, "nowhere", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_UNKNOWN_TOPIC);
     o = (struct operation){0};
-    cluster_delete_topic(cluster_of(f, 3), &o.op, OFFSETS_TOPIC, 0, on_done);
+    cluster_delete_topic(cluster_of(f, 3), &o.op, OFFSETS_TOPIC, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_ARGUMENT);
     o = (struct operation){0};
-    cluster_drain_node(cluster_of(f, 3), &o.op, 9, true, 0, on_done);
+    cluster_drain_node(cluster_of(f, 3), &o.op, 9, true, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_NOT_FOUND);
 }
@@ -154,8 +154,8 @@ static void assert_rejected_locally(struct fixture *f, const struct topic_config
 {
     struct operation o[2] = {0};
     uint64_t forwarded = f->world.next_ticket;
-    cluster_create_topic(cluster_of(f, 1), &o[0].op, "new", 1, 1, config, count, 0, on_done);
-    cluster_alter_topic(cluster_of(f, 1), &o[1].op, "t", 0, config, count, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &o[0].op, "new", 1, 1, config, count, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o[1].op, "t", 0, config, count, on_done);
     assert_false(o[0].is_done || o[1].is_done);
     RUN_UNTIL(f, o[0].is_done && o[1].is_done);
     for (unsigned i = 0; i < 2; i++) {
@@ -175,7 +175,7 @@ static void test_request_with_too_many_settings_is_rejected_locally(void **state
     }
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
     struct operation o = {0};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, config, 64, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, config, 64, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     for (size_t i = 0; i < 65; i++) {
@@ -199,9 +199,9 @@ static void test_request_with_oversized_string_is_not_forwarded(void **state)
     const struct topic_config_entry reset = {.name = zeros, .value = NULL};
     uint64_t forwarded = f->world.next_ticket;
     assert_int_equal(create_on(f, 1, zeros, 1, 1), ERR_INVALID_TOPIC);
-    cluster_alter_topic(cluster_of(f, 1), &o[0].op, "t", 0, &reset, 1, 0, on_done);
-    cluster_alter_topic(cluster_of(f, 1), &o[1].op, zeros, 2, NULL, 0, 0, on_done);
-    cluster_delete_topic(cluster_of(f, 1), &o[2].op, zeros, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o[0].op, "t", 0, &reset, 1, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o[1].op, zeros, 2, NULL, 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o[2].op, zeros, on_done);
     RUN_UNTIL(f, o[0].is_done && o[1].is_done && o[2].is_done);
     assert_int_equal(o[0].op.status, ERR_INVALID_CONFIG);
     assert_int_equal(o[1].op.status, ERR_UNKNOWN_TOPIC);
@@ -268,21 +268,21 @@ static void test_validate_only_request_leaves_metadata_unchanged(void **state)
     assert_int_equal(create_on(f, 1, "there", 2, 3), 0);
     uint64_t entries = f->world.last;
     struct operation o = {.op = {.only_check = true}};
-    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 5, 2, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 5, 2, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(o.op.partitions, 5);
     assert_int_equal(o.op.replicas, 3);
     o = (struct operation){.op = {.only_check = true}};
-    cluster_create_topic(cluster_of(f, 3), &o.op, "there", 5, 2, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &o.op, "there", 5, 2, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_TOPIC_EXISTS);
     o = (struct operation){.op = {.only_check = true}};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "there", 4, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "there", 4, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     o = (struct operation){.op = {.only_check = true}};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "there", 1, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "there", 1, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_PARTITIONS);
     fake_world_run(&f->world, 1000);
@@ -302,7 +302,7 @@ static void test_request_is_retried_after_response_is_lost(void **state)
     assert_int_equal(create_on(f, 3, "again", 1, 3), 0);
     f->world.lose_responses = 1;
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "once", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "once", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_null(topic_on(f, 1, "once"));
@@ -317,9 +317,9 @@ static void test_delayed_delete_keeps_recreated_topic(void **state)
     assert_int_equal(create_on(f, 1, "t", 1, 2), 0);
     RUN_UNTIL(f, everywhere(f, "t"));
     fake_world_set_up(&f->world, 3, false);
-    cluster_delete_topic(cluster_of(f, 3), &late.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 3), &late.op, "t", on_done);
     fake_world_run(&f->world, 1000);
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(create_on(f, 1, "t", 1, 2), 0);
@@ -336,7 +336,8 @@ static void test_topic_deletion_times_out_if_it_is_not_committed(void **state)
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
     f->world.hold_commits = true;
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, 3), &o.op, "t", 500, on_done);
+    o.op.timeout_ms = 500;
+    cluster_delete_topic(cluster_of(f, 3), &o.op, "t", on_done);
     fake_world_run(&f->world, 400);
     assert_false(o.is_done);
     fake_world_run(&f->world, 200);
@@ -352,7 +353,8 @@ static struct operation *alter_many(struct fixture *f, unsigned count)
     static const struct topic_config_entry set = {.name = "retention.ms", .value = "1000"};
     struct operation *many = memory_zalloc(NODES * count * sizeof *many);
     for (unsigned i = 0; i < NODES * count; i++) {
-        cluster_alter_topic(cluster_of(f, i % NODES + 1), &many[i].op, "t", 0, &set, 1, 600000, on_done);
+        many[i].op.timeout_ms = 600000;
+        cluster_alter_topic(cluster_of(f, i % NODES + 1), &many[i].op, "t", 0, &set, 1, on_done);
     }
     return many;
 }
@@ -406,10 +408,12 @@ static void test_request_is_not_executed_after_timing_out_in_queue(void **state)
     struct fixture *f = *state;
     struct operation first = {0}, local = {0}, remote = {0};
     f->world.hold_commits = true;
-    cluster_create_topic(cluster_of(f, 1), &first.op, "first", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &first.op, "first", 1, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 10);
-    cluster_create_topic(cluster_of(f, 2), &local.op, "local", 1, 3, NULL, 0, 500, on_done);
-    cluster_create_topic(cluster_of(f, 3), &remote.op, "remote", 1, 3, NULL, 0, 500, on_done);
+    local.op.timeout_ms = 500;
+    cluster_create_topic(cluster_of(f, 2), &local.op, "local", 1, 3, NULL, 0, on_done);
+    remote.op.timeout_ms = 500;
+    cluster_create_topic(cluster_of(f, 3), &remote.op, "remote", 1, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 5000);
     assert_true(local.is_done && remote.is_done);
     f->world.hold_commits = false;
@@ -445,8 +449,8 @@ static void test_pending_requests_reach_new_controller_after_failover(void **sta
     struct operation a = {0};
     struct operation b = {0};
     f->world.hold_commits = true;
-    cluster_create_topic(cluster_of(f, 2), &a.op, "local", 1, 3, NULL, 0, 0, on_done);
-    cluster_create_topic(cluster_of(f, 3), &b.op, "remote", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &a.op, "local", 1, 3, NULL, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &b.op, "remote", 1, 3, NULL, 0, on_done);
     fake_world_run(&f->world, 100);
     fake_world_set_up(&f->world, 2, false);
     fake_world_run(&f->world, 300);
@@ -468,7 +472,8 @@ static void test_operation_fails_at_deadline_when_there_is_no_controller(void **
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
     struct operation o = {0};
     uint64_t begin = f->world.env.now_ns;
-    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, NULL, 0, 700, on_done);
+    o.op.timeout_ms = 700;
+    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_LEADER_NOT_AVAILABLE);
     assert_in_range(f->world.env.now_ns - begin, 699000000, 701000000);
@@ -481,7 +486,8 @@ static void test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elec
         f->nodes[i].hold_starts = true;
     }
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, 1), &o.op, "slow", 2, 3, NULL, 0, 500, on_done);
+    o.op.timeout_ms = 500;
+    cluster_create_topic(cluster_of(f, 1), &o.op, "slow", 2, 3, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_TIMED_OUT);
     assert_non_null(strstr(o.op.message, "2 of its 2 partitions have no leader yet"));
@@ -499,7 +505,7 @@ static void test_delete_topic_stops_and_erases_replicas(void **state)
     assert_int_equal(create_on(f, 1, "gone", 3, 3), 0);
     uint64_t first = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "gone", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "gone", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     for (unsigned i = 0; i < NODES; i++) {
@@ -515,7 +521,7 @@ static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **st
     assert_int_equal(create_on(f, 3, "t", 2, 3), 0);
     const struct topic_config_entry set = {.name = "retention.ms", .value = "1234"};
     struct operation o = {0};
-    cluster_alter_topic(cluster_of(f, 3), &o.op, "t", 5, &set, 1, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 3), &o.op, "t", 5, &set, 1, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(o.op.partitions, 5);
@@ -526,12 +532,12 @@ static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **st
     }
     const struct topic_config_entry reset = {.name = "retention.ms", .value = NULL};
     o = (struct operation){0};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, &reset, 1, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, &reset, 1, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(topic_on(f, 1, "t")->settings.count, 0);
     o = (struct operation){0};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 4, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 4, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_PARTITIONS);
 }
@@ -565,8 +571,8 @@ static void test_close_fails_pending_operations(void **state)
     struct operation b = {0};
     struct operation c = {0};
     f->world.hold_commits = true;
-    cluster_create_topic(cluster_of(f, 2), &a.op, "local", 1, 3, NULL, 0, 0, on_done);
-    cluster_create_topic(cluster_of(f, 3), &b.op, "remote", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &a.op, "local", 1, 3, NULL, 0, on_done);
+    cluster_create_topic(cluster_of(f, 3), &b.op, "remote", 1, 3, NULL, 0, on_done);
     cluster_new_producer_id(cluster_of(f, 2), &c.op, on_done);
     fake_world_run(&f->world, 50);
     close_node(f, 2);
@@ -580,7 +586,8 @@ static void test_close_fails_pending_operations(void **state)
 
 static void begin_another(struct cluster_op *op)
 {
-    cluster_create_topic(op->data, op, "another", 1, 3, NULL, 0, 1000, on_done);
+    op->timeout_ms = 1000;
+    cluster_create_topic(op->data, op, "another", 1, 3, NULL, 0, on_done);
 }
 
 /* A client request with many topics starts the next creation from the callback of the previous one. */
@@ -589,7 +596,7 @@ static void test_close_fails_operations_started_by_callbacks(void **state)
     struct fixture *f = *state;
     struct operation o = {.op.data = cluster_of(f, 3)};
     f->world.held_node = 3;
-    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 1, 3, NULL, 0, 0, begin_another);
+    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 1, 3, NULL, 0, begin_another);
     RUN_UNTIL(f, topic_on(f, 1, "t") != NULL);
     fake_world_run(&f->world, 50);
     close_node(f, 3);

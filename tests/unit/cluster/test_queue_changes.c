@@ -70,7 +70,7 @@ static void test_queue_with_own_storage_has_a_hidden_topic(void **state)
     assert_int_equal(metadata_version_without_queues(m), topics_version);
     assert_int_equal(f->nodes[0].queues_version, metadata_queues_version(metadata_on(1)));
     assert_int_equal(create_on(f, 1, "__queue.2", 1, 1), ERR_INVALID_TOPIC);
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "__queue.1", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "__queue.1", on_done);
     assert_int_equal(await_operation(f, &o), ERR_UNKNOWN_TOPIC);
 
     uint64_t id = q->id, log_id = queue_log_id(m, q, 2);
@@ -90,16 +90,16 @@ static void test_attached_queue_follows_its_topic(void **state)
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
     assert_int_equal(create("q", SETTINGS({"topic", "t"})), 0);
     uint64_t before = f->nodes[0].queues_version;
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_true(f->nodes[0].queues_version > before && queue_on(1, "q")->changed > before);
     before = f->nodes[0].queues_version;
     o.op.if_unused = true;
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", on_done);
     assert_int_equal(await_operation(f, &o), ERR_IN_USE);
     assert_non_null(queue_on(1, "q"));
     o.op.if_unused = false;
-    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o.op, "t", on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_true(f->nodes[0].queues_version > before && queue_on(1, "q") == NULL);
 }
@@ -271,13 +271,13 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
     create_transient(3, "transient", 1);
     cluster_create_exchange(c, &o.op, &exchange, on_done);
     assert_int_equal(await_operation(f, &o), ERR_UNKNOWN_VHOST);
-    cluster_submit(c, &o.op, METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)"v"), 0, on_done);
+    cluster_submit(c, &o.op, METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)"v"), on_done);
     assert_int_equal(await_operation(f, &o), 0);
     cluster_create_exchange(c, &o.op, &exchange, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     cluster_add_binding(c, &o.op, "v", &binding, on_done);
     assert_int_equal(await_operation(f, &o), 0);
-    cluster_submit(c, &o.op, METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)"v"), 0, on_done);
+    cluster_submit(c, &o.op, METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)"v"), on_done);
     assert_int_equal(await_operation(f, &o), ERR_IN_USE);
     assert_snapshot_round_trips();
 

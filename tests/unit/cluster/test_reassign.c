@@ -31,7 +31,7 @@ static void assert_nodes(struct node_set nodes, const char *expected)
 static int create_assigned(struct fixture *f, const struct replica_list *assignment, size_t count)
 {
     struct operation o = {.op = {.assignment = assignment, .assignment_count = count}};
-    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 0, 0, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 0, 0, NULL, 0, on_done);
     return await_operation(f, &o);
 }
 
@@ -40,7 +40,7 @@ static int submit(struct fixture *f, struct partition_changes changes)
     struct operation o = {0};
     for (size_t i = 0; i < changes.count; i++)
         memcpy(changes.items[i].topic_id, topic_on(f, 1, "t")->id, TOPIC_ID_SIZE);
-    cluster_move_partitions(cluster_of(f, 1), &o.op, &changes, 0, on_done);
+    cluster_move_partitions(cluster_of(f, 1), &o.op, &changes, on_done);
     return await_operation(f, &o);
 }
 
@@ -55,7 +55,7 @@ static int change(struct fixture *f, enum partition_action action, struct replic
 static int set_factor(struct fixture *f, uint32_t replicas)
 {
     struct operation o = {0};
-    cluster_set_replication_factor(cluster_of(f, 1), &o.op, topic_on(f, 1, "t")->id, replicas, 0, on_done);
+    cluster_set_replication_factor(cluster_of(f, 1), &o.op, topic_on(f, 1, "t")->id, replicas, on_done);
     return await_operation(f, &o);
 }
 
@@ -239,7 +239,7 @@ static void test_higher_factor_keeps_replicas_and_evens_out_nodes(void **state)
     assert_true(partition(f, 0)->is_pinned);
 
     struct operation o = {0};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 3, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 3, NULL, 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_int_equal(partition(f, 2)->replica_count, 2);
 }
@@ -303,7 +303,7 @@ static void test_factor_below_min_insync_replicas_is_rejected(void **state)
     struct fixture *f = *state;
     struct operation o = {0};
     const struct topic_config_entry setting = {.name = "min.insync.replicas", .value = "2"};
-    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 3, &setting, 1, 0, on_done);
+    cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 3, &setting, 1, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_int_equal(set_factor(f, 1), ERR_UNSAFE);
     assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1)), ERR_UNSAFE);
@@ -334,7 +334,7 @@ static void test_shrink_keeps_own_factor_apart_from_that_of_topic(void **state)
     struct operation o = {0};
     assert_int_equal(create_assigned(f, (struct replica_list[]){NODES_OF(1), NODES_OF(1)}, 2), 0);
     assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 2, 3)), 0);
-    cluster_decommission_node(cluster_of(f, 1), &o.op, 3, DECOMMISSION_SHRINK, 0, on_done);
+    cluster_decommission_node(cluster_of(f, 1), &o.op, 3, DECOMMISSION_SHRINK, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     RUN_UNTIL(f, partition_target(partition(f, 0)).count == 2);
     assert_int_equal(partition(f, 0)->own_factor, 3);
@@ -367,7 +367,7 @@ static void test_topic_with_two_replicas_gets_three(void **state)
     assert_int_equal(topic_on(f, 1, "t")->wanted_replicas, 0);
 
     struct operation o = {.op = {.assignment = &NODES_OF(3, 1), .assignment_count = 1}};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_nodes(partition_target(partition(f, 1)), "3,1,2");
 }
@@ -381,9 +381,9 @@ static void test_assignment_is_validated_and_pinned(void **state)
     assert_int_equal(create_assigned(f, &NODES_OF(3, 1), 1), 0);
 
     struct operation o = {.op = {.assignment = &NODES_OF(2, 3), .assignment_count = 1}};
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 3, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 3, NULL, 0, on_done);
     assert_int_equal(await_operation(f, &o), ERR_INVALID_ARGUMENT);
-    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 2, NULL, 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_nodes(partition_target(partition(f, 0)), "3,1");
     assert_nodes(partition_target(partition(f, 1)), "2,3");

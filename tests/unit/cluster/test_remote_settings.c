@@ -24,11 +24,11 @@ static void change(struct fixture *f, enum verb verb, const char *topic, const c
     }
     struct operation o = {0};
     if (verb == CREATE)
-        cluster_create_topic(cluster_of(f, 1), &o.op, topic, 1, 1, entries, count, 0, on_done);
+        cluster_create_topic(cluster_of(f, 1), &o.op, topic, 1, 1, entries, count, on_done);
     else if (verb == ALTER)
-        cluster_alter_topic(cluster_of(f, 1), &o.op, topic, 0, entries, count, 0, on_done);
+        cluster_alter_topic(cluster_of(f, 1), &o.op, topic, 0, entries, count, on_done);
     else
-        cluster_alter_defaults(cluster_of(f, 1), &o.op, entries, count, false, 0, on_done);
+        cluster_alter_defaults(cluster_of(f, 1), &o.op, entries, count, false, on_done);
     RUN_UNTIL(f, o.is_done);
     if (o.op.status != (reason != NULL ? ERR_INVALID_CONFIG : 0) ||
         (reason != NULL && strstr(o.op.message, reason) == NULL))
@@ -111,7 +111,7 @@ static void test_turning_off_on_controller_without_archive_needs_confirmation(vo
     change(f, CREATE, "t", ON, NULL);
     struct archive_meta wanted = *metadata_archive(cluster_metadata(cluster_of(f, 1)));
     wanted.remote = (ProtobufCBinaryData){sizeof location - 1, location};
-    cluster_set_archive(cluster_of(f, 1), &o.op, &wanted, 0, on_done);
+    cluster_set_archive(cluster_of(f, 1), &o.op, &wanted, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     for (uint32_t id = 1; id <= NODES; id++)

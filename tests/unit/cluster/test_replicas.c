@@ -10,7 +10,8 @@ static void test_replica_starts_are_limited_and_failures_are_retried(void **stat
     struct test_node *n = &f->nodes[0];
     n->hold_starts = true;
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, 2), &o.op, "many", 300, 3, NULL, 0, 500, on_done);
+    o.op.timeout_ms = 500;
+    cluster_create_topic(cluster_of(f, 2), &o.op, "many", 300, 3, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     fake_world_run(&f->world, 1000);
     assert_int_equal(n->held_count, 256);
@@ -99,7 +100,7 @@ static void test_corrupt_replica_is_reopened(void **state)
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, 2), &o.op, "t", 3, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &o.op, "t", 3, 3, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 3);
     uint64_t raft_group_id = n->running[n->running_count - 1].raft_group_id;
@@ -113,7 +114,7 @@ static void test_corrupt_replica_is_reopened(void **state)
     cluster_replica_failed(n->cluster, raft_group_id);
     RUN_UNTIL(f, find_running(n, raft_group_id) == NULL);
     o = (struct operation){0};
-    cluster_delete_topic(cluster_of(f, 2), &o.op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 2), &o.op, "t", on_done);
     RUN_UNTIL(f, o.is_done);
     RUN_UNTIL(f, n->erased_count == 3);
     fake_world_run(&f->world, 6000);
@@ -126,9 +127,9 @@ static void test_replica_deleted_during_failed_start_is_erased(void **state)
     struct test_node *n = &f->nodes[0];
     struct operation o[2] = {0};
     n->hold_starts = true;
-    cluster_create_topic(cluster_of(f, 2), &o[0].op, "t", 1, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &o[0].op, "t", 1, 3, NULL, 0, on_done);
     RUN_UNTIL(f, n->held_count == 1);
-    cluster_delete_topic(cluster_of(f, 2), &o[1].op, "t", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 2), &o[1].op, "t", on_done);
     RUN_UNTIL(f, o[1].is_done && topic_on(f, 1, "t") == NULL);
     fake_world_run(&f->world, 10);
     cluster_replica_started(n->cluster, n->held[0], ERR_IO);
@@ -166,8 +167,8 @@ static void test_replicas_on_replaced_disk_are_marked_wiped_before_start(void **
     const struct consensus *node = fake_node(&f->world, 3);
     f->world.wiped_node = 3;
     struct operation o[2] = {0};
-    cluster_create_topic(cluster_of(f, 2), &o[0].op, "early", 3, 3, NULL, 0, 0, on_done);
-    cluster_create_topic(cluster_of(f, 2), &o[1].op, "single", 3, 1, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &o[0].op, "early", 3, 3, NULL, 0, on_done);
+    cluster_create_topic(cluster_of(f, 2), &o[1].op, "single", 3, 1, NULL, 0, on_done);
     RUN_UNTIL(f, o[0].is_done && o[1].is_done);
     RUN_UNTIL(f, topic_on(f, 3, "single") != NULL);
     fake_world_run(&f->world, 2000);
@@ -314,7 +315,7 @@ static void test_orphan_scan_erases_only_deleted_partitions(void **state)
     struct test_node *n = &f->nodes[0];
     close_node(f, 1);
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", on_done);
     RUN_UNTIL(f, o.is_done);
     struct consensus *node = fake_node(&f->world, 1);
     uint64_t unknown = metadata_next_group_id(cluster_metadata(cluster_of(f, 2))) + 10;
@@ -385,7 +386,7 @@ static void test_deleted_partition_is_removed_from_leader_table(void **state)
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
     uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", 0, on_done);
+    cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", on_done);
     RUN_UNTIL(f, fake_node(&f->world, 1)->evicted == deleted);
 }
 

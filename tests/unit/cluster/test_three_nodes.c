@@ -474,7 +474,7 @@ static const struct topic_meta *topic_on(struct fixture *f, uint32_t id, const c
 static void create(struct fixture *f, uint32_t id, const char *name, uint32_t partitions)
 {
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, id), &o.op, name, partitions, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(f, id), &o.op, name, partitions, 3, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
 }
@@ -496,7 +496,7 @@ static void test_topic_creation_change_and_deletion_reach_all_nodes(void **state
     }
     const struct topic_config_entry set = {.name = "retention.ms", .value = "4321"};
     struct operation o = {0};
-    cluster_alter_topic(cluster_of(f, asked), &o.op, "orders", 8, &set, 1, 0, on_done);
+    cluster_alter_topic(cluster_of(f, asked), &o.op, "orders", 8, &set, 1, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     uint64_t last = topic_on(f, asked, "orders")->partitions[7].raft_group_id;
@@ -507,7 +507,7 @@ static void test_topic_creation_change_and_deletion_reach_all_nodes(void **state
                          4321);
     }
     o = (struct operation){0};
-    cluster_delete_topic(cluster_of(f, asked), &o.op, "orders", 0, on_done);
+    cluster_delete_topic(cluster_of(f, asked), &o.op, "orders", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     for (unsigned i = 0; i < NODES; i++) {
@@ -526,7 +526,7 @@ static void test_stopped_controller_is_replaced_and_catches_up_after_restart(voi
     create(f, other, "during", 3);
     assert_int_not_equal(controller(f, other), dead);
     struct operation o = {0};
-    cluster_delete_topic(cluster_of(f, other), &o.op, "before", 0, on_done);
+    cluster_delete_topic(cluster_of(f, other), &o.op, "before", on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
 
@@ -578,13 +578,14 @@ static void test_drain_moves_leaderships_and_undrain_restores_them(void **state)
     struct fixture *f = *state;
     create(f, 1, "t", 9);
     struct operation o = {0};
-    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, WAIT_MS, on_done);
+    o.op.timeout_ms = WAIT_MS;
+    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(o.op.still_leads, 0);
     assert_true(leads_nothing(f, 1, 2, "t"));
     o = (struct operation){0};
-    cluster_drain_node(cluster_of(f, 1), &o.op, 2, false, 0, on_done);
+    cluster_drain_node(cluster_of(f, 1), &o.op, 2, false, on_done);
     RUN_UNTIL(f, o.is_done);
     RUN_UNTIL(f, !leads_nothing(f, 1, 2, "t"));
 }

@@ -266,7 +266,7 @@ static void test_commands_reach_all_cores_of_a_host(void **state)
     }
 }
 
-static void on_throttled(struct throttle_req *req, int status)
+static void on_throttled(struct background_io_req *req, int status)
 {
     *(int *)req->data = status;
 }
@@ -288,7 +288,7 @@ static void test_core_that_starts_late_obeys_earlier_commands(void **state)
     AWAIT(status == 0);
     assert_int_not_equal(cluster.configs[0].log_level, LOG_WARN);
     status = 1;
-    struct throttle_req throttle = {.data = &status};
+    struct background_io_req throttle = {.data = &status};
     admin_throttle(&session, &throttle, 3000000, 50000000, on_throttled);
     AWAIT(status == 0);
     assert_null(cluster.cores[0][CORES]);

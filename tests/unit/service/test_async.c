@@ -193,10 +193,10 @@ REQUEST(clients_req)
     return &req->async;
 }
 
-REQUEST(throttle_req)
+REQUEST(background_io_req)
 {
-    struct throttle_req *req = NEW(throttle_req, 0);
-    admin_throttle(s, req, 0, 0, on_throttle_req);
+    struct background_io_req *req = NEW(background_io_req, 0);
+    admin_throttle(s, req, 0, 0, on_background_io_req);
     return &req->async;
 }
 
@@ -296,11 +296,12 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ROW(admin_req),      ROW(copy_req),    ROW(produce_call), ROW(list_offset_call), ROW(epoch_end_call),
-        ROW(lag_call),       ROW(search_step), ROW(fetch_call),   ROW(partition_query),  ROW(transaction_req),
-        ROW(definition_req), ROW(inspect_req), ROW(result_req),   ROW(group_req),        ROW(restore_req),
-        ROW(election_req),   ROW(api_call),    ROW(trace_req),    ROW(listing_req),      ROW(clients_req),
-        ROW(throttle_req),
+        ROW(admin_req),         ROW(copy_req),        ROW(produce_call),   ROW(list_offset_call),
+        ROW(epoch_end_call),    ROW(lag_call),        ROW(search_step),    ROW(fetch_call),
+        ROW(partition_query),   ROW(transaction_req), ROW(definition_req), ROW(inspect_req),
+        ROW(result_req),        ROW(group_req),       ROW(restore_req),    ROW(election_req),
+        ROW(api_call),          ROW(trace_req),       ROW(listing_req),    ROW(clients_req),
+        ROW(background_io_req),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

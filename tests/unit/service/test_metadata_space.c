@@ -39,14 +39,14 @@ static int await(void)
 static int add_topic(const char *name)
 {
     const struct topic_config_entry label = {.name = LABEL_PREFIX "a", .value = filler};
-    cluster_create_topic(cluster, &op, name, 1, 1, &label, 1, 0, on_done);
+    cluster_create_topic(cluster, &op, name, 1, 1, &label, 1, on_done);
     return await();
 }
 
 static int label_topic(const char *name)
 {
     const struct topic_config_entry label = {.name = LABEL_PREFIX "b", .value = filler};
-    cluster_alter_topic(cluster, &op, name, 0, &label, 1, 0, on_done);
+    cluster_alter_topic(cluster, &op, name, 0, &label, 1, on_done);
     return await();
 }
 
@@ -63,7 +63,7 @@ static int change_schema(enum schema_action action, const char *name)
     const struct schema_change change = {action, name,
                                          metadata_schema_revision(cluster_metadata(cluster), name),
                                          .schema = {.text = strcpy(text, name), .size = sizeof(text)}};
-    cluster_change_schemas(cluster, &op, &change, 0, on_done);
+    cluster_change_schemas(cluster, &op, &change, on_done);
     return await();
 }
 
@@ -138,7 +138,7 @@ static void test_full_metadata_accepts_adjustments_and_then_only_deletions(void 
     cluster_delete_queue(cluster, &op, metadata_queue(cluster_metadata(cluster), "/", "q")->id, on_done);
     assert_int_equal(await(), 0);
     for (char name[] = "n0"; name[1] < '3'; name[1]++) {
-        cluster_delete_topic(cluster, &op, name, 0, on_done);
+        cluster_delete_topic(cluster, &op, name, on_done);
         assert_int_equal(await(), 0);
     }
     reduce_capacity();

@@ -20,6 +20,7 @@
 enum { ITEMS_MAX = 4 };
 
 struct page {
+    struct decoder_req req;
     struct decoder_item items[ITEMS_MAX];
     size_t count;
     bool is_done;
@@ -56,9 +57,10 @@ static void add_schema(const char *subject, const char *text)
     await(&is_done);
 }
 
-static void on_decoded(void *data)
+static void on_decoded(struct decoder_req *req, int status)
 {
-    struct page *p = data;
+    assert_int_equal(status, 0);
+    struct page *p = container_of(req, struct page, req);
     assert_false(p->is_done);
     p->is_done = true;
     for (size_t i = 0; i < p->count; i++) {
@@ -69,17 +71,17 @@ static void on_decoded(void *data)
     }
 }
 
-static struct decoder_page *start(const struct session *session, struct page *p)
+static bool start(const struct session *session, struct page *p)
 {
     while (p->count < ITEMS_MAX && p->items[p->count].data != NULL)
         p->count++;
-    return decoder_start(session, p->items, p->count, on_decoded, p);
+    return decoder_start(session, &p->req, p->items, p->count, on_decoded);
 }
 
 static void decode(const struct session *session, struct page page)
 {
     last = page;
-    assert_non_null(start(session, &last));
+    assert_true(start(session, &last));
     assert_false(last.is_done);
     await(&last.is_done);
 }
@@ -155,12 +157,12 @@ static void test_every_page_completes_after_cancellation_and_shutdown(void **sta
     static struct page pages[PAGES];
     for (size_t i = 0; i < PAGES; i++) {
         pages[i].items[0] = i % 3 == 2 ? ITEM("\7", "") : ITEM("\1\2", "");
-        struct decoder_page *page = start(&admin, &pages[i]);
+        start(&admin, &pages[i]);
         if (i == 0)
-            decoder_cancel(page);
+            async_cancel(&pages[i].req.async);
     }
     last = (struct page){.items = {ITEM("\1\2", "")}};
-    assert_null(start(&admin, &last));
+    assert_false(start(&admin, &last));
     assert_non_null(strstr(last.items[0].error, "too busy"));
     await(&pages[1].is_done);
     local_nodes_stop_node(&node.cluster, 0, false);

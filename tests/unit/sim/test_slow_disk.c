@@ -149,7 +149,7 @@ static void create_topic_within(struct sim_node *n, const char *name, uint32_t r
     enum { SPLIT_VOTE_MS = 200, SPLIT_VOTES_MAX = 4 };
     static struct cluster_op op;
     uint64_t start_ms = env_now_ms(n->node->cluster->env);
-    cluster_create_topic(n->node->cluster, &op, name, 6, replicas, NULL, 0, 0, on_done);
+    cluster_create_topic(n->node->cluster, &op, name, 6, replicas, NULL, 0, on_done);
     assert_succeeds_within(&op, ms + SPLIT_VOTES_MAX * SPLIT_VOTE_MS);
     assert_in_range(env_now_ms(n->node->cluster->env) - start_ms, 0,
                     ms + count_split_votes(name) * SPLIT_VOTE_MS);
@@ -235,7 +235,7 @@ static void test_slow_node_keeps_the_partitions_that_need_its_disk_anyway(void *
     const struct replica_list pairs[] = {{(uint32_t[]){victim->id, other_node(1)->id}, 2},
                                          {(uint32_t[]){victim->id, other_node(2)->id}, 2}};
     op = (struct cluster_op){.assignment = pairs, .assignment_count = 2};
-    cluster_create_topic(victim->node->cluster, &op, "pair", 0, 0, NULL, 0, 0, on_done);
+    cluster_create_topic(victim->node->cluster, &op, "pair", 0, 0, NULL, 0, on_done);
     assert_succeeds_within(&op, 1000);
     fixture_run(&fixture, 4000);
     unsigned small = census_of(victim).led_small;
@@ -274,7 +274,7 @@ static void test_slow_follower_acknowledges_only_durable_metadata(void **state)
     const struct raft_group *leader = cluster_replica_on(controller, METADATA_GROUP_ID);
     const struct log *log = raft_group_log(cluster_replica_on(victim, METADATA_GROUP_ID));
     uint64_t commit = raft_group_commit_index(leader);
-    cluster_create_topic(controller->node->cluster, &op, "new", 1, 1, NULL, 0, 0, on_done);
+    cluster_create_topic(controller->node->cluster, &op, "new", 1, 1, NULL, 0, on_done);
     for (unsigned ms = 0; raft_group_commit_index(leader) == commit; ms++) {
         assert_true(ms < 5000);
         fixture_step(&fixture);
@@ -309,7 +309,7 @@ static void test_drain_does_not_wait_for_a_hung_disk(void **state)
     start_producer();
     set_sync_ms(victim, HUNG_MS);
     fixture_run(&fixture, 200);
-    cluster_drain_node(other_node(1)->node->cluster, &op, victim->id, true, 0, on_done);
+    cluster_drain_node(other_node(1)->node->cluster, &op, victim->id, true, on_done);
     assert_succeeds_within(&op, 2000);
     assert_true(victim_leads_nothing(&fixture));
     assert_string_equal(fixture.history.violation, "");
@@ -341,11 +341,11 @@ static void test_hung_controller_with_a_pending_write_serves_changes(void **stat
     assert_succeeds_within(&op, 500);
     cluster_create_queue(c, &op, &(struct queue_spec){.vhost = "/", .name = "jobs"}, on_done);
     assert_ends_within(&op, 500, ERR_EXISTS);
-    cluster_delete_topic(other_node(1)->node->cluster, &op, "own", 0, on_done);
+    cluster_delete_topic(other_node(1)->node->cluster, &op, "own", on_done);
     assert_succeeds_within(&op, 500);
     cluster_complete_definitions(other_node(1)->node->cluster, &op, on_done);
     assert_succeeds_within(&op, 500);
-    cluster_drain_node(c, &op, victim->id, true, 0, on_done);
+    cluster_drain_node(c, &op, victim->id, true, on_done);
     assert_succeeds_within(&op, 500);
     assert_null(metadata_topic(cluster_metadata(c), "own"));
     assert_true(cluster_metadata_current(c));
@@ -431,7 +431,7 @@ static void test_node_that_loses_power_gets_back_the_metadata_that_it_had_applie
     fixture_run(&fixture, 6000);
     assert_non_null(metadata_topic(cluster_metadata(victim->node->cluster), "early"));
     cluster_kill(other_node(1), UINT64_C(10000) * MS);
-    cluster_create_topic(victim->node->cluster, &op, "later", 1, 1, NULL, 0, 0, on_done);
+    cluster_create_topic(victim->node->cluster, &op, "later", 1, 1, NULL, 0, on_done);
     assert_succeeds_within(&op, 2000);
     assert_string_equal(fixture.history.violation, "");
 }

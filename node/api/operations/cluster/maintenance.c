@@ -160,7 +160,7 @@ static void forward_to_node(struct api_call *call)
     }
 }
 
-static void on_throttled(struct throttle_req *req, int status)
+static void on_throttled(struct background_io_req *req, int status)
 {
     struct api_call *call = req->data;
     const struct background_io_state *state = &req->state;
@@ -178,7 +178,7 @@ static void throttle_node(struct api_call *call)
         forward_to_node(call);
         return;
     }
-    struct throttle_req *req = api_allocate(call, sizeof(*req));
+    struct background_io_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
     admin_throttle(call->session, req, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
                    (uint64_t)api_integer(call, "max_bytes_per_s", 0), on_throttled);

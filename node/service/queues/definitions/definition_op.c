@@ -162,7 +162,7 @@ int op_unchanged(struct definition_op *op)
 
 int op_create_events_topic(struct definition_op *op)
 {
-    cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, 0, op_on_step);
+    cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, op_on_step);
     return OP_PENDING;
 }
 

@@ -46,7 +46,7 @@ static int create_topic(struct definition_op *op, const char *name, bool is_deri
     op->change.owner = op->session->is_internal ? NULL : op->session->user;
     op->change.management = (struct management){.rules = is_derived ? RULE_CREATED_FOR_STREAM : 0};
     cluster_create_topic(op->service->cluster, &op->change, name, 1, replicas, stream_topic_settings(),
-                         STREAM_TOPIC_SETTINGS, 0, on_topic_created);
+                         STREAM_TOPIC_SETTINGS, on_topic_created);
     return OP_PENDING;
 }
 

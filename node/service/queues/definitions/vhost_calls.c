@@ -18,7 +18,7 @@ static int evaluate_create(struct definition_op *op)
         return op_unchanged(op);
     op_begin_creation(op, "create-vhost", "");
     cluster_submit(op->service->cluster, &op->change,
-                   METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)op->name), 0, op_on_changed);
+                   METADATA_COMMAND(CREATE_VHOST, .create_vhost = (char *)op->name), op_on_changed);
     return OP_PENDING;
 }
 
@@ -51,7 +51,7 @@ static int evaluate_delete(struct definition_op *op)
         return op_fail(op, ERR_RESERVED_NAME, "the default virtual host cannot be deleted");
     op_begin_change(op, "delete-vhost", "");
     cluster_submit(op->service->cluster, &op->change,
-                   METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)op->name), 0, op_on_changed);
+                   METADATA_COMMAND(DELETE_VHOST, .delete_vhost = (char *)op->name), op_on_changed);
     return OP_PENDING;
 }
 
@@ -84,7 +84,7 @@ static int evaluate_set_type(struct definition_op *op)
     record.default_queue_type = (char *)type;
     op_begin_change(op, "set-default-queue-type", type);
     cluster_submit(op->service->cluster, &op->change, METADATA_COMMAND(ALTER_VHOST, .alter_vhost = &record),
-                   0, op_on_changed);
+                   op_on_changed);
     return OP_PENDING;
 }
 

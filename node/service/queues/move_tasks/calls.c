@@ -86,7 +86,7 @@ static void store(struct call *c, Flotilla__MoveTaskRecord *task, const char *op
     acl_scoped_name(c->req->vhost, c->req->queue, scoped);
     c->audit = access_change_begin(c->session, operation, "queue", scoped, task->target);
     cluster_submit(c->session->service->cluster, &c->change,
-                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
 
 static void store_new_task(struct call *c)

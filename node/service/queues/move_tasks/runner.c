@@ -140,7 +140,7 @@ static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
     task->total = is_selective(task) ? r->total : task->total;
     task->redriven = r->inspection.stats.redriven;
     cluster_submit(r->runner->service->cluster, &r->change,
-                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
 
 static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
@@ -161,7 +161,7 @@ static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
     task->error = r->error;
     task->error_message = r->error_message;
     cluster_submit(r->runner->service->cluster, &r->change,
-                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), 0, on_stored);
+                   METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
 
 static void on_described(struct inspect_req *inspection, int status)

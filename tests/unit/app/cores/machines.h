@@ -188,7 +188,7 @@ static inline void on_done(struct cluster_op *op)
 #define EXPECT_OP(w, expected, function, ...)                                                                \
     do {                                                                                                     \
         struct cluster_op op_ = {0};                                                                         \
-        function(cluster_of(w, 1, 0), &op_, __VA_ARGS__, 0, on_done);                                        \
+        function(cluster_of(w, 1, 0), &op_, __VA_ARGS__, on_done);                                           \
         RUN_UNTIL(w, op_.data != NULL);                                                                      \
         assert_int_equal(op_.status, expected);                                                              \
     } while (0)

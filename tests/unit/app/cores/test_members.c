@@ -111,7 +111,7 @@ static void test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader(
     struct cluster_op op = {0};
     found(w, 2, 1);
     struct cluster *c = cluster_of(w, 1, 0);
-    cluster_create_topic(c, &op, "orders", 9, 2, NULL, 0, 0, on_done);
+    cluster_create_topic(c, &op, "orders", 9, 2, NULL, 0, on_done);
     while (metadata_topic(cluster_metadata(c), "orders") == NULL)
         sim_run_for(w->sim, NS_PER_MS / 100);
     crash(&w->at[2]);
@@ -129,7 +129,7 @@ static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(voi
     found(w, 3, 3);
     sim_loop_freeze(w->at[1].cores[0]->env);
     RUN_UNTIL(w, !cluster_node_alive(cluster_of(w, 2, 0), 1));
-    cluster_create_topic(cluster_of(w, 2, 0), &op, "orders", 9, 3, NULL, 0, 0, on_done);
+    cluster_create_topic(cluster_of(w, 2, 0), &op, "orders", 9, 3, NULL, 0, on_done);
     RUN_UNTIL(w, op.data != NULL);
     assert_int_equal(op.status, 0);
     run_ms(w, 3000);

@@ -180,7 +180,7 @@ static int move_to_nodes(const uint32_t *ids, unsigned count)
     struct cluster_op op = {.data = &is_done};
     struct partition_change change = {.target = {ids, count}};
     memcpy(change.topic_id, topic_id, sizeof topic_id);
-    cluster_move_partitions(nodes.nodes[0]->cluster, &op, &(struct partition_changes){&change, 1, false}, 0,
+    cluster_move_partitions(nodes.nodes[0]->cluster, &op, &(struct partition_changes){&change, 1, false},
                             on_done);
     assert_true(sim_run_until(nodes.sim, PATIENCE_MS * NS_PER_MS, is_true, &is_done));
     assert_int_equal(op.status, 0);
@@ -379,7 +379,8 @@ static int recover(const uint32_t *lost, size_t count, struct recovery_report *r
 {
     bool is_done = false;
     struct cluster_op op = {.data = &is_done};
-    cluster_recover(nodes.nodes[0]->cluster, &op, lost, count, report, PATIENCE_MS / 2, on_done);
+    op.timeout_ms = PATIENCE_MS / 2;
+    cluster_recover(nodes.nodes[0]->cluster, &op, lost, count, report, on_done);
     assert_true(sim_run_until(nodes.sim, PATIENCE_MS * NS_PER_MS, is_true, &is_done));
     return op.status;
 }

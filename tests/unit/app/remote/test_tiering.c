@@ -50,7 +50,7 @@ static void delete_records(int64_t offset)
     int status = PENDING;
     struct cluster_op op = {.data = &status};
     cluster_delete_records(cluster.nodes[leader()]->cluster, &op, topic_id,
-                           &(struct cluster_partition_start){0, offset}, 1, 0, on_done);
+                           &(struct cluster_partition_start){0, offset}, 1, on_done);
     WAIT_UNTIL(status != PENDING);
     assert_int_equal(status, 0);
 }
@@ -298,7 +298,7 @@ static void set_paused(bool is_paused)
     struct cluster *c = cluster.nodes[leader()]->cluster;
     struct archive_meta meta = *metadata_archive(cluster_metadata(c));
     meta.is_paused = is_paused;
-    cluster_set_archive(c, &op, &meta, 0, on_done);
+    cluster_set_archive(c, &op, &meta, on_done);
     WAIT_UNTIL(status != PENDING);
     assert_int_equal(status, 0);
 }
@@ -606,7 +606,8 @@ static void test_leader_with_a_gap_keeps_the_older_history(void **state)
     run(2000);
     for (int64_t offset = 0; offset < leading()->high_watermark; offset = next) {
         assert_int_equal(fetch_one_batch(offset, &next), 0);
-        assert_true(next == offset + BATCH_RECORDS || (offset >= end && offset < next && next <= local_start));
+        assert_true(next == offset + BATCH_RECORDS ||
+                    (offset >= end && offset < next && next <= local_start));
     }
 }
 

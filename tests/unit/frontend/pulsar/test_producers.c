@@ -344,7 +344,7 @@ static void set_dedup_window(const char *value)
     struct cluster_op op = {0};
     visitor_init(&visitor, &cluster, 0, NULL);
     cluster_alter_topic(visitor.session.service->cluster, &op, "t", 0,
-                        &(struct topic_config_entry){"dedup.window.ms", .value = value}, 1, 0, on_altered);
+                        &(struct topic_config_entry){"dedup.window.ms", .value = value}, 1, on_altered);
     run_loop_for(cluster.env, 1000);
 }
 

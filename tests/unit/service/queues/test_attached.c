@@ -400,7 +400,7 @@ static void check_added_partition(void (*write_one)(unsigned node, const struct 
     unsigned stale = (controller + 1) % LOCAL_NODES_MAX;
     struct cluster *view = declare_and_cut_off(stale), *current = cluster->nodes[controller]->cluster;
     op = (struct cluster_op){0};
-    cluster_alter_topic(current, &op, "t", 1 + 2 * LOCAL_NODES_MAX, NULL, 0, 0, on_altered);
+    cluster_alter_topic(current, &op, "t", 1 + 2 * LOCAL_NODES_MAX, NULL, 0, on_altered);
     router_fixture_run(&f, 200);
     const struct topic_meta *t = metadata_topic(cluster_metadata(current), "t");
     uint32_t index = t->partition_count - 1;

@@ -273,12 +273,12 @@ static void test_consumer_follows_new_partitions_of_its_topic(void **state)
     (void)state;
     struct cluster *controller = cluster->nodes[0]->cluster;
     struct cluster_op op = {0};
-    cluster_create_topic(controller, &op, "t", 1, 3, NULL, 0, 0, on_altered);
+    cluster_create_topic(controller, &op, "t", 1, 3, NULL, 0, on_altered);
     assert_int_equal(await_call(cluster, &outcome), 0);
     fill_queue("topic=t", 1);
     test_consume(r, &f.at[f.follower], f.queue_id, 2);
     r->acknowledges = true;
-    cluster_alter_topic(controller, &op, "t", 3, NULL, 0, 0, on_altered);
+    cluster_alter_topic(controller, &op, "t", 3, NULL, 0, on_altered);
     assert_int_equal(await_call(cluster, &outcome), 0);
     for (unsigned i = 0; i < 30; i++) {
         test_publish_to_topic(p, "t", 1);

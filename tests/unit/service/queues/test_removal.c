@@ -471,7 +471,7 @@ static int submit_late(uint64_t fence, uint32_t logs)
     removal.n_objects = logs > 0;
     removal.is_conditional = true;
     struct cluster_op op = {.data = &deletion, .removal = &removal};
-    cluster_delete_topic(f.at[f.follower].session.service->cluster, &op, "t", 0, on_changed);
+    cluster_delete_topic(f.at[f.follower].session.service->cluster, &op, "t", on_changed);
     return await_call(cluster, &deletion);
 }
 

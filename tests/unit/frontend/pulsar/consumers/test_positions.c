@@ -120,7 +120,7 @@ static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **st
     publish(2);
     EXPECT(a, 0, 1);
     Pulsar__MessageId old = id_of(1);
-    cluster_delete_topic(visitor.session.service->cluster, &op, "t", 0, on_done);
+    cluster_delete_topic(visitor.session.service->cluster, &op, "t", on_done);
     AWAIT(op.data != NULL);
     assert_non_null(receive(a)->close_consumer);
     local_nodes_connect(cluster, 0, &admin);
@@ -185,8 +185,9 @@ static void test_recovery_raises_the_ledger_and_disconnects_its_clients(void **s
     local_nodes_kill_node(cluster, leader);
     local_nodes_kill_node(cluster, (leader + 2) % 3);
     sim_run_for(cluster->sim, NS_PER_S);
+    op.timeout_ms = 60000;
     cluster_recover(visitor.session.service->cluster, &op, (uint32_t[]){leader + 1, (leader + 2) % 3 + 1}, 2,
-                    &report, 60000, on_done);
+                    &report, on_done);
     AWAIT(op.data != NULL);
     recovery_report_clear(&report);
     publish(1);
