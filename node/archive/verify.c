@@ -3,10 +3,10 @@
  *
  * The sweep deletes the oldest cuts first, and the data objects last. Damage therefore counts only if the
  * cut's chain is still in the bucket after the damage has been seen. */
-#include "node/archive/verify.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
 #include "node/archive/remote/check.h"
+#include "node/archive/verify.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -32,8 +32,8 @@ struct archive_verify {
 
     /* The current cut. */
     uint64_t number, full_cut;
-    bool is_moment, is_whole;
-    int64_t moment_ms;
+    bool is_restore_point, is_whole;
+    int64_t restore_point_ms;
     uint64_t suspect_count; /* Its damage, which follows the confirmed one in the report's array. */
     bool may_be_swept;
     const Flotilla__Archive__Extent **extents; /* Those in new objects, sorted by object. */
@@ -84,13 +84,13 @@ static void count_cut(struct archive_verify *v)
 {
     struct verify_report *r = &v->report;
     r->damage_count += v->suspect_count;
-    r->moments += v->is_moment && !v->is_outside;
+    r->restore_points += v->is_restore_point && !v->is_outside;
     if (!v->lacks_catalog)
         v->checked = v->number;
-    if (v->is_moment && v->is_whole) {
-        r->whole_moments++;
-        r->newest_whole_moment = v->number;
-        r->newest_whole_moment_ms = v->moment_ms;
+    if (v->is_restore_point && v->is_whole) {
+        r->whole_restore_points++;
+        r->newest_whole_restore_point = v->number;
+        r->newest_whole_restore_point_ms = v->restore_point_ms;
     }
     load_cut(v, v->number + 1);
 }
@@ -132,7 +132,7 @@ static void end_cut(struct archive_verify *v)
         count_cut(v);
 }
 
-/* ---- the remote objects of a moment ---- */
+/* ---- the remote objects of a restore point ---- */
 
 static void on_remote_object(void *data, const char *name, uint64_t size, int status, const char *message)
 {
@@ -233,7 +233,7 @@ static void read_objects(struct archive_verify *v)
         return;
     if (v->damaged_objects.count > 0)
         each_extent(v, check_intact);
-    if (!v->is_moment || !remote_check_moment(v->remote, &v->catalog))
+    if (!v->is_restore_point || !remote_check_restore_point(v->remote, &v->catalog))
         on_remote_objects(v, 0, "");
 }
 
@@ -269,8 +269,8 @@ static void on_cut(struct history_req *req, int status)
     char name[BUCKET_NAME_SIZE];
     if (req->found != NULL) {
         v->full_cut = req->found->full_cut;
-        v->is_moment = req->found->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
-        v->moment_ms = req->found->moment_ms;
+        v->is_restore_point = req->found->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
+        v->restore_point_ms = req->found->restore_point_ms;
     }
     if (fetch_status_is_damage(status)) {
         v->lacks_catalog = true;
@@ -297,7 +297,7 @@ static void load_cut(struct archive_verify *v, uint64_t number)
         return;
     }
     v->number = v->full_cut = number;
-    v->is_moment = v->is_whole = v->may_be_swept = false;
+    v->is_restore_point = v->is_whole = v->may_be_swept = false;
     v->suspect_count = 0;
     history_load(&v->history, v->bucket, (struct history_query){.target = HISTORY_CUT, .number = number},
                  v->lacks_catalog ? NULL : &v->catalog, on_cut);

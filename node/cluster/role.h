@@ -18,7 +18,7 @@ const char *cluster_error_text(const struct cluster *c, int error);
 /* Returns true on a primary that is not paused. Otherwise nothing may expire, be deleted automatically or
  * call a webhook. */
 bool cluster_is_active(const struct cluster *c);
-/* Returns the time of the restored moment while the cluster is paused, and otherwise INT64_MAX. */
+/* Returns the time of the restore point while the cluster is paused, and otherwise INT64_MAX. */
 int64_t cluster_paused_ms(const struct cluster *c);
 /* Returns metadata_restored_producer_id. Clients with a lower id may have seen more than was restored. */
 int64_t cluster_restored_producer_id(const struct cluster *c);

@@ -268,7 +268,7 @@ static const struct setting table[] = {
     {"archive-ca-file", SETTING_PATH, FIELD(archive.ca_file), 0, 0, "", "the system's CAs",
      "PEM file with the CAs that sign the certificate of the bucket's server."},
     {"archive-interval", SETTING_DURATION, FIELD(archive.interval_ms), 100, HOUR, "10s", NULL,
-     "Interval between two restorable moments. The loss of the site costs the writes of about this long."},
+     "Interval between two restore points. The loss of the site costs the writes of about this long."},
     {"archive-window", SETTING_DURATION, FIELD(archive.window_ms), 1000, 3650ull * DAY, "7d", NULL,
      "How far back the archive can be restored."},
     {"retention-check", SETTING_DURATION, FIELD(retention_check_ms), 100, DAY, "1min", NULL,

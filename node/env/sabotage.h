@@ -174,7 +174,7 @@
     X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(CUT_STAGGERED, "a cut takes the positions of the Raft groups at different instants")                   \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
-    X(SWEPT_TOO_EARLY, "the backup deletes objects that a moment in the window needs")                       \
+    X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                       \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \
@@ -203,7 +203,7 @@
     X(REMOTE_CORRUPTION_SERVED, "the bytes of a corrupt chunk are served")                                   \
     X(REMOTE_READ_BLOCKS, "a fetch of local partitions waits for the bucket")                                \
     X(REMOTE_ORPHANS_KEPT, "the sweep keeps chunks that were never committed")                               \
-    X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a moment of the window needs")                      \
+    X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a restore point of the window needs")                      \
     X(PURGE_TAKES_HELD, "a purge also removes the messages that consumers hold")                             \
     X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \

@@ -1,5 +1,5 @@
 /* A check takes these steps for each spare. The bucket's checksums cover the name and all of the content, so
- * it needs no remote log, and also serves an object that only an earlier moment has.
+ * it needs no remote log, and also serves an object that only an earlier restore point has.
  *
  *   read the object -> if it is damaged: read the spare, write the object, and read that again
  *

@@ -101,7 +101,7 @@ def load(c, topic, rate):
 
 
 def measure_loss():
-    """The loss of the site costs the age of the bucket's newest moment."""
+    """The loss of the site costs the age of the bucket's newest restore point."""
     with site(s3.url("loss")) as c:
         create_topic(c, "load", 12)
         with load(c, "load", 10000):
@@ -193,7 +193,7 @@ def measure_promotion():
             await_backup(primary)
     with site(s3.url("promotion")) as standby:
         standby.tool("standby", "start")
-        eventually(lambda: ask(standby, "standby", "status").get("moment_ms", 0) > now_ms, PATIENCE_S)
+        eventually(lambda: ask(standby, "standby", "status").get("restore_point_ms", 0) > now_ms, PATIENCE_S)
         start = time.monotonic()
         standby.tool("standby", "promote")
         standby.tool("produce", "load", "first", "--timeout", "120s")

@@ -38,16 +38,16 @@ def backup(c):
     return json.loads(run(c, "backup", "status", "--json").stdout)
 
 
-def await_moment(c):
-    """Returns the newest moment once it has everything that has been acknowledged."""
+def await_restore_point(c):
+    """Returns the newest restore point once it has everything that has been acknowledged."""
     now_ms = backup(c)["time_ms"] + 50  # The nodes' estimates of the cluster's time differ.
     eventually(lambda: (status := backup(c))["time_ms"] - status.get("lag_ms", status["time_ms"]) > now_ms)
     return backup(c)["newest_ms"]
 
 
-def add_moment(c):
+def add_restore_point(c):
     c.tool("produce", "t", input="order\n")
-    return await_moment(c)
+    return await_restore_point(c)
 
 
 def problems(c):
@@ -67,21 +67,21 @@ def archived_cluster(*options):
 
 
 def check_list(c):
-    times = [add_moment(c) for _ in range(3)]
+    times = [add_restore_point(c) for _ in range(3)]
     listed = result(c, "backup", "list", "-n", "100")
-    moments = [item["time_ms"] for item in listed["items"]]
-    assert moments == sorted(set(moments), reverse=True) and set(times) <= set(moments), listed
-    assert (listed["newest_ms"], listed["oldest_ms"]) == (moments[0], moments[-1]), listed
-    assert result(c, "backup", "list", "-n", "1")["oldest_ms"] == result(c, "backup", "status")["oldest_ms"] == moments[-1]
-    printed = [line.split()[0] for line in c.tool("backup", "list", "-n", "100").split("\n\n")[1].splitlines()[1:]][-len(moments):]
-    assert result(c, "backup", "list", "--at", printed[1])["items"][0]["time_ms"] == moments[1], "a printed time selects another moment"
+    restore_points = [item["time_ms"] for item in listed["items"]]
+    assert restore_points == sorted(set(restore_points), reverse=True) and set(times) <= set(restore_points), listed
+    assert (listed["newest_ms"], listed["oldest_ms"]) == (restore_points[0], restore_points[-1]), listed
+    assert result(c, "backup", "list", "-n", "1")["oldest_ms"] == result(c, "backup", "status")["oldest_ms"] == restore_points[-1]
+    printed = [line.split()[0] for line in c.tool("backup", "list", "-n", "100").split("\n\n")[1].splitlines()[1:]][-len(restore_points):]
+    assert result(c, "backup", "list", "--at", printed[1])["items"][0]["time_ms"] == restore_points[1], "a printed time selects another restore point"
     assert result(c, "backup", "list", "--at", "2001-01-01")["items"] == []
 
 
 def check_damage_and_restart(c):
     assert result(c, "backup", "verify", "--node", "3")["node"] == 3
-    intact_ms, before = await_moment(c), set(glob.glob(c.archive + "/data/*"))
-    damaged_ms = add_moment(c)
+    intact_ms, before = await_restore_point(c), set(glob.glob(c.archive + "/data/*"))
+    damaged_ms = add_restore_point(c)
     victim = min(set(glob.glob(c.archive + "/data/*")) - before)
     os.truncate(victim, 10)
     name = os.path.relpath(victim, c.archive)
@@ -103,7 +103,7 @@ def test_list_verify_and_restart():
 def test_backup_is_behind_while_a_partition_has_no_leader():
     with archived_cluster() as c:
         Client(c.addresses[0])("POST", "/topics", {"name": "lone", "assignment": [{"replicas": [3]}]})
-        await_moment(c)
+        await_restore_point(c)
         assert problems(c) == []
         c.local("kill", "3")
         eventually(lambda: alerts(c) == [("backup_behind", "cluster")])
@@ -112,7 +112,7 @@ def test_backup_is_behind_while_a_partition_has_no_leader():
         found = result(c, "cluster", "status", status=5)["problems"]
         assert [p.get("node") for p in found if p["code"] == "backup_behind"] == [None], found
         c.local("restart", "3")
-        await_moment(c)
+        await_restore_point(c)
         gap = result(c, "backup", "status")["gaps"][-1]
         assert gap["from_ms"] < status["time_ms"] < gap["to_ms"] and gap in result(c, "backup", "list")["gaps"]
         eventually(lambda: alerts(c) == [])
@@ -120,7 +120,7 @@ def test_backup_is_behind_while_a_partition_has_no_leader():
 
 def test_archive_outlives_its_cluster():
     with archived_cluster("--nodes", "1") as lost:
-        newest_ms, url, key = add_moment(lost), "file://" + lost.archive, lost.archive + ".key"
+        newest_ms, url, key = add_restore_point(lost), "file://" + lost.archive, lost.archive + ".key"
         fails(lost, "without this archive", "local", "start", "--archive", lost.archive + "2")
         assert not glob.glob(lost.archive + "2*")
         lost.local("destroy")
@@ -146,8 +146,8 @@ def test_archive_outlives_its_cluster():
 
 def test_window_moves_on():
     with archived_cluster("--nodes", "1", "--node-option=--archive-window=1s") as c:
-        first_ms = add_moment(c)
-        eventually(lambda: add_moment(c) and backup(c)["oldest_ms"] > first_ms)
+        first_ms = add_restore_point(c)
+        eventually(lambda: add_restore_point(c) and backup(c)["oldest_ms"] > first_ms)
         listed = result(c, "backup", "list")
         assert first_ms < listed["oldest_ms"] <= listed["newest_ms"], listed
         assert result(c, "backup", "verify")["state"] == "passed"
@@ -171,9 +171,9 @@ def test_work_for_a_silent_bucket_is_limited_and_can_be_canceled():
         verifier.send_signal(signal.SIGINT)
         assert verifier.wait(30) == 130 and api("GET", "/backup/verification")["state"] == "canceled"
         listers = [start("list"), start("list")]
-        api("GET", "/backup/moments", status=429)
+        api("GET", "/backup/restore-points", status=429)
         listers[0].kill()
-        eventually(lambda: api.send("GET", "/v1/backup/moments")[0] == 200)
+        eventually(lambda: api.send("GET", "/v1/backup/restore-points")[0] == 200)
         c.tool("backup", "verify", url, "--no-wait")
         c.local("stop")
         assert json.loads(c.tool("local", "status", "--json"))["nodes"][0]["end"].endswith("status 0")
@@ -208,9 +208,9 @@ def run_printed_command(c, output):
 
 def check_deleted_topic(c):
     c.tool("produce", "t", input="one\ntwo\n")
-    await_moment(c)
+    await_restore_point(c)
     succeeds(c, "topic", "delete", "t", "--yes")
-    await_moment(c)
+    await_restore_point(c)
     fails(c, "--as", "restore", "--topic", "t", status=2)
     hint = run(c, "restore", "--topic", "t", "--as", "back")
     assert hint.returncode == 1, hint
@@ -225,7 +225,7 @@ def check_deleted_topic(c):
 def check_queue(c):
     succeeds(c, "queue", "create", "q", "--ttl", "1h", "--dead-letter-queue", "has failed")
     c.tool("queue", "send", "q", input="one\ntwo\n")
-    await_moment(c)
+    await_restore_point(c)
     output = succeeds(c, "restore", c.archive, "--queue", "q", "--as", "q2")
     assert succeeds(c, "queue", "receive", "q2", "-n", "2") == "one\ntwo\n"
     assert "--ttl=1h" in output, output

@@ -926,7 +926,7 @@ def test_backup():
             cluster("--nodes", "1", "--archive", directory + "/a", "--node-option=--archive-interval=100ms") as c:
         api = Client(c.addresses[0])
         eventually(lambda: api("GET", "/backup")["state"] == "current")
-        assert len(api("GET", "/backup/moments?limit=1")["items"]) == 1
+        assert len(api("GET", "/backup/restore-points?limit=1")["items"]) == 1
         api("POST", "/backup/verification", {})
         eventually(lambda: api("GET", "/backup/verification")["state"] == "passed")
         api("DELETE", "/backup/verification")

@@ -20,10 +20,10 @@ on a standby demote --cancel >/dev/null
 seq 101 200 | on a produce orders >/dev/null
 has "$(on a restore archive 2>&1 || true)" "not empty"
 
-# Restore an earlier moment into a cluster of another size, which has TLS and users.
+# Restore an earlier point into a cluster of another size, which has TLS and users.
 start c --nodes 3 --secure --archive-key archive.key
-output=$(on c restore archive --at "$moment")
-has "$output" "restored the moment $moment"
+output=$(on c restore archive --at "$restore_point")
+has "$output" "restored the point $restore_point"
 has "$output" "restore finish"
 has_orders c 100
 has "$(on c restore status --json)" '"paused": *true'

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """test_site_loss.py BUILD_DIR [CASE...]: a shop (shop.py) backs up to a real S3 server, and continues on another cluster.
 
-Every order up to the restored moment must be there, and must then be paid exactly once, and get a receipt or become a dead letter."""
+Every order up to the restore point must be there, and must then be paid exactly once, and get a receipt or become a dead letter."""
 import contextlib
 import json
 import os
@@ -18,7 +18,7 @@ from shop import is_abandoned, is_undeliverable, orders_of
 
 SKIPPED = 77
 CLOCK_ERROR_MS = 50  # Between this machine's clock and the cluster's time.
-HOLD_MAX_MS = 640  # The positions of a moment are taken up to this long after its time.
+HOLD_MAX_MS = 640  # The positions of a restore point are taken up to this long after its time.
 LATER_CARTS = range(1000000, 1000010)
 SHOP = [install.PYTHON, os.path.join(os.path.dirname(os.path.abspath(__file__)), "shop.py")]
 
@@ -86,10 +86,10 @@ def destroy(c):
     shutil.rmtree(c.directory, ignore_errors=True)
 
 
-def check_moment(c, shop, moment_ms):
+def check_restore_point(c, shop, restore_point_ms):
     """Returns the restored orders."""
     subprocess.run([*SHOP, "fence"], env=c.environment, check=True)
-    before_ms, after_ms = moment_ms - CLOCK_ERROR_MS, moment_ms + HOLD_MAX_MS + CLOCK_ERROR_MS
+    before_ms, after_ms = restore_point_ms - CLOCK_ERROR_MS, restore_point_ms + HOLD_MAX_MS + CLOCK_ERROR_MS
     orders, payments = read_topic(c, "orders"), read_topic(c, "payments")
     carts = {int(order.split(".")[0]) for order in orders}
     assert set(orders) == set(read_topic(c, "stock")) == {order for cart in carts for order in orders_of(cart)}, "a transaction is split"
@@ -104,8 +104,8 @@ def check_moment(c, shop, moment_ms):
     return set(orders)
 
 
-def check_shop_continues(c, old_shop, moment_ms):
-    orders = check_moment(c, old_shop, moment_ms) | {order for cart in LATER_CARTS if not is_abandoned(cart) for order in orders_of(cart)}
+def check_shop_continues(c, old_shop, restore_point_ms):
+    orders = check_restore_point(c, old_shop, restore_point_ms) | {order for cart in LATER_CARTS if not is_abandoned(cart) for order in orders_of(cart)}
     undeliverable, receipts, dead = set(filter(is_undeliverable, orders)), set(), set()
 
     def is_complete():
@@ -119,7 +119,7 @@ def check_shop_continues(c, old_shop, moment_ms):
     assert set(read_topic(c, "payments")) == orders
     # An acknowledgement has no confirmation, but the worker's next step proves that the node has received it.
     for queue in ("shipping", "invoices"):
-        settled = {step["order"] for step in old_shop.steps(queue, moment_ms - 1000)[:-10]}
+        settled = {step["order"] for step in old_shop.steps(queue, restore_point_ms - 1000)[:-10]}
         assert settled and not settled & {step["order"] for step in shop.steps(queue)}, f"{queue} repeats settled messages"
 
 
@@ -127,12 +127,12 @@ def test_restore_into_a_cluster_of_another_size():
     with site(3, "--archive", s3.url("restore")) as lost, busy_shop(lost) as shop:
         destroy(lost)
     with site(5) as c:
-        moment_ms = status(c, "restore", s3.url("restore"))["moment_ms"]
+        restore_point_ms = status(c, "restore", s3.url("restore"))["restore_point_ms"]
         c.tool("restore", "finish")
-        check_shop_continues(c, shop, moment_ms)
+        check_shop_continues(c, shop, restore_point_ms)
 
 
-def test_restore_of_an_earlier_moment_into_one_node():
+def test_restore_of_an_earlier_restore_point_into_one_node():
     with site(3, "--archive", s3.url("earlier")) as lost, busy_shop(lost) as shop:
         at_ms = status(lost, "backup", "status")["newest_ms"] + 1
         shop.await_until(lambda: status(lost, "backup", "status")["newest_ms"] > at_ms + 2000)
@@ -140,10 +140,10 @@ def test_restore_of_an_earlier_moment_into_one_node():
         destroy(lost)
     with site(1) as c:
         at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(at_ms // 1000 + 1))
-        moment_ms = status(c, "restore", s3.url("earlier"), "--at", at)["moment_ms"]
-        assert at_ms - 1 <= moment_ms <= at_ms + 1000
+        restore_point_ms = status(c, "restore", s3.url("earlier"), "--at", at)["restore_point_ms"]
+        assert at_ms - 1 <= restore_point_ms <= at_ms + 1000
         c.tool("restore", "finish")
-        check_shop_continues(c, shop, moment_ms)
+        check_shop_continues(c, shop, restore_point_ms)
 
 
 @contextlib.contextmanager
@@ -151,7 +151,7 @@ def primary_and_standby(prefix):
     with site(3, "--archive", s3.url(prefix)) as primary, busy_shop(primary) as shop, site(3, "--archive", s3.url(prefix)) as standby:
         standby.tool("standby", "start")
         now_ms = time.time() * 1000
-        shop.await_until(lambda: status(standby, "standby", "status").get("moment_ms", 0) > now_ms)
+        shop.await_until(lambda: status(standby, "standby", "status").get("restore_point_ms", 0) > now_ms)
         yield primary, shop, standby
 
 
@@ -165,18 +165,18 @@ def check_archive_continues(c):
 def test_promotion_after_the_loss_of_the_primary():
     with primary_and_standby("lost") as (primary, shop, standby):
         destroy(primary)
-        check_shop_continues(standby, shop, status(standby, "standby", "promote")["moment_ms"])
+        check_shop_continues(standby, shop, status(standby, "standby", "promote")["restore_point_ms"])
         check_archive_continues(standby)
 
 
 def test_promotion_stops_a_running_primary():
     with primary_and_standby("running") as (primary, shop, standby):
-        moment_ms = status(standby, "standby", "promote")["moment_ms"]
+        restore_point_ms = status(standby, "standby", "promote")["restore_point_ms"]
         eventually(lambda: status(primary, "standby", "status")["cluster_mode"] == "superseded")
         for command in (["produce", "orders"], ["queue", "send", "receipts"]):
             done = subprocess.run(["flotilla", *command], env=primary.environment, input="late\n", capture_output=True, text=True)
             assert done.returncode != 0 and "superseded" in done.stderr, done.stderr
-        check_shop_continues(standby, shop, moment_ms)
+        check_shop_continues(standby, shop, restore_point_ms)
 
 
 if __name__ == "__main__":

@@ -39,7 +39,7 @@ static const char help[] =
     "  --no-membership    do that in no run\n"
     "  --secure           enforce access control in every run (default: about a third of the seeds)\n"
     "  --no-secure        enforce access control in no run\n"
-    "  --backup           lose the site and restore a moment in every run (default: one seed in eleven);\n"
+    "  --backup           lose the site and restore a point in every run (default: one seed in eleven);\n"
     "                     with --pauses, only add a backup with a faulty bucket\n"
     "  --no-backup        have a backup in no run\n"
     "  --remote           give the topics remote storage in every run, and keep the runs short\n"

@@ -22,7 +22,7 @@ static bool has_state(const json_t *object, const char *state)
     return strcmp(cli_member_text(object, "state"), state) == 0;
 }
 
-/* A moment needs its milliseconds, because `restore --at` would otherwise select the one before it. */
+/* A restore point needs its milliseconds, because `restore --at` would otherwise select the one before it. */
 static const char *time_of(char out[DISPLAY_TEXT_SIZE], const json_t *object, const char *member)
 {
     return has(object, member) ? display_exact_time(out, cli_member_integer(object, member)) : "unknown";
@@ -83,10 +83,10 @@ static void print_status(const json_t *r)
                   has(r, "lag_ms") ? cli_duration(text, sizeof(text), cli_member_integer(r, "lag_ms"))
                                    : "unknown");
     if (has(r, "newest_ms"))
-        display_field("Newest moment", "%s (%s ago)", time_of(text, r, "newest_ms"),
+        display_field("Newest point", "%s (%s ago)", time_of(text, r, "newest_ms"),
                       time_between(age, r, "newest_ms", "time_ms"));
     else
-        display_field("Newest moment", "none is known");
+        display_field("Newest point", "none is known");
     print_window(r);
     if (has(r, "bytes"))
         display_field("Size", "%s", cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "bytes")));
@@ -119,23 +119,23 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
 
 /* ---- list ---- */
 
-static void moment_cell(struct cli_table *table, const json_t *moment)
+static void restore_point_cell(struct cli_table *table, const json_t *restore_point)
 {
     char text[DISPLAY_TEXT_SIZE];
-    cli_table_cell(table, "%s", time_of(text, moment, "time_ms"));
+    cli_table_cell(table, "%s", time_of(text, restore_point, "time_ms"));
 }
 
-static void print_moments(const json_t *r)
+static void print_restore_points(const json_t *r)
 {
-    static const struct cli_column columns[] = {{"MOMENT", .cell = moment_cell},
+    static const struct cli_column columns[] = {{"RESTORE POINT", .cell = restore_point_cell},
                                                 {"AGE", .path = "time_ms", .format = COLUMN_AGE},
                                                 {"CUT", .path = "cut", .format = COLUMN_NUMBER},
                                                 {0}};
     char text[DISPLAY_TEXT_SIZE];
     display_field("Cluster", "%s%s", cli_member_text(r, "cluster"),
-                  cli_member_is_true(r, "final") ? " (demoted: the newest moment has everything)" : "");
+                  cli_member_is_true(r, "final") ? " (demoted: the newest restore point has everything)" : "");
     if (!has(r, "oldest_ms"))
-        display_field("Window", "no moment yet");
+        display_field("Window", "no restore point yet");
     print_window(r);
     if (has(r, "stale_ms"))
         display_field("Stale state", "%s, for restore --allow-stale", time_of(text, r, "stale_ms"));
@@ -151,8 +151,8 @@ static int list(const struct cli_command *self, int argc, char **argv)
     const char *at = NULL;
     int64_t count = 10, at_ms = 0;
     const struct cli_option options[] = {
-        {"at", 0, CLI_TEXT, &at, "TIME", "list the moments up to this UTC time, or one such as -5m", 0, 0},
-        {"count", 'n', CLI_NUMBER, &count, "N", "number of moments to list", 1, 100},
+        {"at", 0, CLI_TEXT, &at, "TIME", "list the restore points up to this UTC time, or one such as -5m", 0, 0},
+        {"count", 'n', CLI_NUMBER, &count, "N", "number of restore points to list", 1, 100},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (status < 0 && at != NULL && !position_parse_time(at, &at_ms)) {
@@ -165,11 +165,11 @@ static int list(const struct cli_command *self, int argc, char **argv)
     char url[ARCHIVE_URL_SIZE];
     json_t *result;
     status =
-        cli_call(&s, "listMoments",
+        cli_call(&s, "listRestorePoints",
                  json_pack("{ss* so* sI}", "url", archive_url_of(url, s.rest_count > 0 ? s.rest[0] : NULL),
                            "at_ms", at != NULL ? json_integer(at_ms) : NULL, "limit", (json_int_t)count),
                  &result);
-    if ((status = end_and_print(self, &s, status, result, print_moments)) < 0)
+    if ((status = end_and_print(self, &s, status, result, print_restore_points)) < 0)
         status = CLI_OK;
     /* This proves no damage, because the cut may just have left the window. */
     if (has(result, "failure"))
@@ -193,8 +193,8 @@ static void print_verification(const json_t *r)
                   cli_member_integer(r, "cuts"), cli_member_integer(r, "objects"),
                   cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "bytes")));
     if (has_state(r, "passed") || has_state(r, "damaged")) {
-        display_field("Intact", "%" PRId64 " of %" PRId64 " moment(s)",
-                      cli_member_integer(r, "intact_moments"), cli_member_integer(r, "moments"));
+        display_field("Intact", "%" PRId64 " of %" PRId64 " restore point(s)",
+                      cli_member_integer(r, "intact_restore_points"), cli_member_integer(r, "restore_points"));
         display_field("Newest intact", "%s",
                       has(r, "newest_intact_ms") ? time_of(text, r, "newest_intact_ms") : "none");
     }
@@ -297,7 +297,7 @@ static int restart(const struct cli_command *self, int argc, char **argv)
 {
     static const struct cli_operation operation = {
         "restartBackup",
-        .text = "the backup uploads everything again; `flotilla backup status` shows its next moment"};
+        .text = "the backup uploads everything again; `flotilla backup status` shows its next restore point"};
     struct cli_session s = CLI_SESSION;
     bool accepts = false;
     const struct cli_option options[] = {{"accept-data-loss", 0, CLI_FLAG, &accepts, NULL,
@@ -321,7 +321,7 @@ const struct cli_command backup_commands[] = {
     {
         .name = "backup list",
         .arguments = "[URL]",
-        .summary = "List the window, gaps and recent moments of an archive",
+        .summary = "List the window, gaps and recent restore points of an archive",
         .examples =
             "  flotilla backup list\n  flotilla backup list s3://backups/orders --at 2026-03-01T14:05",
         .run = list,

@@ -40,9 +40,9 @@ static bool is_working(const json_t *status)
     return is_in(status, "claiming") || is_in(status, "filling") || is_in(status, "switching");
 }
 
-static const char *moment_of(char out[DISPLAY_TEXT_SIZE], const json_t *status)
+static const char *restore_point_of(char out[DISPLAY_TEXT_SIZE], const json_t *status)
 {
-    return has(status, "moment_ms") ? display_exact_time(out, cli_member_integer(status, "moment_ms"))
+    return has(status, "restore_point_ms") ? display_exact_time(out, cli_member_integer(status, "restore_point_ms"))
                                     : "none";
 }
 
@@ -88,13 +88,13 @@ static const char *describe_state(const json_t *status)
 static void print_status(const json_t *status)
 {
     char text[3 * DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
-    int64_t age_ms = cli_wall_ms() - cli_member_integer(status, "moment_ms");
+    int64_t age_ms = cli_wall_ms() - cli_member_integer(status, "restore_point_ms");
     bool is_final = cli_member_is_true(status, "final"), follows = is_in(status, "following");
     display_field("State", "%s", describe_state(status));
     if (has(status, "url"))
         display_field("Archive", "%s", cli_member_text(status, "url"));
-    if (has(status, "moment_ms"))
-        display_field("Moment", "%s (%s ago)%s", moment_of(text, status),
+    if (has(status, "restore_point_ms"))
+        display_field("Restore point", "%s (%s ago)%s", restore_point_of(text, status),
                       cli_duration(age, sizeof(age), age_ms > 0 ? age_ms : 0),
                       is_final  ? ", final"
                       : follows ? "; a primary adds none while it is idle, down or cut off"
@@ -103,10 +103,10 @@ static void print_status(const json_t *status)
         display_field("Behind", "%s%s",
                       has(status, "lag_ms")
                           ? cli_duration(age, sizeof(age), cli_member_integer(status, "lag_ms"))
-                          : "unknown until all nodes have a whole moment",
+                          : "unknown until all nodes have a whole restore point",
                       has(status, "lag_ms") ? " behind the archive" : "");
     if (cli_member_integer(status, "stale_partitions") > 0)
-        display_field("Stale", "%" PRId64 " partition(s) are older than the moment",
+        display_field("Stale", "%" PRId64 " partition(s) are older than the restore point",
                       cli_member_integer(status, "stale_partitions"));
     if (cli_member_integer(status, "total_bytes") > 0)
         display_field("Downloaded", "%s, on all nodes together",
@@ -122,22 +122,22 @@ static void print_status(const json_t *status)
 
 static void print_outcome(const json_t *status)
 {
-    char moment[DISPLAY_TEXT_SIZE];
+    char restore_point[DISPLAY_TEXT_SIZE];
     if (has(status, "stale_ms"))
         printf("the archive has later records, from a time when some partitions had no leader; to get them, "
                "run\n"
                "`flotilla restore URL --allow-stale --at %s` on another empty cluster\n",
-               display_exact_time(moment, cli_member_integer(status, "stale_ms")));
+               display_exact_time(restore_point, cli_member_integer(status, "stale_ms")));
     if (cli_member_is_true(status, "standby")) {
-        printf("this cluster is the primary, as of the moment %s\n%s\n", moment_of(moment, status),
+        printf("this cluster is the primary, as of the restore point %s\n%s\n", restore_point_of(restore_point, status),
                cli_member_is_true(status, "final")
-                   ? "that moment is final, so nothing is lost"
-                   : "whatever the old primary acknowledged after that moment is missing here;\n"
+                   ? "that restore point is final, so nothing is lost"
+                   : "whatever the old primary acknowledged after that restore point is missing here;\n"
                      "stop the old primary, which accepts writes until it reaches the archive");
         printf("send the clients here, and check `flotilla backup status`\n");
         return;
     }
-    printf("restored the moment %s\n", moment_of(moment, status));
+    printf("restored the point %s\n", restore_point_of(restore_point, status));
     if (json_array_size(json_object_get(json_object_get(status, "remote_copy"), "sources")) > 0)
         printf("the remote records are still in that archive; keep it while `flotilla restore status` lists "
                "it\n");
@@ -269,9 +269,9 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     struct copy_choice copy = {0};
     bool allows_stale = false;
     int64_t at_ms = 0;
-    char moment[DISPLAY_TEXT_SIZE];
+    char restore_point[DISPLAY_TEXT_SIZE];
     struct cli_option options[] = {
-        {"at", 0, CLI_TEXT, &at, "TIME", "the newest moment at or before this UTC time, or time ago (-5m)", 0,
+        {"at", 0, CLI_TEXT, &at, "TIME", "the newest restore point at or before this UTC time, or time ago (-5m)", 0,
          0},
         {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
          "also accept a state in which partitions without a leader are older", 0, 0},
@@ -307,7 +307,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     if (copy.name != NULL)
         return restore_copy_follow(self, &s, error, status);
     if (error == 0 && !s.target.json && is_working(status)) {
-        cli_line(stdout, "restoring the moment %s of %s", moment_of(moment, status),
+        cli_line(stdout, "restoring the point %s of %s", restore_point_of(restore_point, status),
                  cli_member_text(status, "url"));
         if (cli_member_integer(status, "stale_partitions") > 0)
             printf("%" PRId64 " partition(s) are older than that, so transactions may be split\n",
@@ -388,7 +388,7 @@ static int start_standby(const struct cli_command *self, int argc, char **argv)
     return conclude(self, &s, error, status, print_following, NULL);
 }
 
-static enum verdict judge_final_moment(const json_t *status)
+static enum verdict judge_final_restore_point(const json_t *status)
 {
     return is_in(status, "following") && !cli_member_is_true(status, "final") ? PENDING : REACHED;
 }
@@ -407,10 +407,10 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         return rc;
     json_t *status = NULL;
     int error = is_planned ? cli_call(&s, "getRestore", json_object(), &status) : 0;
-    if (error == 0 && is_planned && judge_final_moment(status) == PENDING) {
+    if (error == 0 && is_planned && judge_final_restore_point(status) == PENDING) {
         fprintf(stderr,
-                "waiting for the final moment, which `flotilla standby demote` on the primary writes\n");
-        error = await(&s, &status, judge_final_moment);
+                "waiting for the final restore point, which `flotilla standby demote` on the primary writes\n");
+        error = await(&s, &status, judge_final_restore_point);
     }
     json_decref(status);
     status = NULL;
@@ -431,15 +431,15 @@ static enum verdict judge_resumption(const json_t *status)
 
 static void print_demotion(const json_t *status)
 {
-    char moment[DISPLAY_TEXT_SIZE];
+    char restore_point[DISPLAY_TEXT_SIZE];
     if (has_mode(status, "primary"))
         printf("this cluster accepts writes\n");
     else
         printf(
-            "this cluster accepts no writes, and the moment %s has everything\n"
+            "this cluster accepts no writes, and the restore point %s has everything\n"
             "run `flotilla standby promote --planned` on the standby, or `flotilla standby demote --cancel` "
             "here\n",
-            moment_of(moment, status));
+            restore_point_of(restore_point, status));
 }
 
 static int demote(const struct cli_command *self, int argc, char **argv)

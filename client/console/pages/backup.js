@@ -14,7 +14,7 @@ const MODES = {
   restoring: 'This cluster is being restored, and accepts no writes.',
   standby: 'This cluster is a standby, and accepts no writes until it is promoted.',
   demoted: 'This cluster is demoted for a switchover, and accepts no writes.',
-  resuming: 'This cluster becomes the primary again with its next moment, and accepts no writes until then.',
+  resuming: 'This cluster becomes the primary again with its next restore point, and accepts no writes until then.',
   superseded: 'A standby has been promoted, so this cluster accepts no writes. Move its clients to the new primary.',
 };
 
@@ -30,13 +30,13 @@ const STATES = {
   conflict: { tone: 'bad', text: 'The archive belongs to another cluster.', runbook: `${GUIDE}#two-clusters-use-one-archive` },
 };
 
-/** The time from the oldest moment until now. Its gaps include the present one of a backup that is behind. */
+/** The time from the oldest restore point until now. Its gaps include the present one of a backup that is behind. */
 function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest_ms }) {
   const gaps = [...closed, ...(state === 'behind' ? [{ from_ms: time_ms - lag_ms, to_ms: time_ms, isOpen: true }] : [])].reverse();
   const share = spanMs => `${100 * (spanMs / (time_ms - oldest_ms))}%`;
   return html`
     <section class="stack">
-      <h2>Restorable moments</h2>
+      <h2>Restore points</h2>
       <div class="card stack">
         <div class="window" role="img" aria-label="The window has ${fmt.plural(gaps.length, 'gap')}">
           ${gaps.map(({ from_ms, to_ms }) => html`<span style=${{ right: share(time_ms - to_ms), width: share(to_ms - from_ms) }}/>`)}
@@ -62,7 +62,7 @@ const verificationReport = job => html`
     ${job.state === 'running' && html`<progress aria-label="Verification" value=${job.cuts} max=${job.total_cuts || 1}/>`}
     ${['passed', 'damaged'].includes(job.state) && html`
       <p>
-        Intact: ${fmt.count(job.intact_moments)} of ${fmt.plural(job.moments, 'moment')}.
+        Intact: ${fmt.count(job.intact_restore_points)} of ${fmt.plural(job.restore_points, 'restore point')}.
         ${job.newest_intact_ms > 0 && `The newest intact one is ${fmt.time(job.newest_intact_ms)}.`}
       </p>`}
     ${job.failure && html`<p class="note bad">${fmt.sentence(job.failure)}</p>`}
@@ -91,7 +91,7 @@ const Verification = component(() => {
   });
   const restart = () => ask({
     title: 'Upload everything again?', action: 'Restart backup',
-    text: 'The earlier moments stay. The next one follows when the upload is complete, and needs no damaged object, except those under remote/.',
+    text: 'The earlier restore points stay. The next one follows when the upload is complete, and needs no damaged object, except those under remote/.',
     submit: () => change('POST', 'backup/restart', {}).then(() => 'Restarted the backup.'),
   });
   return () => html`
@@ -123,10 +123,10 @@ const askToFinish = () => ask({
 });
 
 // If the primary was demoted, the promotion must not go ahead once that has been canceled.
-const askToPromote = ({ final, moment_ms }) => ask({
+const askToPromote = ({ final, restore_point_ms }) => ask({
   title: 'Promote this standby?', action: 'Promote', danger: true, retype: 'promote',
   text: final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
-    : `The primary is not demoted, so whatever it has acknowledged after its newest moment is lost. This standby has reached ${fmt.time(moment_ms)}. `
+    : `The primary is not demoted, so whatever it has acknowledged after its newest restore point is lost. This standby has reached ${fmt.time(restore_point_ms)}. `
       + 'A primary that cannot reach the bucket keeps accepting writes.',
   submit: () => change('POST', 'standby/promote', { planned: final }).then(() => 'Started the promotion.'),
 });
@@ -146,13 +146,13 @@ const ClusterRestore = component(() => {
         ${job.obstacle && html`
           <p class="note ${job.stuck || job.phase === 'failed' ? 'bad' : 'warn'}">
             ${fmt.sentence(job.obstacle)}
-            ${job.earlier_moment_ms > 0 && `The moment ${fmt.time(job.earlier_moment_ms)} does not need that object.`}
+            ${job.earlier_restore_point_ms > 0 && `The restore point ${fmt.time(job.earlier_restore_point_ms)} does not need that object.`}
           </p>`}
         ${job.promotion_failure && html`<p class="note bad">The last promotion did not happen: ${job.promotion_failure}.</p>`}
         <div class="card stack">
           <dl class="pairs">
             <dt>Archive</dt><dd>${job.url}</dd>
-            <dt>Moment</dt><dd>${fmt.time(job.moment_ms)} ${job.final && html`<span class="badge good">final</span>`}</dd>
+            <dt>Restore point</dt><dd>${fmt.time(job.restore_point_ms)} ${job.final && html`<span class="badge good">final</span>`}</dd>
             ${job.phase === 'following' && html`<dt>Behind the archive</dt><dd>${fmt.duration(job.lag_ms)}</dd>`}
             ${job.stale_partitions > 0 && html`<dt>Stale partitions</dt><dd>${fmt.count(job.stale_partitions)}</dd>`}
             ${job.total_bytes > 0 && html`<dt>Downloaded</dt><dd>${fmt.bytes(job.done_bytes)} of ${fmt.bytes(job.total_bytes)}</dd>`}
@@ -189,7 +189,7 @@ function copyReport(job) {
   const omitted = Object.keys({ ...job.omitted_topic_settings, ...job.omitted_queue_settings }).join(', ');
   return html`
     <div class="card stack">
-      <p>${jobBadge(job)} ${job.source} of ${fmt.time(job.moment_ms)}, as <a href=${href}>${queue ?? topic}</a>.</p>
+      <p>${jobBadge(job)} ${job.source} of ${fmt.time(job.restore_point_ms)}, as <a href=${href}>${queue ?? topic}</a>.</p>
       ${state === 'running' && html`<progress aria-label="Restore" value=${job.done_bytes} max=${job.total_bytes || 1}/>`}
       ${job.obstacle && html`<p class="note ${state === 'failed' ? 'bad' : 'warn'}">${fmt.sentence(job.obstacle)}</p>`}
       ${omitted && html`<p class="muted">It lacks these settings of the original: ${omitted}.</p>`}
@@ -206,7 +206,7 @@ const SingleRestore = component(() => {
       { name: 'source', label: 'Name in the backup', required: true },
       { name: 'vhost', label: 'Virtual host', value: '/', when: ({ kind }) => kind === 'queue' },
       { name: 'name', label: 'New name', required: true },
-      { name: 'at_ms', label: 'Time', type: 'datetime-local', hint: 'A time before the mistake. The default is the newest moment.' },
+      { name: 'at_ms', label: 'Time', type: 'datetime-local', hint: 'A time before the mistake. The default is the newest restore point.' },
     ],
     submit: ({ kind, source, ...rest }) => change('POST', 'cluster/copy', { [kind]: source, ...rest }).then(() => 'Started the restore.'),
   });
@@ -235,7 +235,7 @@ const backupReport = (backup, { tone, text, runbook }) => html`
   ${backup.remote_loss && html`<p class="note bad">${fmt.sentence(backup.remote_loss)}</p>`}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
-    ${keyFigure('Newest moment', fmt.ago(backup.newest_ms))}
+    ${keyFigure('Newest restore point', fmt.ago(backup.newest_ms))}
     ${keyFigure('Window', fmt.duration(backup.time_ms - backup.lag_ms - backup.oldest_ms))}
     ${keyFigure('Size of a restore', fmt.bytes(backup.bytes))}
     ${backup.remote_bytes > 0 && keyFigure('Remote storage', fmt.bytes(backup.remote_bytes))}
@@ -251,7 +251,7 @@ export const Backup = component(() => {
       ${ClusterRestore()}
       ${data.remote_copy && remoteCopyReport(data.remote_copy)}
       ${data.state === 'off' && !data.cluster_mode && emptyState('This cluster has no backup',
-        html`Give all nodes this setting, and any recent moment can be restored. <a href=${manualLink(GUIDE)}>Read the guide</a>.`,
+        html`Give all nodes this setting, and any recent point can be restored. <a href=${manualLink(GUIDE)}>Read the guide</a>.`,
         'archive: s3://BUCKET/PREFIX')}
       ${STATES[data.state] && backupReport(data, STATES[data.state])}
       ${data.oldest_ms > 0 && SingleRestore()}

@@ -124,13 +124,13 @@ static void on_copied(struct remote_copier *c, int status)
 }
 
 /* Retention may have dropped an object that was lost, so each attempt takes the newest logs. */
-static void begin_attempt(struct adopter *a, const struct catalog *moment,
+static void begin_attempt(struct adopter *a, const struct catalog *restore_point,
                           const Flotilla__Remote__Location *l)
 {
     char message[BUCKET_MESSAGE_SIZE];
     for (struct list *node = a->logs.next, *next; node != &a->logs; node = next) {
         struct pending_log *p = LIST_ITEM(node, struct pending_log, node);
-        const struct catalog_group *g = catalog_group(moment, p->raft_group_id);
+        const struct catalog_group *g = catalog_group(restore_point, p->raft_group_id);
         next = node->next;
         remote_log_close(&p->log);
         if (g != NULL)
@@ -153,9 +153,9 @@ static void begin_attempt(struct adopter *a, const struct catalog *moment,
 
 /* ---- the pass ---- */
 
-static void begin_pass(struct adopter *a, const struct catalog *moment, bool adopts)
+static void begin_pass(struct adopter *a, const struct catalog *restore_point, bool adopts)
 {
-    LIST_FOR_EACH (node, &moment->groups) {
+    LIST_FOR_EACH (node, &restore_point->groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (remote_log_is_empty(&g->remote))
             continue;
@@ -197,8 +197,8 @@ static bool release(struct adopter *a, Flotilla__Remote__Location l, uint32_t *k
 }
 
 /* A node with another first key could add objects that the pass does not visit, so the keys are dropped only
- * if all nodes have had the same one from the pass's moment on. */
-static bool review(struct adopter *a, const struct catalog *moment, enum key_agreement keys,
+ * if all nodes have had the same one from the pass's restore point on. */
+static bool review(struct adopter *a, const struct catalog *restore_point, enum key_agreement keys,
                    const Flotilla__Remote__Location *l, int64_t restarted_ms, struct bytes *out)
 {
     uint32_t key_id = bucket_key_ids(a->options->bucket).items[0];
@@ -223,14 +223,14 @@ static bool review(struct adopter *a, const struct catalog *moment, enum key_agr
         a->restarted_ms = restarted_ms;
         a->has_one_key = keys == KEYS_AGREE;
         a->failure[0] = '\0';
-        begin_pass(a, moment, adopts);
+        begin_pass(a, restore_point, adopts);
     }
-    begin_attempt(a, moment, l);
+    begin_attempt(a, restore_point, l);
     return false;
 }
 
 /* A paused cluster may be a rehearsal, which should not pay for a copy. */
-bool adopter_review(struct adopter *a, const struct catalog *moment, enum key_agreement keys,
+bool adopter_review(struct adopter *a, const struct catalog *restore_point, enum key_agreement keys,
                     struct bytes *out)
 {
     const struct archive_meta *meta = metadata_archive(cluster_metadata(a->options->cluster));
@@ -240,7 +240,7 @@ bool adopter_review(struct adopter *a, const struct catalog *moment, enum key_ag
     if (!archive_is_active(meta) || l->url[0] == '\0')
         adopter_stop(a);
     else if (remote_store_is_writable(a->options->remote))
-        is_changed = review(a, moment, keys, l, meta->restarted_ms, out);
+        is_changed = review(a, restore_point, keys, l, meta->restarted_ms, out);
     location_free(l);
     return is_changed;
 }

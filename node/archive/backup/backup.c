@@ -96,16 +96,16 @@ static void add_metrics(struct backup *b)
     metrics_add_gauge(m, &b->metrics[0], "flotilla_backup_lag_seconds",
                       "How long acknowledged writes may be missing from the archive.", "", read_lag, b);
     metrics_add_gauge(m, &b->metrics[1], "flotilla_backup_behind",
-                      "1 if several intervals have passed without a restorable moment.", "", read_behind, b);
+                      "1 if several intervals have passed without a restore point.", "", read_behind, b);
     metrics_add_gauge(m, &b->metrics[2], "flotilla_backup_window_seconds",
                       "How far back the archive can be restored.", "", read_window, b);
     metrics_add_gauge(m, &b->metrics[3], "flotilla_backup_live_bytes",
-                      "Size of the data that a restore of the newest moment downloads.", "", read_live_bytes,
+                      "Size of the data that a restore of the newest point downloads.", "", read_live_bytes,
                       b);
     metrics_add_counter(m, &b->metrics[4], "flotilla_backup_cuts_total",
                         "Cuts that this node has written as the controller.", "", &b->cuts);
     metrics_add_counter(m, &b->metrics[5], "flotilla_backup_failures_total",
-                        "Attempts of this node, as the controller, that gave no restorable moment.", "",
+                        "Attempts of this node, as the controller, that gave no restore point.", "",
                         &b->failures);
     metrics_add_gauge(m, &b->metrics[6], "flotilla_backup_conflict",
                       "1 if the archive belongs to another cluster.", "", read_conflict, b);

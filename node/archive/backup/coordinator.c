@@ -69,12 +69,12 @@ void coordinator_publish_status(struct coordinator *c)
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     Flotilla__Archive__Status status = *backup_status(c->backup);
     if (h != NULL && h->owner == c->round.meta.owner && !c->round.has_conflict) {
-        status.moment = h->moment;
-        status.moment_ms = h->moment_ms;
+        status.restore_point = h->restore_point;
+        status.restore_point_ms = h->restore_point_ms;
         /* Cuts keep the time of a clock that was ahead, which says nothing about the lag. */
-        bool is_past = h->moment_ms <= cluster_time_ms(options(c)->cluster);
-        status.confirmed_ms = max_i64(c->confirmed_ms, is_past ? h->moment_ms : 0);
-        status.oldest_ms = c->sweeper.oldest_ms != 0 ? c->sweeper.oldest_ms : h->first_moment_ms;
+        bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
+        status.confirmed_ms = max_i64(c->confirmed_ms, is_past ? h->restore_point_ms : 0);
+        status.oldest_ms = c->sweeper.oldest_ms != 0 ? c->sweeper.oldest_ms : h->first_restore_point_ms;
         status.is_final = h->is_final;
         status.gaps = h->gaps;
         status.n_gaps = h->n_gaps;
@@ -104,7 +104,7 @@ void coordinator_publish_status(struct coordinator *c)
     send_to(c, cluster_self(options(c)->cluster), &request, REPORT_TIMEOUT_MS, NULL);
 }
 
-/* A repair must not wait for a moment, which the crash that has caused the damage can prevent. After a
+/* A repair must not wait for a restore point, which the crash that has caused the damage can prevent. After a
  * restart of the backup, a spare can outlive the Location. */
 static void check_spares(struct coordinator *c)
 {
@@ -148,12 +148,12 @@ void coordinator_fail_round(struct coordinator *c, const char *reason)
     coordinator_note_failure(c, "%s", reason);
     c->backup->failures++;
     c->failed_rounds++;
-    /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's moments
+    /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's restore points
      * have passed, and its new objects would then look like garbage. */
     if (c->failed_rounds > LEADERLESS_ROUNDS)
         coordinator_stop_remote_sweep(c);
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
-        LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restorable moment",
+        LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restore point",
             "attempts=%u reason=%s", c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
     uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1);
     coordinator_end_round(c,

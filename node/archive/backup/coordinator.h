@@ -51,12 +51,12 @@ struct coordinator {
     struct round round;
 
     uint64_t hold_ms;
-    unsigned failed_rounds; /* Since the last moment. */
+    unsigned failed_rounds; /* Since the last restore point. */
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
     uint64_t anchor_cut;                        /* See Status. */
-    uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a moment, and that moment. */
+    uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a restore point, and that restore point. */
     uint64_t appended_bytes;
     struct rewrite_policy policy;
     struct sweeper sweeper;
@@ -89,7 +89,7 @@ void coordinator_end_round(struct coordinator *c, uint64_t pause_ms);
 __attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct coordinator *c, const char *format,
                                                                     ...);
 void coordinator_stop_remote_sweep(void *data);
-/* Ends a round that gave no moment. An election is an everyday cause, so the first failures log nothing. */
+/* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log nothing. */
 void coordinator_fail_round(struct coordinator *c, const char *reason);
 /* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
 void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remote);
@@ -119,11 +119,11 @@ void coordinator_finish_cut(struct coordinator *c);
 
 /* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
 bool coordinator_extend_location(struct coordinator *c);
-/* Returns true, and ends the round, if the Location is removed. The catalog must be a current moment, unless
+/* Returns true, and ends the round, if the Location is removed. The catalog must be a current restore point, unless
  * the operator has given up the archive. A running copy may be writing remote objects. */
 bool coordinator_remove_location(struct coordinator *c);
 /* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
- * must be a current moment. */
+ * must be a current restore point. */
 bool coordinator_reduce_location(struct coordinator *c);
 bool coordinator_has_own_location(const struct coordinator *c);
 bool coordinator_can_read_location(struct coordinator *c);

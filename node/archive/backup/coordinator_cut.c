@@ -1,4 +1,4 @@
-/* The last steps of a round: writes its cut, confirms the moment, and starts the bucket's maintenance. */
+/* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance. */
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/metadata/archive/copy_job.h"
@@ -46,7 +46,7 @@ static void maintain_bucket(struct coordinator *c)
     c->next_period_ms = env_now_ms(c->env) + period_ms(c);
     if (c->catalog.header->time_ms > now_ms + FUTURE_MAX_MS)
         LOG(options(c)->logger, LOG_ERROR,
-            "the archive has a time in the future, which all new moments get; use a new prefix, or wait",
+            "the archive has a time in the future, which all new restore points get; use a new prefix, or wait",
             "ahead_ms=%" PRId64, c->catalog.header->time_ms - now_ms);
     rewrite_select_objects(&c->policy, &c->catalog, now_ms - (int64_t)period_ms(c), window_start_ms);
     if (!c->sweeper.is_running && c->sweeper.kept_from < c->catalog.header->full_cut)
@@ -92,7 +92,7 @@ static void complete_round(struct coordinator *c)
     c->failed_rounds = c->leaderless_rounds = 0;
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
-        coordinator_note_failure(c, "the final moment waits until every node has stopped accepting writes");
+        coordinator_note_failure(c, "the final restore point waits until every node has stopped accepting writes");
     coordinator_look_for_lost_records(c);
     if (!coordinator_remove_location(c) && !coordinator_reduce_location(c))
         coordinator_end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
@@ -192,7 +192,7 @@ static bool is_final(const struct coordinator *c)
 }
 
 /* `gaps` and `gap` receive what the header points to. */
-static void make_moment(const struct coordinator *c, Flotilla__Archive__Header *h,
+static void make_restore_point(const struct coordinator *c, Flotilla__Archive__Header *h,
                         Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
     int64_t window_start_ms = h->time_ms - (int64_t)options(c)->config->window_ms;
@@ -201,15 +201,15 @@ static void make_moment(const struct coordinator *c, Flotilla__Archive__Header *
         if (h->gaps[i]->to_ms > window_start_ms)
             gaps[count++] = h->gaps[i];
     flotilla__archive__gap__init(gap);
-    gap->from_ms = c->confirmed_ms > h->moment_ms ? c->confirmed_ms : h->moment_ms;
+    gap->from_ms = c->confirmed_ms > h->restore_point_ms ? c->confirmed_ms : h->restore_point_ms;
     gap->to_ms = h->time_ms;
-    if (h->moment != 0 && gap->to_ms - gap->from_ms > (int64_t)backup_lag_limit_ms(c->backup))
+    if (h->restore_point != 0 && gap->to_ms - gap->from_ms > (int64_t)backup_lag_limit_ms(c->backup))
         gaps[count++] = gap;
     h->gaps = gaps;
     h->n_gaps = count;
-    h->moment = h->number;
-    h->moment_ms = h->time_ms;
-    h->first_moment_ms = h->first_moment_ms != 0 ? h->first_moment_ms : h->time_ms;
+    h->restore_point = h->number;
+    h->restore_point_ms = h->time_ms;
+    h->first_restore_point_ms = h->first_restore_point_ms != 0 ? h->first_restore_point_ms : h->time_ms;
     h->is_final = is_final(c);
     h->settled_group_id = c->round.settled_group_id;
 }
@@ -232,20 +232,20 @@ void coordinator_finish_cut(struct coordinator *c)
     struct cut_plan_result result = cut_plan_finish(c->round.plan);
     Flotilla__Archive__Header h = next_header(c, previous);
     Flotilla__Archive__Gap *gaps[GAPS_MAX], gap;
-    bool is_moment = result.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
+    bool is_restore_point = result.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
     h.consistency = result.consistency;
     h.stale_groups = c->stale_groups = result.stale_groups;
     c->appended_bytes = result.appended_bytes;
     if (result.consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE)
-        h.stale_moment = h.number;
-    if (is_moment)
-        make_moment(c, &h, gaps, &gap);
+        h.stale_restore_point = h.number;
+    if (is_restore_point)
+        make_restore_point(c, &h, gaps, &gap);
     /* Only a later full cut lets the earlier ones leave the bucket, so an idle cluster writes one too. */
     bool is_full =
         h.number - h.full_cut >= env_limit(c->env, SCALED_LIMIT_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
         (previous->number != h.full_cut && h.time_ms - h.full_cut_ms >= (int64_t)period_ms(c));
     bool has_news =
-        is_moment && (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
+        is_restore_point && (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
                       previous->settled_group_id != h.settled_group_id);
     result.cut.header = &h;
     if (result.cut.n_groups > 0 || result.cut.n_deleted_groups > 0 || has_news)

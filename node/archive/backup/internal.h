@@ -16,11 +16,11 @@ enum {
     FUTURE_MAX_MS = 10000,
 };
 
-/* Only the simulator sets this. It learns of each round's instant, and of the moment that equals it. */
+/* Only the simulator sets this. It learns of each round's instant, and of the restore point that equals it. */
 struct backup_probe {
     void *data;
     void (*instant)(void *data, const struct backup *b, uint64_t round);
-    void (*confirmed)(void *data, uint64_t round, uint64_t moment_id);
+    void (*confirmed)(void *data, uint64_t round, uint64_t restore_point_id);
 };
 
 struct backup {
@@ -100,7 +100,7 @@ void coordinator_destroy(struct coordinator *c);
 /* ---- sweep.c ---- */
 
 struct sweeper {
-    int64_t oldest_ms;       /* read-only: the time of the oldest moment, or 0 if it is unknown. */
+    int64_t oldest_ms;       /* read-only: the time of the oldest restore point, or 0 if it is unknown. */
     uint64_t kept_from;      /* read-only: no cut before this one is left. */
     uint64_t swept_boundary; /* read-only: that of the last complete sweep, or 0. */
     bool is_running;         /* read-only */
@@ -118,7 +118,7 @@ struct sweeper {
 };
 
 void sweeper_init(struct sweeper *s, struct backup *b);
-/* Starts to delete what no moment from `window_start_ms` on needs. The sweeper must not be running. */
+/* Starts to delete what no restore point from `window_start_ms` on needs. The sweeper must not be running. */
 void sweeper_start(struct sweeper *s, int64_t window_start_ms);
 /* Abandons a sweep, which the next one completes. */
 void sweeper_stop(struct sweeper *s);

@@ -1,6 +1,6 @@
 /* Deletes the objects that have left the window, by mark and sweep.
  *
- * The boundary is the full cut on which the moment at the window's start builds. A later cut adds only
+ * The boundary is the full cut on which the restore point at the window's start builds. A later cut adds only
  * objects whose names have its own number. An object up to the boundary's number that the boundary does not
  * refer to is therefore garbage for good, whether it was replaced or its upload was abandoned. The sweep
  * keeps no state, and is safe on a deposed controller. */
@@ -103,7 +103,7 @@ static void mark(struct sweeper *s, const Flotilla__Archive__Extent *e)
 
 static void note_oldest(struct sweeper *s, const Flotilla__Archive__Header *h)
 {
-    s->oldest_ms = h->first_moment_ms == 0 ? 0 : h->moment == h->number ? h->moment_ms : h->time_ms;
+    s->oldest_ms = h->first_restore_point_ms == 0 ? 0 : h->restore_point == h->number ? h->restore_point_ms : h->time_ms;
 }
 
 static void on_boundary(struct history_req *req, int status)
@@ -160,6 +160,6 @@ void sweeper_start(struct sweeper *s, int64_t window_start_ms)
 {
     s->is_running = true;
     history_load(&s->history, s->backup->options.bucket,
-                 (struct history_query){.target = HISTORY_MOMENT, .at_ms = window_start_ms}, NULL,
+                 (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = window_start_ms}, NULL,
                  on_window_start);
 }

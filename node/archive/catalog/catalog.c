@@ -262,9 +262,9 @@ struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Arc
     h.n_former_owners = 1;
     for (size_t i = 0; i < newest->n_former_owners && h.n_former_owners < FORMER_OWNERS_MAX; i++)
         former[h.n_former_owners++] = newest->former_owners[i];
-    h.number = h.full_cut = h.stale_moment = newest->number + 1;
+    h.number = h.full_cut = h.stale_restore_point = newest->number + 1;
     if (h.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT)
-        h.moment = h.number;
+        h.restore_point = h.number;
     h.id = id;
     h.previous_id = newest->id;
     /* With an equal time, this cut would hide a stale one before it from every query. */
@@ -286,7 +286,7 @@ bool archive_has_superseded(const Flotilla__Archive__Header *h, uint64_t owner)
 
 int64_t archive_stale_time_ms(const Flotilla__Archive__Header *h)
 {
-    return h->stale_moment > h->moment ? h->time_ms : 0;
+    return h->stale_restore_point > h->restore_point ? h->time_ms : 0;
 }
 
 /* ---- objects ---- */

@@ -28,7 +28,7 @@ struct history_search {
     uint64_t *numbers; /* The listed cuts, in order. */
     size_t count;
     size_t low, high; /* The cuts before `low` are early enough, and those from `high` on are too late. */
-    uint64_t moment;  /* That of the cut before `low`. */
+    uint64_t restore_point;  /* That of the cut before `low`. */
 
     Flotilla__Archive__Cut *target;
     struct chain_read reads[PARALLEL_READS]; /* Cut n uses the slot n % PARALLEL_READS. */
@@ -99,7 +99,7 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
             "has the format of another version of Flotilla; run that version, or choose an empty archive");
         status = ERR_UNSUPPORTED_VERSION;
     } else if (h == NULL || h->number != number || h->full_cut == 0 || h->full_cut > number ||
-               h->moment > number || h->stale_moment > number) {
+               h->restore_point > number || h->stale_restore_point > number) {
         status = note_bad_cut(s, number, "is not a valid cut");
     }
     if (status != 0) {
@@ -211,8 +211,8 @@ static void choose(struct history_search *s, uint64_t number)
 {
     if (number == 0 || number < s->req->oldest_cut) {
         fail(s, ERR_NOT_FOUND,
-             s->query.at_ms == INT64_MAX ? "the archive has no restorable moment yet"
-                                         : "the archive has no moment at or before that time");
+             s->query.at_ms == INT64_MAX ? "the archive has no restore point yet"
+                                         : "the archive has no restore point at or before that time");
     } else if (s->target != NULL && s->target->header->number == number) {
         load_target(s);
     } else if (s->catalog != NULL && catalog_number(s->catalog) == number && !s->lists_all) {
@@ -223,9 +223,9 @@ static void choose(struct history_search *s, uint64_t number)
     }
 }
 
-static uint64_t moment_of(const struct history_search *s, const Flotilla__Archive__Header *h)
+static uint64_t restore_point_of(const struct history_search *s, const Flotilla__Archive__Header *h)
 {
-    return s->query.allows_stale ? h->stale_moment : h->moment;
+    return s->query.allows_stale ? h->stale_restore_point : h->restore_point;
 }
 
 static void on_probe_read(struct bucket_req *req, int status);
@@ -237,7 +237,7 @@ static void bisect(struct history_search *s)
     else if (s->low > 0 && s->numbers[s->low] != s->numbers[s->low - 1] + 1)
         finish(s, note_bad_cut(s, s->numbers[s->low - 1] + 1, "is missing or unreadable"));
     else
-        choose(s, s->moment);
+        choose(s, s->restore_point);
 }
 
 /* An unreadable cut matters only if the search ends next to it. */
@@ -254,7 +254,7 @@ static void on_probe_read(struct bucket_req *req, int status)
         return;
     } else if (s->target->header->time_ms <= s->query.at_ms) {
         s->low = at + 1;
-        s->moment = moment_of(s, s->target->header);
+        s->restore_point = restore_point_of(s, s->target->header);
     } else {
         s->high = at;
     }
@@ -268,7 +268,7 @@ static void choose_from(struct history_search *s, const Flotilla__Archive__Heade
     if (s->query.target == HISTORY_NEWEST_CUT)
         choose(s, newest->number);
     else if (newest->time_ms <= s->query.at_ms)
-        choose(s, moment_of(s, newest));
+        choose(s, restore_point_of(s, newest));
     else
         bisect(s);
 }

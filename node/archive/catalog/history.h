@@ -6,7 +6,7 @@
 
 enum history_target {
     HISTORY_NEWEST_CUT, /* Whatever its consistency is. */
-    HISTORY_MOMENT,     /* The newest moment at or before `at_ms`. */
+    HISTORY_RESTORE_POINT,     /* The newest restore point at or before `at_ms`. */
     HISTORY_CUT,        /* The cut `number`. This lists nothing, so the results lack `newest`. */
 };
 
@@ -15,8 +15,8 @@ struct history_query {
     /* For the other targets: if not 0, this cut and the later ones are ignored. Only they can need an object
      * whose name has this number. */
     uint64_t number;
-    int64_t at_ms;     /* INT64_MAX selects the newest moment. */
-    bool allows_stale; /* A stale cut counts as a moment. */
+    int64_t at_ms;     /* INT64_MAX selects the newest restore point. */
+    bool allows_stale; /* A stale cut counts as a restore point. */
 };
 
 /* The caller owns the request, which starts out zeroed. The results are valid until the next history_load or
@@ -37,7 +37,7 @@ struct history_req {
  * must not use the catalog meanwhile. After a failure, the catalog is empty or at any cut.
  *
  * `cb` runs exactly once unless the request is closed, and never from inside this call. It receives 0,
- * ERR_NOT_FOUND if the archive has no such moment or no cut at all, ERR_CORRUPT if a needed cut is missing or
+ * ERR_NOT_FOUND if the archive has no such restore point or no cut at all, ERR_CORRUPT if a needed cut is missing or
  * damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
 void history_load(struct history_req *req, struct bucket *b, struct history_query query,
                   struct catalog *catalog, void (*cb)(struct history_req *req, int status));

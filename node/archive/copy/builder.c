@@ -215,7 +215,7 @@ static void on_appended(struct log_append_req *req, int status)
 static void fail_for_content(struct part *p)
 {
     fail(p->builder, ERR_CORRUPT,
-         "the archive's copy of Raft group %" PRIu64 " is invalid; try an earlier moment",
+         "the archive's copy of Raft group %" PRIu64 " is invalid; try an earlier restore point",
          p->source != NULL ? p->source->id : 0);
 }
 
@@ -317,7 +317,7 @@ static struct slice configuration_of(const struct part *p)
     return configuration_encode_voters(p->target->replicas, (unsigned)p->target->n_replicas);
 }
 
-/* A coordinator begins no transaction before all markers of the previous one are stored, and a moment has no
+/* A coordinator begins no transaction before all markers of the previous one are stored, and a restore point has no
  * effect without its cause. An open transaction is therefore the one that the coordinator's state describes.
  */
 static void append_marker(struct part *p, const struct open_transaction *t)
@@ -325,7 +325,7 @@ static void append_marker(struct part *p, const struct open_transaction *t)
     const struct copy_builder *b = p->builder;
     const struct commit *commits = (const struct commit *)(const void *)b->commits.data;
     struct marker marker = {t->producer_id,   t->producer_epoch, false, -1, t->first_offset, -1,
-                            b->job->moment_ms};
+                            b->job->restore_point_ms};
     struct bytes batch = {0};
     for (size_t i = 0; i < b->commits.size / sizeof *commits; i++) {
         if (commits[i].producer_id == t->producer_id && commits[i].source_group == p->source->id) {

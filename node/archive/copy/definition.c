@@ -237,7 +237,7 @@ static int define_queue(struct definition *d, const struct queue_meta *source, i
     queue->name = copy_text(d, d->query->name);
     queue->management = define_management(d, source->name, &source->management);
     queue->user = copy_text(d, source->user);
-    queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->moment_ms + 1);
+    queue->created_ms = queue->changed_ms = max_i64(now_ms, d->job->restore_point_ms + 1);
     d->job->source_queue_id = source->id;
     d->job->inbox = source->inbox != NULL ? define_partitions(d, source->inbox) : NULL;
     return define_queue_settings(d, source);
@@ -286,7 +286,7 @@ int definition_fill(const struct copy_options *o, const struct metadata *archive
     job->source = copy_text(&d, query->source);
     job->cut = catalog->header->number;
     job->cut_id = catalog->header->id;
-    job->moment_ms = catalog->header->time_ms;
+    job->restore_point_ms = catalog->header->time_ms;
     if (reason == NULL && (define_topic(&d, topic) != 0 ||
                            (queue != NULL && define_queue(&d, queue, cluster_time_ms(o->cluster)) != 0)))
         reason = "its settings exceed a limit";

@@ -1,5 +1,5 @@
-/* Finds the moment of a copy. If the newest one lacks the name, it searches backwards, first moment by
- * moment and then in doubling steps, and bisects, to report when the name was deleted. */
+/* Finds the restore point of a copy. If the newest one lacks the name, it searches backwards, first restore point by
+ * restore point and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
 #include "node/archive/copy/internal.h"
 #include "node/archive/restore/reader.h"
@@ -25,11 +25,11 @@ struct copy_planner {
     struct archived_metadata_req load;
 
     /* The cut `high` lacks the name. It is 0 before the search. The cut `low` has it, or precedes all
-     * moments. */
+     * restore points. */
     uint64_t low, high, probed;
     unsigned steps;
     uint64_t stride;  /* 0 once the search bisects. */
-    int64_t found_ms; /* The latest moment that is known to have the name, or 0. */
+    int64_t found_ms; /* The latest restore point that is known to have the name, or 0. */
 };
 
 static void finish(struct copy_planner *p, int status, const Flotilla__CopyJob *job, const char *message)
@@ -58,15 +58,15 @@ static void fail_as_missing(struct copy_planner *p)
     const char *kind = p->query.vhost != NULL ? "queue" : "topic";
     if (p->query.at_ms != INT64_MAX)
         snprintf(message, sizeof message,
-                 "the moment %s has no %s %s; omit --at to search for the last one that has it",
+                 "the restore point %s has no %s %s; omit --at to search for the last one that has it",
                  format_time(p->catalog.header->time_ms, time), kind, p->query.source);
     else if (p->found_ms != 0)
         snprintf(message, sizeof message,
-                 "the newest moment has no %s %s; to restore the last one that has it, add --at %s", kind,
+                 "the newest restore point has no %s %s; to restore the last one that has it, add --at %s", kind,
                  p->query.source, format_time(p->found_ms, time));
     else
         snprintf(message, sizeof message,
-                 "neither the newest moment nor a sample of earlier ones has the %s %s; check the name, or "
+                 "neither the newest restore point nor a sample of earlier ones has the %s %s; check the name, or "
                  "add --at "
                  "with a time at which it existed (flotilla backup list shows the window)",
                  kind, p->query.source);
@@ -87,7 +87,7 @@ static void search(struct copy_planner *p)
     if (++p->steps >= SINGLE_STEPS)
         p->stride *= 2;
     history_load(&p->history, p->bucket,
-                 (struct history_query){HISTORY_MOMENT, p->probed + 1, INT64_MAX, false}, &p->catalog,
+                 (struct history_query){HISTORY_RESTORE_POINT, p->probed + 1, INT64_MAX, false}, &p->catalog,
                  on_history);
 }
 
@@ -172,7 +172,7 @@ int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_c
                                .history.data = p,
                                .load.data = p};
     catalog_init(&p->catalog);
-    history_load(&p->history, bucket, (struct history_query){HISTORY_MOMENT, .at_ms = query->at_ms},
+    history_load(&p->history, bucket, (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms},
                  &p->catalog, on_history);
     return 0;
 }

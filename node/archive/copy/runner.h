@@ -48,7 +48,7 @@ struct copy_query {
     const char *url;   /* "" selects the setting `archive`. */
     const char *vhost; /* NULL for a topic. */
     const char *source, *name;
-    int64_t at_ms; /* INT64_MAX selects the newest moment. */
+    int64_t at_ms; /* INT64_MAX selects the newest restore point. */
 };
 /* Receives 0 and a job that lacks only its id and its placement, or an error and a message. Both are valid
  * during the call. */

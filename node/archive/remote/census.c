@@ -62,17 +62,17 @@ static void on_walked(struct remote_walk *w, int status)
         end_object(c, status);
 }
 
-struct census *census_start(struct env *env, struct bucket *bucket, const struct catalog *moment,
+struct census *census_start(struct env *env, struct bucket *bucket, const struct catalog *restore_point,
                             census_cb cb, void *data)
 {
     struct census *c = memory_alloc(sizeof *c);
     size_t capacity = 1;
     *c = (struct census){
         .env = env, .bucket = bucket, .count = 1, .walk.data = c, .request.data = c, .cb = cb, .data = data};
-    LIST_FOR_EACH (node, &moment->groups)
+    LIST_FOR_EACH (node, &restore_point->groups)
         capacity++;
     c->logs = memory_zalloc(capacity * sizeof *c->logs);
-    LIST_FOR_EACH (node, &moment->groups) {
+    LIST_FOR_EACH (node, &restore_point->groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (remote_log_is_empty(&g->remote))
             continue;

@@ -1,4 +1,4 @@
-/* Checks that a bucket has every object of a moment's remote logs. It reads only their Listings, and so costs
+/* Checks that a bucket has every object of a restore point's remote logs. It reads only their Listings, and so costs
  * one small request per object. All functions and callbacks run on the event loop. */
 #ifndef ARCHIVE_REMOTE_CENSUS_H
 #define ARCHIVE_REMOTE_CENSUS_H
@@ -13,7 +13,7 @@ typedef void (*census_cb)(void *data, int status, uint64_t raft_group_id, const 
 
 /* Copies the remote logs. `cb` runs once, unless the census is destroyed before, and never from inside this
  * call. */
-struct census *census_start(struct env *env, struct bucket *bucket, const struct catalog *moment,
+struct census *census_start(struct env *env, struct bucket *bucket, const struct catalog *restore_point,
                             census_cb cb, void *data);
 void census_destroy(struct census *c); /* Accepts NULL. */
 

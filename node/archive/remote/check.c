@@ -13,10 +13,10 @@
 
 struct checked_group {
     struct checked_group *next;
-    uint64_t term, sequence; /* Those of the last moment that was checked. */
+    uint64_t term, sequence; /* Those of the last restore point that was checked. */
     /* Each of these offsets is the end of the last object of its kind, or 0. */
     int64_t damaged_end;
-    int64_t suspect_end;   /* Damaged in the current moment, which may yet be withdrawn. */
+    int64_t suspect_end;   /* Damaged in the current restore point, which may yet be withdrawn. */
     int64_t withdrawn_end; /* To be read again. */
 };
 
@@ -147,7 +147,7 @@ static void on_read(struct bucket_req *req, int status)
 
 static bool walk_next_part(struct remote_check *c);
 
-/* The check of the cuts reports damage in the newest moment, so that is no failure here. */
+/* The check of the cuts reports damage in the newest restore point, so that is no failure here. */
 static void end_lookup(struct remote_check *c, int status, const char *message)
 {
     history_close(&c->history);
@@ -171,8 +171,8 @@ static void on_metadata(struct archived_metadata_req *req, int status)
     end_lookup(c, status, req->message);
 }
 
-/* An earlier moment's list could hide that the archive has lost an object after adopting it. */
-static void on_newest_moment(struct history_req *req, int status)
+/* An earlier restore point's list could hide that the archive has lost an object after adopting it. */
+static void on_newest_restore_point(struct history_req *req, int status)
 {
     struct remote_check *c = req->data;
     if (status == 0)
@@ -186,9 +186,9 @@ void remote_check_follow_inheritance(struct remote_check *c, const struct bucket
     c->inheritance = *options;
 }
 
-/* ---- one moment ---- */
+/* ---- one restore point ---- */
 
-/* Returns false if the moment has no further new part. */
+/* Returns false if the restore point has no further new part. */
 static bool walk_next_part(struct remote_check *c)
 {
     for (; c->position != &c->catalog->groups; c->position = c->position->next, c->next_part = 0) {
@@ -197,8 +197,8 @@ static bool walk_next_part(struct remote_check *c)
             continue;
         if (c->inheritance.url != NULL) {
             history_load(&c->history, c->options.bucket,
-                         (struct history_query){.target = HISTORY_MOMENT, .at_ms = INT64_MAX}, &c->newest,
-                         on_newest_moment);
+                         (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX}, &c->newest,
+                         on_newest_restore_point);
             return true;
         }
         struct checked_group *g = progress(c);
@@ -243,7 +243,7 @@ static void on_walked(struct remote_walk *w, int status)
     }
 }
 
-bool remote_check_moment(struct remote_check *c, const struct catalog *catalog)
+bool remote_check_restore_point(struct remote_check *c, const struct catalog *catalog)
 {
     for (struct checked_group *g = c->groups; g != NULL; g = g->next) {
         g->damaged_end = max_i64(g->damaged_end, g->suspect_end);

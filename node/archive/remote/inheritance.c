@@ -1,5 +1,5 @@
-#include "node/archive/remote/inheritance.h"
 #include "node/archive/catalog/catalog.h"
+#include "node/archive/remote/inheritance.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -28,8 +28,8 @@ int inheritance_pack(const struct archive_meta *archived, const char *url, int64
     else
         snprintf(
             message, message_size,
-            "the moment's remote records are spread over more than %d archives, because no earlier restore "
-            "had copied them; restore a later moment, or the archive %.120s",
+            "the restore point's remote records are spread over more than %d archives, because no earlier restore "
+            "had copied them; restore a later point, or the archive %.120s",
             INHERITED_URLS_MAX, urls[1]);
     location_free(old);
     return fits ? 0 : ERR_TOO_LARGE;

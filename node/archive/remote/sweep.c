@@ -1,7 +1,7 @@
-/* An object is deleted only if two moments prove that it is garbage: the boundary, for the window, and the
+/* An object is deleted only if two restore points prove that it is garbage: the boundary, for the window, and the
  * newest one, because the loss of a majority can have taken a partition back since.
  *
- * A moment proves that for an object which its remote log does not reach and which no later entry can add: a
+ * A restore point proves that for an object which its remote log does not reach and which no later entry can add: a
  * ready leader has applied the entries of all earlier terms, and a change applies only with its own sequence
  * number. Garbage thus stays garbage, so the sweep keeps no state, and is safe on a deposed controller.
  *
@@ -30,7 +30,7 @@ struct witnessed_group {
 
 /* The part of a catalog that the sweep needs. */
 struct witness {
-    bool is_moment;
+    bool is_restore_point;
     int64_t restarted_ms;
     uint64_t settled_group_id;
     struct witnessed_group *groups;
@@ -66,7 +66,7 @@ struct remote_sweep {
 
 static void witness_init(struct witness *w, const struct catalog *c)
 {
-    w->is_moment = c->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
+    w->is_restore_point = c->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
     w->restarted_ms = c->header->restarted_ms;
     w->settled_group_id = c->header->settled_group_id;
     w->groups = memory_zalloc((c->groups_by_id.count + 1) * sizeof *w->groups);
@@ -264,7 +264,7 @@ static void on_boundary(struct history_req *req, int status)
     witness_init(boundary, &s->catalog);
     catalog_clear(&s->catalog);
     s->has_boundary = true;
-    if (boundary->is_moment && newest->is_moment && boundary->restarted_ms == newest->restarted_ms)
+    if (boundary->is_restore_point && newest->is_restore_point && boundary->restarted_ms == newest->restarted_ms)
         collect(s);
     else
         finish(s);

@@ -20,7 +20,7 @@
 enum {
     RETRY_MS = 100,
     ATTEMPTS_MAX = 50,
-    BAD_CUTS_MAX = 8, /* The search for a readable moment passes this many unreadable cuts. */
+    BAD_CUTS_MAX = 8, /* The search for a readable restore point passes this many unreadable cuts. */
     TIME_SIZE = 40,
 };
 
@@ -165,7 +165,7 @@ static void search(struct restore_change *c, uint64_t below_cut,
                    void (*cb)(struct history_req *req, int status))
 {
     struct history_query query = {.target =
-                                      c->asked.action == STANDBY_START ? HISTORY_NEWEST_CUT : HISTORY_MOMENT,
+                                      c->asked.action == STANDBY_START ? HISTORY_NEWEST_CUT : HISTORY_RESTORE_POINT,
                                   .number = below_cut,
                                   .at_ms = c->asked.at_ms,
                                   .allows_stale = c->asked.allows_stale};
@@ -188,7 +188,7 @@ static bool skip_bad_cut(struct restore_change *c, int status,
     return true;
 }
 
-/* `status` is that of the search before the bad object. Whether that moment's objects are intact is unknown.
+/* `status` is that of the search before the bad object. Whether that restore point's objects are intact is unknown.
  */
 static const char *explain_damage(const struct restore_change *c, int status, char out[RESTORE_MESSAGE_SIZE])
 {
@@ -196,12 +196,12 @@ static const char *explain_damage(const struct restore_change *c, int status, ch
     if (status == 0)
         snprintf(
             out, RESTORE_MESSAGE_SIZE,
-            "%s. The newest earlier moment, which does not need this object, is %s: restore it with --at",
+            "%s. The newest earlier restore point, which does not need this object, is %s: restore it with --at",
             c->bad_message, format_time(time, c->history.found->time_ms));
     else
         snprintf(out, RESTORE_MESSAGE_SIZE, "%s. %s", c->bad_message,
-                 status == ERR_NOT_FOUND ? "The archive has no moment from before this object"
-                                         : "No readable moment was found before this object");
+                 status == ERR_NOT_FOUND ? "The archive has no restore point from before this object"
+                                         : "No readable restore point was found before this object");
     return out;
 }
 
@@ -324,7 +324,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.allows_stale = c->asked.allows_stale;
         next.cut = h->number;
         next.cut_id = h->id;
-        next.moment_ms = h->moment == h->number ? h->moment_ms : h->time_ms;
+        next.restore_point_ms = h->restore_point == h->number ? h->restore_point_ms : h->time_ms;
         next.is_final = h->is_final;
         next.stale_groups = h->stale_groups;
         if (!next.allows_stale && c->history.newest->time_ms <= next.at_ms)
@@ -367,9 +367,9 @@ static void reject_for_job(struct restore_change *c, const cluster_job *job)
             job->url);
     else
         finish(c, ERR_CONFLICT,
-               "this cluster is restoring the moment %s of %.300s: follow it with `flotilla restore status "
+               "this cluster is restoring the point %s of %.300s: follow it with `flotilla restore status "
                "--wait`, or end it with `flotilla restore cancel`",
-               format_time(time, job->moment_ms), job->url);
+               format_time(time, job->restore_point_ms), job->url);
 }
 
 static void plan_start(struct restore_change *c)
@@ -557,13 +557,13 @@ static void store_failure(struct restore_change *c, const char *failure, int64_t
     store_step(c, next, 0);
 }
 
-static void on_earlier_moment(struct history_req *req, int status)
+static void on_earlier_restore_point(struct history_req *req, int status)
 {
     struct restore_change *c = req->data;
     char message[RESTORE_MESSAGE_SIZE];
     if (status == ERR_UNREACHABLE)
         finish(c, status, "%s", req->message);
-    else if (!skip_bad_cut(c, status, on_earlier_moment))
+    else if (!skip_bad_cut(c, status, on_earlier_restore_point))
         store_failure(c, explain_damage(c, status, message), status == 0 ? req->found->time_ms : 0);
 }
 
@@ -579,7 +579,7 @@ void changes_fail(struct restore *r, const node_report *report)
     snprintf(c->url, sizeof c->url, "%s", job->url);
     snprintf(c->bad_message, sizeof c->bad_message, "%s", report->failure);
     if (report->bad_cut != 0)
-        begin_search(c, report->bad_cut, on_earlier_moment);
+        begin_search(c, report->bad_cut, on_earlier_restore_point);
     else
         store_failure(c, report->failure, 0);
 }

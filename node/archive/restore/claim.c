@@ -26,7 +26,7 @@ static void on_previous_cut(struct history_req *req, int status)
     next.phase = FLOTILLA__RESTORE__PHASE__FILLING;
     next.cut = c->newest->number;
     next.cut_id = c->newest->id;
-    next.moment_ms = c->newest->moment_ms;
+    next.restore_point_ms = c->newest->restore_point_ms;
     next.is_final = status == 0 && req->found->is_final;
     next.stale_ms = status == 0 ? archive_stale_time_ms(req->found) : 0;
     LOG(c->restore->options.logger, LOG_INFO, "this standby has taken over the archive",

@@ -241,13 +241,13 @@ static void on_sealed(void *data, const struct fill_result *result)
 }
 
 /* An idle primary writes no cut, so a node that has the newest one is current however old that is. If the
- * newest cut is no moment, the primary has data that the node cannot use. */
+ * newest cut is no restore point, the primary has data that the node cannot use. */
 static void note_caught_up(struct follower *f)
 {
     const Flotilla__Archive__Header *h = f->catalog.header;
-    int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : h->moment_ms;
+    int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : h->restore_point_ms;
     f->report.has_caught_up = true;
-    f->report.moment_ms = h->moment_ms;
+    f->report.restore_point_ms = h->restore_point_ms;
     f->report.is_final = f->history.newest->is_final;
     f->report.current_ms = current_ms > f->report.current_ms ? current_ms : f->report.current_ms;
     succeed(f, min_u64(options(f)->config->interval_ms / POLLS_PER_INTERVAL, POLL_MAX_MS));
@@ -410,7 +410,7 @@ static int open_filler(struct follower *f, char *message, size_t message_size)
 static void begin_pass(struct follower *f)
 {
     char message[BUCKET_MESSAGE_SIZE];
-    struct history_query query = {.target = HISTORY_MOMENT, .at_ms = INT64_MAX};
+    struct history_query query = {.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX};
     if (f->staging.step != STAGING_FILLING || f->staging.job.id != f->job->id || f->is_staging_unsure) {
         set_staging(f, STAGING_FILLING, f->job->id, host_version(f));
         return;

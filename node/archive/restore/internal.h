@@ -65,7 +65,7 @@ bool reports_are_complete(const struct restore *r, const cluster_job *job, uint6
 bool changes_may_advance(const struct restore *r);
 /* Stores `next` as the job's next step, unless the job has changed since `next` was copied from it. */
 void changes_advance(struct restore *r, const cluster_job *next);
-/* Stores the phase RESTORE_FAILED, with the newest moment that cannot need the node's bad object. */
+/* Stores the phase RESTORE_FAILED, with the newest restore point that cannot need the node's bad object. */
 void changes_fail(struct restore *r, const node_report *report);
 void changes_close(struct restore *r);
 
@@ -92,7 +92,7 @@ struct claim {
     struct restore *restore;
     struct bucket *bucket;
     const cluster_job *job;
-    const struct catalog *catalog; /* At the newest moment. */
+    const struct catalog *catalog; /* At the newest restore point. */
     const Flotilla__Archive__Header *newest;
     /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
     void (*cb)(struct claim *claim, int status, const char *message);

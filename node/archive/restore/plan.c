@@ -62,7 +62,7 @@ static int prepare_seal(struct planning *p, const cluster_job *job, char *messag
                                       .owner = job->owner,
                                       .role = ROLE_PRIMARY,
                                       .is_paused = !job->is_standby,
-                                      .paused_ms = job->is_standby ? 0 : job->moment_ms,
+                                      .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
                                       .lineage = metadata_archive(p->archived)->lineage + lineage_step,
                                       .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},

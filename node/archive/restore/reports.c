@@ -136,7 +136,7 @@ struct summary {
     const struct restore *restore;
     const cluster_job *job;
     struct restore_status *status;
-    int64_t moment_ms, current_ms; /* The lowest of all nodes. */
+    int64_t restore_point_ms, current_ms; /* The lowest of all nodes. */
     bool is_final;
 };
 
@@ -161,7 +161,7 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
     report = report != NULL ? report : &none;
     s->done_bytes += report->done_bytes;
     s->total_bytes += report->total_bytes;
-    sum->moment_ms = report->moment_ms < sum->moment_ms ? report->moment_ms : sum->moment_ms;
+    sum->restore_point_ms = report->restore_point_ms < sum->restore_point_ms ? report->restore_point_ms : sum->restore_point_ms;
     sum->current_ms = report->current_ms < sum->current_ms ? report->current_ms : sum->current_ms;
     sum->is_final &= report->is_final;
     if (s->phase == RESTORE_SWITCHING)
@@ -182,12 +182,12 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
     uint64_t limit_ms = max_u64(LAG_LIMIT_INTERVALS * r->options.config->interval_ms, LAG_LIMIT_MIN_MS);
     metadata_each_node(restore_metadata(r), add_node, &sum);
     if (s->phase == RESTORE_FOLLOWING || s->phase == RESTORE_CLAIMING) {
-        s->moment_ms = sum.moment_ms;
+        s->restore_point_ms = sum.restore_point_ms;
         s->is_final = sum.is_final;
         s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;
     }
     if (s->lag_ms > (int64_t)limit_ms)
-        note_obstacle(s, "the standby does not keep up, or the primary's backup takes no restorable moments");
+        note_obstacle(s, "the standby does not keep up, or the primary's backup takes no restore points");
     s->is_stuck = s->phase == RESTORE_FAILED || (s->obstacle[0] != '\0' && r->obstacle_ms != 0 &&
                                                  env_now_ms(r->options.env) - r->obstacle_ms >= STUCK_MS);
 }
@@ -201,7 +201,7 @@ void restore_status(struct restore *r, struct restore_status *s)
         /* The status may still be that of an earlier demotion. */
         const Flotilla__Archive__Status *backup = backup_status(r->options.backup);
         s->is_final = backup->is_final && backup->confirmed_ms >= restore_job(r)->demoted_ms;
-        s->moment_ms = backup->moment_ms;
+        s->restore_point_ms = backup->restore_point_ms;
     }
     if (meta->role == ROLE_DEMOTED || meta->role == ROLE_RESUMING) {
         if (!s->is_final)
@@ -213,7 +213,7 @@ void restore_status(struct restore *r, struct restore_status *s)
     s->phase = job_phase(job);
     s->is_standby = job->is_standby;
     snprintf(s->url, sizeof s->url, "%s", job->url);
-    s->moment_ms = job->moment_ms;
+    s->restore_point_ms = job->restore_point_ms;
     s->is_final = job->is_final;
     s->stale_groups = job->stale_groups;
     s->stale_ms = job->stale_ms;

@@ -10,12 +10,12 @@ enum { RESTORE_MESSAGE_SIZE = 800, RESTORE_URL_SIZE = 1024 };
 
 /* Every action succeeds without a change if it has been done already, so a client may repeat it. */
 enum restore_action {
-    RESTORE_START,   /* Restores a moment into this cluster, which must be empty. */
+    RESTORE_START,   /* Restores a point into this cluster, which must be empty. */
     RESTORE_CANCEL,  /* Ends a restore or a standby, and deletes what it has downloaded. */
     RESTORE_FINISH,  /* Ends the pause of a restored cluster. */
     STANDBY_START,   /* Makes this cluster, which must be empty, follow an archive. */
     STANDBY_PROMOTE, /* Makes the standby the primary. */
-    STANDBY_DEMOTE,  /* Makes the primary reject writes, so that its next moment is final. */
+    STANDBY_DEMOTE,  /* Makes the primary reject writes, so that its next restore point is final. */
     STANDBY_RESUME,  /* Cancels STANDBY_DEMOTE. */
 };
 
@@ -24,9 +24,9 @@ struct restore_req {
 
     enum restore_action action;
     const char *url;               /* For both starts; copied. NULL or "" selects the setting `archive`. */
-    int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest moment. */
+    int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest restore point. */
     bool allows_stale;             /* Likewise. */
-    bool is_planned;               /* For STANDBY_PROMOTE: do it only from a final moment. */
+    bool is_planned;               /* For STANDBY_PROMOTE: do it only from a final restore point. */
     struct restore_change *change; /* private from here */
     void (*cb)(struct restore_req *req, int status);
     char text[RESTORE_MESSAGE_SIZE]; /* The storage of `message`. */
@@ -36,7 +36,7 @@ typedef void (*restore_cb)(struct restore_req *req, int status);
 /* The values are stored in the metadata log. */
 enum restore_phase {
     RESTORE_NONE = 0,
-    RESTORE_FOLLOWING = 1, /* A standby downloads each new moment. */
+    RESTORE_FOLLOWING = 1, /* A standby downloads each new restore point. */
     RESTORE_CLAIMING = 2,  /* A promotion catches up, and then takes over the archive. */
     RESTORE_FILLING = 3,   /* The nodes download one cut, and seal it. */
     RESTORE_SWITCHING = 4, /* The nodes restart on the sealed data. This cannot be canceled. */
@@ -50,9 +50,9 @@ struct restore_status {
     enum restore_phase phase;
     bool is_standby; /* The phase is that of a standby or its promotion. */
     char url[RESTORE_URL_SIZE];
-    /* The moment that is restored. For a standby, the oldest one that a node has last completed, or 0. */
-    int64_t moment_ms;
-    /* The primary acknowledged nothing after the moment. On a demoted cluster: its backup has such a moment.
+    /* The restore point that is restored. For a standby, the oldest one that a node has last completed, or 0. */
+    int64_t restore_point_ms;
+    /* The primary acknowledged nothing after the restore point. On a demoted cluster: its backup has such a restore point.
      */
     bool is_final;
     uint32_t stale_groups;            /* Partitions that are restored to an earlier instant. */
@@ -60,7 +60,7 @@ struct restore_status {
     uint64_t done_bytes, total_bytes; /* Sums over the nodes. */
     /* For a standby: how long ago every node had all that the archive had; -1 if that is unknown. */
     int64_t lag_ms;
-    int64_t whole_ms; /* In RESTORE_FAILED: the newest moment that cannot need the bad object, or 0. */
+    int64_t whole_ms; /* In RESTORE_FAILED: the newest restore point that cannot need the bad object, or 0. */
     bool is_stuck;    /* The obstacle has lasted, so an operator must act. */
     char obstacle[RESTORE_MESSAGE_SIZE];          /* What delays or has stopped the job, or "". */
     char promotion_failure[RESTORE_MESSAGE_SIZE]; /* Why the last promotion did not happen, or "". */

@@ -28,7 +28,7 @@ struct dedup {
 
 struct window {
     int64_t length_ms, now_ms;
-    int64_t paused_ms;  /* The restored moment while the cluster is paused, and otherwise `now_ms`. */
+    int64_t paused_ms;  /* The restore point while the cluster is paused, and otherwise `now_ms`. */
     int64_t expired_ms; /* The replicas may drop the ids up to this time. */
 };
 

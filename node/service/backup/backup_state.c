@@ -104,7 +104,7 @@ void backup_add_problems(const struct service *s, struct problem_list *list)
     if (state == BACKUP_CONFLICT)
         problem_add(list, PROBLEM_BACKUP_CONFLICT, "%s", failure);
     else if (lag_ms < 0)
-        problem_add(list, PROBLEM_BACKUP_BEHIND, "the backup has no known moment: %s", failure);
+        problem_add(list, PROBLEM_BACKUP_BEHIND, "the backup has no known restore point: %s", failure);
     else
         problem_add(list, PROBLEM_BACKUP_BEHIND, "the backup is %" PRId64 " s behind: %s", lag_ms / 1000,
                     failure);

@@ -12,7 +12,7 @@
 enum backup_state {
     BACKUP_OFF,      /* This node lacks the setting `archive`. */
     BACKUP_INACTIVE, /* A cluster in this role writes no archive. */
-    BACKUP_STARTING, /* This node knows of no moment, but has not waited long. */
+    BACKUP_STARTING, /* This node knows of no restore point, but has not waited long. */
     BACKUP_CURRENT,
     BACKUP_BEHIND,
     BACKUP_CONFLICT, /* The archive belongs to another cluster. */

@@ -19,7 +19,7 @@ struct copy_req {
     const char *url;   /* "" selects the setting `archive`. */
     const char *vhost; /* NULL for a topic. */
     const char *source, *name;
-    int64_t at_ms; /* INT64_MAX selects the newest moment. */
+    int64_t at_ms; /* INT64_MAX selects the newest restore point. */
 
     struct service *service; /* private from here */
     copy_cb cb;

@@ -10,26 +10,26 @@
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { INSPECTOR_MESSAGE_SIZE = 512, LISTINGS_MAX = 2, LISTED_MOMENTS_MAX = 100 };
+enum { INSPECTOR_MESSAGE_SIZE = 512, LISTINGS_MAX = 2, LISTED_RESTORE_POINTS_MAX = 100 };
 
 void inspector_start(struct service *s);
 /* Ends the verification. Every listing must have ended. */
 void inspector_stop(struct service *s);
 
-/* ---- listing. It reads one cut per moment, and a few more to find the ends of the window. ---- */
+/* ---- listing. It reads one cut per restore point, and a few more to find the ends of the window. ---- */
 
 struct listing_query {
     const char *url; /* NULL selects the cluster's archive, which needs only `describe` on the cluster. */
-    int64_t at_ms;   /* Later moments are omitted. INT64_MAX omits none. */
-    unsigned limit;  /* From 1 to LISTED_MOMENTS_MAX. */
+    int64_t at_ms;   /* Later restore points are omitted. INT64_MAX omits none. */
+    unsigned limit;  /* From 1 to LISTED_RESTORE_POINTS_MAX. */
 };
 struct listing_result {
     const Flotilla__Archive__Header *newest; /* That of the newest cut. */
-    int64_t oldest_ms;                       /* The oldest moment, or 0 if there is none. */
+    int64_t oldest_ms;                       /* The oldest restore point, or 0 if there is none. */
     struct {
         uint64_t cut;
         int64_t time_ms;
-    } moments[LISTED_MOMENTS_MAX]; /* Newest first. */
+    } restore_points[LISTED_RESTORE_POINTS_MAX]; /* Newest first. */
     unsigned count;
 };
 /* After a success, `message` names the bad cut that has ended the listing early, if any. */
@@ -52,7 +52,7 @@ void listing_start(const struct session *session, struct listing_req *req, const
 enum { DAMAGED_OBJECTS_MAX = 20 };
 enum verification_state {
     VERIFICATION_RUNNING,
-    VERIFICATION_PASSED, /* Nothing is damaged, and there is a moment. */
+    VERIFICATION_PASSED, /* Nothing is damaged, and there is a restore point. */
     VERIFICATION_DAMAGED,
     VERIFICATION_FAILED,
     VERIFICATION_CANCELED,
@@ -68,7 +68,7 @@ struct verification_view {
     int64_t started_ms;
     uint64_t cuts, total_cuts; /* The total is 0 until it is known. */
     uint64_t objects, bytes;
-    uint64_t moments, intact_moments;
+    uint64_t restore_points, intact_restore_points;
     int64_t newest_intact_ms; /* 0 if there is none. */
     uint64_t damage_count;    /* `damage` has the first ones. */
     struct damaged_object damage[DAMAGED_OBJECTS_MAX];

@@ -1,4 +1,4 @@
-/* A listing finds the newest wanted moment, walks back from it, and bisects for the oldest one. */
+/* A listing finds the newest wanted restore point, walks back from it, and bisects for the oldest one. */
 #include "node/archive/catalog/history.h"
 #include "node/service/backup/internal.h"
 #include "proto/error.h"
@@ -17,7 +17,7 @@ struct listing {
     struct listing_result result;
     uint64_t floor; /* No earlier cut can be used. */
     uint64_t low,
-        high; /* The oldest moment is between these cuts. `high` is a moment, at result.oldest_ms. */
+        high; /* The oldest restore point is between these cuts. `high` is a restore point, at result.oldest_ms. */
     uint64_t probe;
 };
 
@@ -52,11 +52,11 @@ static bool is_bad_cut(int status)
     return status == ERR_CORRUPT || status == ERR_WRONG_KEY;
 }
 
-/* ---- the oldest moment ---- */
+/* ---- the oldest restore point ---- */
 
 static void on_probed(struct history_req *req, int status);
 
-/* The oldest cut is usually a moment, so it is tried first. */
+/* The oldest cut is usually a restore point, so it is tried first. */
 static void bisect(struct listing *l)
 {
     if (l->low >= l->high) {
@@ -76,11 +76,11 @@ static void on_probed(struct history_req *req, int status)
         finish(l, status);
         return;
     }
-    if (status != 0 || h->full_cut < l->floor || h->moment < l->low) {
+    if (status != 0 || h->full_cut < l->floor || h->restore_point < l->low) {
         l->low = l->probe + 1;
     } else {
-        l->high = h->moment;
-        l->result.oldest_ms = h->moment_ms;
+        l->high = h->restore_point;
+        l->result.oldest_ms = h->restore_point_ms;
     }
     bisect(l);
 }
@@ -88,12 +88,12 @@ static void on_probed(struct history_req *req, int status)
 static void find_oldest(struct listing *l)
 {
     l->low = l->floor;
-    l->high = l->newest->moment >= l->floor ? l->newest->moment : 0;
-    l->result.oldest_ms = l->high != 0 ? l->newest->moment_ms : 0;
+    l->high = l->newest->restore_point >= l->floor ? l->newest->restore_point : 0;
+    l->result.oldest_ms = l->high != 0 ? l->newest->restore_point_ms : 0;
     bisect(l);
 }
 
-/* ---- the recent moments. Each cut names the newest moment up to itself. ---- */
+/* ---- the recent restore points. Each cut names the newest restore point up to itself. ---- */
 
 static void on_walked(struct history_req *req, int status)
 {
@@ -104,11 +104,11 @@ static void on_walked(struct history_req *req, int status)
     } else if (status != 0) {
         finish(l, status);
         return;
-    } else if (h->moment >= l->floor && h->full_cut >= l->floor) {
-        l->result.moments[l->result.count].cut = h->moment;
-        l->result.moments[l->result.count++].time_ms = h->moment_ms;
-        if (l->result.count < l->limit && h->moment > l->floor) {
-            read_cut(l, h->moment - 1, on_walked);
+    } else if (h->restore_point >= l->floor && h->full_cut >= l->floor) {
+        l->result.restore_points[l->result.count].cut = h->restore_point;
+        l->result.restore_points[l->result.count++].time_ms = h->restore_point_ms;
+        if (l->result.count < l->limit && h->restore_point > l->floor) {
+            read_cut(l, h->restore_point - 1, on_walked);
             return;
         }
     }
@@ -119,11 +119,11 @@ static void on_found(struct history_req *req, int status)
 {
     struct listing *l = req->data;
     if (status == ERR_CORRUPT && req->newest == NULL && req->bad_cut > req->oldest_cut) {
-        /* The moments before a damaged newest cut are what the operator needs now. */
+        /* The restore points before a damaged newest cut are what the operator needs now. */
         snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
         history_load(
             req, l->bucket,
-            (struct history_query){.target = HISTORY_MOMENT, .number = req->bad_cut, .at_ms = l->at_ms}, NULL,
+            (struct history_query){.target = HISTORY_RESTORE_POINT, .number = req->bad_cut, .at_ms = l->at_ms}, NULL,
             on_found);
         return;
     }
@@ -155,7 +155,7 @@ static int start(const struct session *session, struct listing_req *req, const s
     struct listing *l = req->listing = memory_alloc(sizeof *l);
     *l = (struct listing){s, bucket, query->limit, req, query->at_ms, .history.data = l};
     s->inspector->listings++;
-    history_load(&l->history, bucket, (struct history_query){.target = HISTORY_MOMENT, .at_ms = query->at_ms},
+    history_load(&l->history, bucket, (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms},
                  NULL, on_found);
     return 0;
 }

@@ -48,7 +48,7 @@ static enum verification_state state_of(const struct verification *v)
         return VERIFICATION_CANCELED;
     if (v->report.damage_count > 0)
         return VERIFICATION_DAMAGED;
-    return v->report.status != 0 || v->report.whole_moments == 0 ? VERIFICATION_FAILED : VERIFICATION_PASSED;
+    return v->report.status != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED : VERIFICATION_PASSED;
 }
 
 static int describe(const struct verification *v, struct verification_view *view,
@@ -66,14 +66,14 @@ static int describe(const struct verification *v, struct verification_view *view
                                        .total_cuts = r->total_cuts,
                                        .objects = r->objects,
                                        .bytes = r->bytes,
-                                       .moments = r->moments,
-                                       .intact_moments = r->whole_moments,
-                                       .newest_intact_ms = r->newest_whole_moment_ms,
+                                       .restore_points = r->restore_points,
+                                       .intact_restore_points = r->whole_restore_points,
+                                       .newest_intact_ms = r->newest_whole_restore_point_ms,
                                        .damage_count = r->damage_count};
     if (r->status != 0)
         view->failure = r->message;
     else if (view->state == VERIFICATION_FAILED)
-        view->failure = "the archive has no restorable moment yet";
+        view->failure = "the archive has no restore point yet";
     for (size_t i = 0; i < r->damage_count && i < DAMAGED_OBJECTS_MAX; i++)
         view->damage[i] = (struct damaged_object){r->damage[i].name, r->damage[i].message};
     return 0;

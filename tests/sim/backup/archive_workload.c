@@ -1,10 +1,10 @@
 /* Draws the faults of the bucket, and records what the nodes' backups report to their probes. */
-#include "tests/sim/backup/archive_workload.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include "tests/sim/backup/archive_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -36,13 +36,13 @@ static void on_instant(void *data, const struct backup *b, uint64_t round)
     a->is_at_target |= a->target != NULL && a->target->round == round && a->target->hash == instant.hash;
 }
 
-static void on_confirmed(void *data, uint64_t round, uint64_t moment_id)
+static void on_confirmed(void *data, uint64_t round, uint64_t restore_point_id)
 {
     struct archive_workload *a = data;
     struct cut_instant *instant = &a->instants[a->instant_count - 1];
     while (instant->round != round)
         instant--;
-    instant->moment_id = moment_id;
+    instant->restore_point_id = restore_point_id;
     if (instant->at_ns > a->confirmed_ns)
         a->confirmed_ns = instant->at_ns;
     if (a->verbose)

@@ -10,7 +10,7 @@ struct cut_instant {
     uint64_t round; /* Also the id of the round's cut, if it writes one. */
     /* The id of the cut that the controller has confirmed as a copy of this instant, or 0. It is an earlier
      * round's if nothing has changed. */
-    uint64_t moment_id;
+    uint64_t restore_point_id;
     uint64_t at_ns;
     uint64_t hash;   /* The simulation's. */
     int64_t time_ms; /* The controller's cluster time. */

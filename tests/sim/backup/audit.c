@@ -94,7 +94,7 @@ static uint64_t newest_cut(const struct archive_audit *a)
     return newest;
 }
 
-/* Reads backwards, until it has the moment at the window's start and then a full cut. */
+/* Reads backwards, until it has the restore point at the window's start and then a full cut. */
 static bool read_cuts(struct archive_audit *a, int64_t window_start_ms)
 {
     char name[BUCKET_NAME_SIZE];
@@ -115,7 +115,7 @@ static bool read_cuts(struct archive_audit *a, int64_t window_start_ms)
         memmove(a->cuts + 1, a->cuts, a->count++ * sizeof(*a->cuts));
         a->cuts[0] = memory_checked(flotilla__archive__cut__unpack(NULL, bytes->size, bytes->data));
         const Flotilla__Archive__Header *h = a->cuts[0]->header;
-        has_start |= archive_audit_is_moment(a, 0) && h->time_ms <= window_start_ms;
+        has_start |= archive_audit_is_restore_point(a, 0) && h->time_ms <= window_start_ms;
         if (has_start && h->full_cut == number)
             break;
     }
@@ -165,7 +165,7 @@ static void check_restorable(struct archive_audit *a, struct catalog *catalog, j
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (catalog->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT &&
             !catalog_group_is_whole(g))
-            history_fail(a->history, "Raft group %" PRIu64 " of the moment %" PRIu64 " is not whole", g->id,
+            history_fail(a->history, "Raft group %" PRIu64 " of the restore point %" PRIu64 " is not whole", g->id,
                          catalog_number(catalog));
         each_extent(a, g, check_present, catalog);
         if (is_in_window && !remote_log_is_empty(&g->remote))
@@ -173,19 +173,19 @@ static void check_restorable(struct archive_audit *a, struct catalog *catalog, j
     }
 }
 
-/* Returns the position of the moment at the window's start. The cuts before it only carry its catalog. */
+/* Returns the position of the restore point at the window's start. The cuts before it only carry its catalog. */
 static size_t window_position(const struct archive_audit *a, int64_t window_start_ms)
 {
     size_t position = 0;
     for (size_t i = 0; i < a->count; i++)
-        if (archive_audit_is_moment(a, i) && a->cuts[i]->header->time_ms <= window_start_ms)
+        if (archive_audit_is_restore_point(a, i) && a->cuts[i]->header->time_ms <= window_start_ms)
             position = i;
     return position;
 }
 
 static bool check_cuts(struct archive_audit *a)
 {
-    static const char *const kinds[] = {"archive_cuts_incomplete", "archive_cuts_stale", "archive_moments"};
+    static const char *const kinds[] = {"archive_cuts_incomplete", "archive_cuts_stale", "archive_restore_points"};
     struct catalog catalog;
     json_t *sequences = json_object();
     catalog_init(&catalog);

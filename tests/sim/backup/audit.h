@@ -1,7 +1,7 @@
 /* Reads a copy of a bucket in a simulation of its own, which leaves the run unchanged, and verifies these
  * invariants:
- * - The cuts form one chain, which reaches back to the moment at the window's start.
- * - Every moment in the window has all of its objects, also those of its remote logs, and each of its groups
+ * - The cuts form one chain, which reaches back to the restore point at the window's start.
+ * - Every restore point in the window has all of its objects, also those of its remote logs, and each of its groups
  * can become a replica.
  * - Every archived entry is the one that the cluster has applied at its index.
  *
@@ -26,7 +26,7 @@ struct archive_audit {
     /* The cuts from the full one on which the window builds to the newest. Empty after a violation. */
     Flotilla__Archive__Cut **cuts;
     size_t count;
-    size_t window_position; /* The moments from this one on are in the window. */
+    size_t window_position; /* The restore points from this one on are in the window. */
 };
 
 /* Checks the first two invariants. */
@@ -35,7 +35,7 @@ struct archive_audit *archive_audit(const struct sim_bucket *bucket, int64_t win
 /* Checks the third invariant, for the cuts of the newest owner. */
 void archive_audit_entries(struct archive_audit *a, const struct checks *checks);
 
-static inline bool archive_audit_is_moment(const struct archive_audit *a, size_t position)
+static inline bool archive_audit_is_restore_point(const struct archive_audit *a, size_t position)
 {
     return a->cuts[position]->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
 }

@@ -211,9 +211,9 @@ static bool await_switch(struct site *s, const struct site_plan *plan)
         if (!step(s))
             return false;
     }
-    if (status.moment_ms != plan->moment_ms)
-        history_fail(&r->history, "the restore reports a moment that is %" PRId64 " ms off",
-                     status.moment_ms - plan->moment_ms);
+    if (status.restore_point_ms != plan->restore_point_ms)
+        history_fail(&r->history, "the restore reports a restore point that is %" PRId64 " ms off",
+                     status.restore_point_ms - plan->restore_point_ms);
     if (status.role != ROLE_PRIMARY || status.is_paused == plan->is_standby)
         history_fail(&r->history, "the restored cluster has the role %d, and is %s", (int)status.role,
                      status.is_paused ? "paused" : "not paused");

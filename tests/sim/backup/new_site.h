@@ -9,7 +9,7 @@ enum { SITE_NODES_MAX = 5 }; /* The clients must know all of these names from th
 
 struct site_plan {
     struct sim_bucket *bucket;
-    int64_t moment_ms; /* The moment that the new cluster must report. */
+    int64_t restore_point_ms; /* The restore point that the new cluster must report. */
     int64_t at_ms;     /* For a restore. */
     bool is_standby, is_planned;
     bool has_own_archive; /* If true, the new cluster gets an empty bucket, and restores from another URL. */

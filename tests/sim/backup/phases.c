@@ -1,6 +1,5 @@
-/* A restore must equal a power failure at the moment's instant. The repeated run makes that literal: its
+/* A restore must equal a power failure at the restore point's instant. The repeated run makes that literal: its
  * checkers know exactly what had been sent and acknowledged by then, so they need no rule for restores. */
-#include "tests/sim/backup/phases.h"
 #include "node/archive/backup/backup.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
@@ -8,6 +7,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/new_site.h"
+#include "tests/sim/backup/phases.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
@@ -23,7 +23,7 @@ enum {
     NEW_FAULTS_MAX_MS = 600,
     REJECTION_MS = 300,
     DEMOTED_MS = 300,
-    /* A moment's time precedes its instant by the wait for the holds. A frozen controller waits longer. */
+    /* A restore point's time precedes its instant by the wait for the holds. A frozen controller waits longer. */
     HOLD_WAIT_MAX_MS = 20000,
     DAY_MS = 24 * 3600 * 1000,
 };
@@ -36,7 +36,7 @@ struct past {
     int64_t window_starts_ms[COPIES_MAX];
     unsigned copy_count;
     struct archive_audit *audit;
-    size_t position; /* Of the moment to restore, in the audit. */
+    size_t position; /* Of the restore point to restore, in the audit. */
     const struct cut_instant *instant;
 };
 
@@ -66,7 +66,7 @@ static const char *backup_failure(struct run *r)
 }
 
 /* Runs until the archive has an instant from now on. */
-static void await_moment(struct run *r)
+static void await_restore_point(struct run *r)
 {
     char why[256];
     uint64_t since_ns = sim_now_ns(r->sim), end_ms = run_now_ms(r) + CATCH_UP_MS;
@@ -104,7 +104,7 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
         g.left[0] = '\0';
         sim_bucket_each(r->cluster.options.bucket, find_garbage, &g);
         if (g.left[0] != '\0' && run_now_ms(r) >= end_ms)
-            history_fail(&r->history, "no moment needs %s, but it is still in the bucket after %d s", g.left,
+            history_fail(&r->history, "no restore point needs %s, but it is still in the bucket after %d s", g.left,
                          CATCH_UP_MS / 1000);
     } while (g.left[0] != '\0' && !has_failed(r));
 }
@@ -115,7 +115,7 @@ void backup_check_archive(struct run *r)
         return;
     run_note(r, "audit the archive");
     archive_workload_end(r->archive, false);
-    await_moment(r);
+    await_restore_point(r);
     struct archive_audit *audit = audit_bucket(r);
     archive_audit_entries(audit, &r->checks);
     /* A late write can outlast the short window of a run. */
@@ -163,7 +163,7 @@ static void demote(struct run *r)
         if (controller != NULL && backup_status(controller->node->service.backup)->is_final)
             break;
         if (run_now_ms(r) >= end_ms)
-            history_fail(&r->history, "no progress: a demoted cluster has no final moment after %d s: %s",
+            history_fail(&r->history, "no progress: a demoted cluster has no final restore point after %d s: %s",
                          CATCH_UP_MS / 1000, backup_failure(r));
         step_healing(r);
     }
@@ -189,19 +189,19 @@ static void run_until_disaster(struct past *p)
     if (is_planned)
         demote(r);
     else
-        await_moment(r);
+        await_restore_point(r);
 }
 
-/* ---- choosing the moment ---- */
+/* ---- choosing the restore point ---- */
 
-/* Returns one of the instants that the moment stands for, or NULL if all precede the load. */
+/* Returns one of the instants that the restore point stands for, or NULL if all precede the load. */
 static const struct cut_instant *instant_of(const struct past *p, size_t position, bool prefers_last)
 {
     const struct archive_workload *a = p->run->archive;
     const struct cut_instant *found = NULL;
     uint64_t id = p->audit->cuts[position]->header->id;
     for (const struct cut_instant *i = a->instants; i < a->instants + a->instant_count; i++)
-        if ((i->round == id || i->moment_id == id) && i->at_ns > p->loaded_ns &&
+        if ((i->round == id || i->restore_point_id == id) && i->at_ns > p->loaded_ns &&
             (found == NULL || prefers_last))
             found = i;
     return found;
@@ -233,11 +233,11 @@ static void check_final(const struct past *p, size_t position)
         for (unsigned i = 0; i < topic->partition_count; i++) {
             const struct catalog_group *g = catalog_group(&catalog, topic->partitions[i].raft_group_id);
             if (history_end(&r->history, t, i) > (g != NULL ? g->end_offset : 0))
-                history_fail(&r->history, "the final moment %" PRIu64 " lacks offset %" PRId64 " of %s/%u",
+                history_fail(&r->history, "the final restore point %" PRIu64 " lacks offset %" PRId64 " of %s/%u",
                              catalog_number(&catalog), history_end(&r->history, t, i) - 1, name, i);
         }
     }
-    counters_add(r->counters, "archive_final_moments", 1);
+    counters_add(r->counters, "archive_final_restore_points", 1);
 }
 
 static void check_past(struct past *p)
@@ -256,15 +256,15 @@ static void check_past(struct past *p)
     }
 }
 
-/* A time selects the last of the moments that have it. */
-static void choose_moment(struct past *p)
+/* A time selects the last of the restore points that have it. */
+static void choose_restore_point(struct past *p)
 {
     struct run *r = p->run;
     bool prefers_last = draw(r, 2) == 0;
     int64_t later_ms = INT64_MAX;
     unsigned candidates = 0;
     for (size_t i = p->audit->count; i-- > 0;) {
-        if (!archive_audit_is_moment(p->audit, i) || p->audit->cuts[i]->header->time_ms == later_ms)
+        if (!archive_audit_is_restore_point(p->audit, i) || p->audit->cuts[i]->header->time_ms == later_ms)
             continue;
         later_ms = p->audit->cuts[i]->header->time_ms;
         const struct cut_instant *instant = instant_of(p, i, prefers_last);
@@ -277,7 +277,7 @@ static void choose_moment(struct past *p)
             break;
     }
     if (p->instant == NULL)
-        history_fail(&r->history, "the backup has confirmed a moment that is not in the bucket");
+        history_fail(&r->history, "the backup has confirmed a restore point that is not in the bucket");
 }
 
 /* ---- after the disaster ---- */
@@ -380,14 +380,14 @@ static void replay_to_snapshots(const struct past *p, struct run *r)
 
 static bool recover(const struct past *p, struct run *r)
 {
-    const Flotilla__Archive__Header *moment = p->audit->cuts[p->position]->header;
-    struct site_plan plan = {.bucket = p->run->cluster.options.bucket, .moment_ms = moment->moment_ms};
+    const Flotilla__Archive__Header *restore_point = p->audit->cuts[p->position]->header;
+    struct site_plan plan = {.bucket = p->run->cluster.options.bucket, .restore_point_ms = restore_point->restore_point_ms};
     if (r->options->recovery == RUN_RECOVERY_RESTORE) {
         plan.has_own_archive = r->remote != NULL;
-        plan.at_ms = p->position + 1 == p->audit->count && draw(r, 2) == 0 ? INT64_MAX : moment->time_ms;
+        plan.at_ms = p->position + 1 == p->audit->count && draw(r, 2) == 0 ? INT64_MAX : restore_point->time_ms;
     } else {
         plan.is_standby = true;
-        /* A node that has missed the demotion makes the moments after its return not final for a while. */
+        /* A node that has missed the demotion makes the restore points after its return not final for a while. */
         plan.is_planned = p->audit->cuts[p->audit->count - 1]->header->is_final;
         plan.earlier = p->copies;
         plan.earlier_count = p->copy_count;
@@ -481,7 +481,7 @@ static void run_again(struct past *p)
     r->archive->target = p->instant;
     run_until_disaster(&(struct past){.run = r});
     if (!r->archive->is_at_target)
-        history_fail(&r->history, "the repeated run has not passed the moment's instant");
+        history_fail(&r->history, "the repeated run has not passed the restore point's instant");
     r->archive->target = NULL;
     memset(counters, 0, sizeof(*counters));
     if (!has_failed(r))
@@ -506,7 +506,7 @@ void backup_run_disaster(struct run *r)
     if (!has_failed(r))
         check_past(p);
     if (!has_failed(r))
-        choose_moment(p);
+        choose_restore_point(p);
     if (!has_failed(r))
         run_again(p);
 }

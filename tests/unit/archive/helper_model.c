@@ -1,9 +1,9 @@
-#include "tests/unit/archive/helper_model.h"
 #include "node/consensus/libraft/configuration.h"
 #include "proto/batch.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/unit/archive/helper_model.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -232,8 +232,8 @@ void model_cut(struct model *m, bool is_full)
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     h.format = ARCHIVE_FORMAT;
     h.previous_id = catalog_number(&m->catalog);
-    h.number = h.id = h.moment = h.stale_moment = h.previous_id + 1;
-    h.time_ms = h.moment_ms = 1000 * (int64_t)h.number;
+    h.number = h.id = h.restore_point = h.stale_restore_point = h.previous_id + 1;
+    h.time_ms = h.restore_point_ms = 1000 * (int64_t)h.number;
     h.full_cut = h.number == 1 ? 1 : m->catalog.header->full_cut;
     h.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
     put_object(m, h.number);

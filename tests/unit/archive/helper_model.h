@@ -58,7 +58,7 @@ void model_compact(struct model *m, uint64_t id, uint64_t first, uint64_t last);
 /* These two add to the next cut: entries that are uploaded again, and a snapshot at the last entry. */
 void model_rewrite(struct model *m, uint64_t id, uint64_t first, uint64_t last);
 void model_snapshot(struct model *m, uint64_t id);
-/* Uploads the new entries in one object, and writes a moment. */
+/* Uploads the new entries in one object, and writes a restore point. */
 void model_cut(struct model *m, bool is_full);
 
 /* A node's journal and filler in `directory`. */

@@ -101,14 +101,14 @@ static bool is_done(void *result)
     return *(int *)result != PENDING;
 }
 
-static int load_moment(int64_t at_ms, bool allows_stale)
+static int load_restore_point(int64_t at_ms, bool allows_stale)
 {
     static int result;
     result = PENDING;
     history.data = &result;
     history_load(
         &history, service(0)->bucket,
-        (struct history_query){.target = HISTORY_MOMENT, .at_ms = at_ms, .allows_stale = allows_stale},
+        (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = at_ms, .allows_stale = allows_stale},
         &catalog, on_loaded);
     run_until(cluster->env, is_done, &result, 60000);
     return result;
@@ -117,7 +117,7 @@ static int load_moment(int64_t at_ms, bool allows_stale)
 static int64_t archived_records(int64_t at_ms, bool allows_stale)
 {
     const struct topic_meta *topic = metadata_topic(cluster_metadata(service(0)->cluster), "t");
-    assert_int_equal(load_moment(at_ms, allows_stale), 0);
+    assert_int_equal(load_restore_point(at_ms, allows_stale), 0);
     return catalog_group(&catalog, topic->partitions[0].raft_group_id)->end_offset;
 }
 
@@ -126,7 +126,7 @@ static int64_t now_ms(void)
     return cluster_time_ms(service(0)->cluster);
 }
 
-static void test_each_time_finds_newest_moment_before_it(void **state)
+static void test_each_time_finds_newest_restore_point_before_it(void **state)
 {
     int64_t times_ms[5];
     (void)state;
@@ -137,7 +137,7 @@ static void test_each_time_finds_newest_moment_before_it(void **state)
     }
     for (unsigned i = 0; i < 5; i++)
         assert_int_equal(archived_records(times_ms[i * 2 % 5], false), i * 2 % 5 + 1);
-    assert_int_equal(load_moment(1, false), ERR_NOT_FOUND);
+    assert_int_equal(load_restore_point(1, false), ERR_NOT_FOUND);
 }
 
 static void test_idle_cluster_only_lists_and_is_not_behind(void **state)
@@ -160,11 +160,11 @@ static void test_many_partitions_share_one_object_per_node(void **state)
     (void)state;
     create_topic(&client, "many", 60, NODES, id);
     run_ms(SETTLE_MS);
-    uint64_t puts = sim_bucket_counts(store).puts, cuts = status()->moment;
+    uint64_t puts = sim_bucket_counts(store).puts, cuts = status()->restore_point;
     for (uint32_t i = 0; i < 60; i++)
         produce_to("many", id, i);
     run_ms(2 * INTERVAL_MS);
-    assert_in_range(sim_bucket_counts(store).puts - puts, NODES + 1, (status()->moment - cuts) * (NODES + 1));
+    assert_in_range(sim_bucket_counts(store).puts - puts, NODES + 1, (status()->restore_point - cuts) * (NODES + 1));
 }
 
 static void test_outage_delays_only_backup_and_leaves_gap(void **state)
@@ -235,7 +235,7 @@ static void test_deleted_topic_leaves_bucket_after_window(void **state)
     assert_true(sim_bucket_counts(store).stored_bytes > 10 * RECORDS);
     run_ms(WINDOW_MS);
     assert_in_range(sim_bucket_counts(store).stored_bytes, 1, 2 * empty_bytes);
-    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
 }
 
 static void test_second_cluster_on_prefix_writes_nothing(void **state)
@@ -260,7 +260,7 @@ static void test_store_that_ignores_conditions_is_not_used(void **state)
     open_cluster(unit_seed());
     run_ms(SETTLE_MS);
     assert_string_not_equal(status()->failure, "");
-    assert_int_equal(load_moment(INT64_MAX, false), ERR_NOT_FOUND);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_NOT_FOUND);
 }
 
 static void restart_nodes(void)
@@ -292,7 +292,7 @@ static void test_archive_of_other_format_is_rejected_and_left_untouched(void **s
     int result = PENDING;
     struct bucket_req req = {.data = &result};
     (void)state;
-    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
     Flotilla__Archive__Header header = *catalog.header;
     header.format = ARCHIVE_FORMAT - 1;
     header.number += 9; /* The running backup must not overtake it. */
@@ -306,7 +306,7 @@ static void test_archive_of_other_format_is_rejected_and_left_untouched(void **s
     open_cluster(unit_seed() + 1);
     run_ms(2 * WINDOW_MS);
     assert_non_null(strstr(status()->failure, "format of another version"));
-    assert_int_equal(load_moment(INT64_MAX, false), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_UNSUPPORTED_VERSION);
     sim_bucket_each(before, assert_is_in, store);
     sim_bucket_each(store, assert_is_in, before);
     sim_bucket_destroy(before);
@@ -319,30 +319,30 @@ static void test_damaged_earlier_cut_makes_next_controller_start_over(void **sta
     do {
         produce_to("t", topic_id, 0);
         run_ms(INTERVAL_MS);
-        assert_int_equal(load_moment(INT64_MAX, false), 0);
+        assert_int_equal(load_restore_point(INT64_MAX, false), 0);
     } while (history.newest->full_cut == history.newest->number);
     uint64_t damaged = history.newest->full_cut;
     assert_true(sim_bucket_corrupt(store, archive_cut_name(damaged, name), 100));
     catalog_clear(&catalog);
-    assert_int_equal(load_moment(INT64_MAX, false), ERR_CORRUPT);
+    assert_int_equal(load_restore_point(INT64_MAX, false), ERR_CORRUPT);
     assert_int_equal(history.bad_cut, damaged);
     assert_non_null(strstr(history.message, name));
     restart_nodes();
     assert_true(archived_records(INT64_MAX, false) > 0);
 }
 
-static void test_disputed_clock_dates_no_moment_ahead(void **state)
+static void test_disputed_clock_dates_no_restore_point_ahead(void **state)
 {
     enum { MINUTE_MS = 60000, DAY_MS = 24 * 60 * MINUTE_MS };
     (void)state;
-    uint64_t moment = status()->moment;
+    uint64_t restore_point = status()->restore_point;
     sim_host_step_wall_clock(cluster->hosts[1], -MINUTE_MS);
     sim_host_step_wall_clock(cluster->hosts[2], DAY_MS);
     run_ms(SETTLE_MS);
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
-    assert_true(status()->moment > moment);
-    assert_true(status()->moment_ms <= sim_wall_ms(cluster->sim));
+    assert_true(status()->restore_point > restore_point);
+    assert_true(status()->restore_point_ms <= sim_wall_ms(cluster->sim));
 }
 
 /* Checks that the backup writes no cut and raises its alert, until the operator restarts it. */
@@ -351,17 +351,17 @@ static void assert_awaits_restart(const char *failure)
     run_ms(4 * SETTLE_MS);
     assert_true(backup_is_behind(service(0)->backup));
     assert_non_null(strstr(status()->failure, failure));
-    assert_int_not_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_not_equal(load_restore_point(INT64_MAX, false), 0);
     assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
     run_ms(2 * SETTLE_MS);
     assert_true(backup_is_current(service(0)->backup));
-    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
 }
 
 static void lose_all_cuts(void)
 {
     char name[BUCKET_NAME_SIZE];
-    for (uint64_t number = 1; number <= status()->moment + 1; number++)
+    for (uint64_t number = 1; number <= status()->restore_point + 1; number++)
         sim_bucket_lose(store, archive_cut_name(number, name));
 }
 
@@ -426,7 +426,7 @@ static void test_node_that_loses_archive_uploads_nothing(void **state)
     sim_bucket_destroy(unmounted);
 }
 
-static void test_controller_that_loses_archive_has_no_moment(void **state)
+static void test_controller_that_loses_archive_has_no_restore_point(void **state)
 {
     uint8_t id[16];
     (void)state;
@@ -436,7 +436,7 @@ static void test_controller_that_loses_archive_has_no_moment(void **state)
     run_ms(SETTLE_MS);
     sim_bucket_attach(unmounted, cluster->hosts[controller]);
     run_ms(SETTLE_MS);
-    assert_int_equal(status()->moment, 0);
+    assert_int_equal(status()->restore_point, 0);
     assert_int_equal(sim_bucket_counts(unmounted).puts, 0);
     assert_int_equal(backup_lag_ms(service(0)->backup), -1);
     sim_bucket_attach(store, cluster->hosts[controller]);
@@ -483,7 +483,7 @@ static const char *promote_standby(char name[BUCKET_NAME_SIZE])
 {
     int result = PENDING;
     struct bucket_req req = {.data = &result};
-    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
     bucket_create(service(0)->bucket, &req, archive_cut_name(history.newest->number + 1, name),
                   catalog_pack_promotion(&catalog, history.newest, 1, 1, 0), on_created);
     run_until(cluster->env, is_done, &result, 60000);
@@ -537,7 +537,7 @@ static void test_node_stops_during_listing(void **state)
     for (unsigned i = 0; i < 2; i++) {
         struct client c;
         local_nodes_connect(cluster, i, &c);
-        client_send_operation(&c, "listMoments", "{%s}", "");
+        client_send_operation(&c, "listRestorePoints", "{%s}", "");
         run_ms(100);
         local_nodes_stop_node(cluster, i, i == 0);
         client_close(&c);
@@ -553,7 +553,7 @@ static void test_promotion_does_not_hide_stale_cut(void **state)
     lose_only_replica();
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
-    assert_int_equal(load_moment(INT64_MAX, false), 0);
+    assert_int_equal(load_restore_point(INT64_MAX, false), 0);
     int64_t stale_ms = archive_stale_time_ms(history.newest);
     promote_standby(name);
     assert_int_equal(archived_records(INT64_MAX, true), 0);
@@ -579,7 +579,7 @@ static void test_demotion_is_canceled_although_partition_has_no_leader(void **st
     produce_to("t", topic_id, 0);
 }
 
-static void test_final_moment_waits_for_node_that_missed_demotion(void **state)
+static void test_final_restore_point_waits_for_node_that_missed_demotion(void **state)
 {
     (void)state;
     local_nodes_stop_node(cluster, 2, true);
@@ -595,7 +595,7 @@ static void test_final_moment_waits_for_node_that_missed_demotion(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_each_time_finds_newest_moment_before_it),
+        TEST(test_each_time_finds_newest_restore_point_before_it),
         TEST(test_idle_cluster_only_lists_and_is_not_behind),
         TEST(test_many_partitions_share_one_object_per_node),
         TEST(test_outage_delays_only_backup_and_leaves_gap),
@@ -605,16 +605,16 @@ int main(void)
         TEST(test_archive_of_other_format_is_rejected_and_left_untouched),
         TEST(test_store_that_ignores_conditions_is_not_used),
         TEST(test_damaged_earlier_cut_makes_next_controller_start_over),
-        TEST(test_disputed_clock_dates_no_moment_ahead),
+        TEST(test_disputed_clock_dates_no_restore_point_ahead),
         TEST(test_promotion_does_not_hide_stale_cut),
         TEST(test_demotion_is_canceled_although_partition_has_no_leader),
-        TEST(test_final_moment_waits_for_node_that_missed_demotion),
+        TEST(test_final_restore_point_waits_for_node_that_missed_demotion),
         TEST(test_emptied_bucket_stops_backup_until_restart),
         TEST(test_new_url_begins_new_archive),
         TEST(test_damaged_promotion_is_not_overridden),
         TEST(test_node_with_another_archive_uploads_nothing),
         TEST(test_node_that_loses_archive_uploads_nothing),
-        TEST(test_controller_that_loses_archive_has_no_moment),
+        TEST(test_controller_that_loses_archive_has_no_restore_point),
         TEST(test_cut_from_future_hides_no_outage),
         TEST(test_primary_that_cannot_write_sees_promotion),
         TEST(test_one_bad_read_does_not_override_promotion),

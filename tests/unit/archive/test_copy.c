@@ -76,12 +76,12 @@ static const Flotilla__CopyJob *job(void)
     return metadata_copy_job(metadata());
 }
 
-/* Returns a time whose moment has everything that was acknowledged so far, and nothing that follows. */
-static int64_t await_moment(void)
+/* Returns a time whose restore point has everything that was acknowledged so far, and nothing that follows. */
+static int64_t await_restore_point(void)
 {
     int64_t now_ms = cluster_time_ms(cluster->nodes[0]->cluster);
     AWAIT(backup_status(cluster->nodes[0]->service.backup)->confirmed_ms > now_ms);
-    return backup_status(cluster->nodes[0]->service.backup)->moment_ms;
+    return backup_status(cluster->nodes[0]->service.backup)->restore_point_ms;
 }
 
 static void on_started(struct copy_req *req, int status)
@@ -173,18 +173,18 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
                        "'max.message.bytes': '5000'}}");
     write_records("t", 30, 60);
     json_t *expected = read_topic("t"), *result;
-    const int64_t archived_ms = await_moment();
+    const int64_t archived_ms = await_restore_point();
     RUN("deleteTopic", "{'topic': 't'}");
     const int64_t deleted_ms = cluster_time_ms(cluster->nodes[0]->cluster);
     for (unsigned i = 0; i < 5; i++) {
         RUN("createTopic", "{'name': 'other%u', 'partitions': 1}", i);
-        await_moment();
+        await_restore_point();
     }
     assert_int_equal(start(NULL, "never", "copy", NEWEST), ERR_NOT_FOUND);
     assert_non_null(strstr(message, "check the name"));
     assert_int_equal(start(NULL, "t", "copy", NEWEST), ERR_NOT_FOUND);
     const int64_t last_ms = suggested_ms();
-    assert_in_range(last_ms, archived_ms, deleted_ms); /* Another moment can precede the deletion. */
+    assert_in_range(last_ms, archived_ms, deleted_ms); /* Another restore point can precede the deletion. */
     assert_int_equal(start(NULL, "t", "other0", last_ms), ERR_TOPIC_EXISTS);
     assert_int_equal(start(NULL, OFFSETS_TOPIC, "copy", last_ms), ERR_INVALID_ARGUMENT);
 
@@ -204,7 +204,7 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
 
     write_records("t", 30, 10);
     expected = read_topic("t");
-    restore(NULL, "t", "again", await_moment());
+    restore(NULL, "t", "again", await_restore_point());
     assert_topic("again", expected);
     json_decref(expected);
 }
@@ -216,7 +216,7 @@ static void test_search_finds_a_brief_recent_name_and_a_lasting_older_one(void *
     int64_t times_ms[40];
     for (unsigned i = 0; i < 40; i++) {
         RUN("createTopic", "{'name': 'brief%u', 'partitions': 1}", i);
-        times_ms[i] = await_moment();
+        times_ms[i] = await_restore_point();
         RUN("deleteTopic", "{'topic': 'brief%u'}", i);
         if (i == 20)
             RUN("deleteTopic", "{'topic': '%s'}", "lasting");
@@ -254,7 +254,7 @@ static void test_open_transactions_end_as_their_coordinators_had_decided(void **
     for (unsigned i = 0; i < NODES; i++)
         rpc_set_request_handler(cluster->nodes[i]->rpc, RPC_REQUEST_WRITE_MARKERS, NULL, NULL);
     assert_int_equal(test_producer_end(&decided, true), 0);
-    int64_t at_ms = await_moment(), records = 0;
+    int64_t at_ms = await_restore_point(), records = 0;
     for (uint32_t i = 0; i < NODES; i++)
         records += partition_outcome(cluster, "t", i).high_watermark;
     assert_in_range(records, 4 * NODES, 5 * NODES - 1);
@@ -283,12 +283,12 @@ static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void
     AWAIT(log_cleaning(partition_storage(leading_replica("t", 0))).cleaned_offset >= 149);
     json_t *expected = read_topic("t");
     assert_in_range(json_array_size(json_array_get(expected, 0)), 10, 11);
-    restore(NULL, "t", "copy", await_moment());
+    restore(NULL, "t", "copy", await_restore_point());
     sim_run_for(cluster->sim, 3000 * MS);
     assert_topic("copy", expected);
     json_decref(expected);
     /* A source that has gaps from its start on. */
-    restore(NULL, "copy", "second", await_moment());
+    restore(NULL, "copy", "second", await_restore_point());
     write_records("second", 10, 20);
     AWAIT(log_cleaning(partition_storage(leading_replica("second", 0))).cleaned_offset >= 169);
     json_t *found = read_topic("second");
@@ -310,7 +310,7 @@ static void test_removed_records_stay_removed_and_the_others_stay(void **state)
     AWAIT(partition_is_removed(leading_replica("t", 0), REMOVALS_COMMITTED, 10));
     json_t *expected = read_topic("t");
     assert_int_equal(json_array_size(json_array_get(expected, 0)), 15);
-    restore(NULL, "t", "copy", await_moment());
+    restore(NULL, "t", "copy", await_restore_point());
     sim_run_for(cluster->sim, 3000 * MS);
     assert_topic("copy", expected);
     assert_true(partition_is_removed(leading_replica("copy", 0), REMOVALS_COMMITTED, 3));
@@ -328,18 +328,18 @@ static void test_topic_with_reclaimed_segments_keeps_its_offsets(void **state)
     (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'segment.bytes': '65536'}}");
     write_records("t", 1, 200);
-    (void)await_moment();
+    (void)await_restore_point();
     assert_int_equal(partition_erase(leading_replica("t", 0), 2, 150), 0);
     assert_int_equal(partition_erase(leading_replica("t", 0), 160, 200), 0);
     AWAIT(stored_bytes("t") < 40000);
     write_records("t", 1, 1);
     json_t *expected = read_topic("t");
     assert_int_equal(json_array_size(json_array_get(expected, 0)), 13);
-    restore(NULL, "t", "copy", await_moment());
+    restore(NULL, "t", "copy", await_restore_point());
     sim_run_for(cluster->sim, 3000 * MS);
     assert_topic("copy", expected);
     AWAIT(stored_bytes("copy") < 40000);
-    restore(NULL, "copy", "second", await_moment());
+    restore(NULL, "copy", "second", await_restore_point());
     sim_run_for(cluster->sim, 3000 * MS);
     assert_topic("second", expected);
     assert_true(partition_is_removed(leading_replica("second", 0), REMOVALS_COMMITTED, 199));
@@ -388,7 +388,7 @@ static void test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica(v
     publish("q", HEADER_PRIORITY, "1", 0);
     publish("q", HEADER_PRIORITY, "0", 25000);
     publish("q", HEADER_TTL, "2000", 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     test_receiver_close(&receiver);
     RUN("purgeQueue", "{'queue': 'q'}");
 
@@ -467,7 +467,7 @@ static void test_copy_detects_the_duplicates_of_removed_messages(void **state)
     sim_run_for(cluster->sim, 2000 * MS);
     assert_false(is_duplicate("t", "in an entry"));
     assert_int_equal(begin_chain("t", 2), 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     assert_false(is_duplicate("t", "later"));
 
     restore(NULL, "t", "t2", at_ms);
@@ -497,7 +497,7 @@ static void test_attached_and_dead_letter_queues_are_restored(void **state)
     test_publish(&publisher, "q", 1); /* Into the inbox. */
     test_publisher_confirm(&publisher);
     AWAIT(visitor_describe(&visitor, id).dead_lettered == 2);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     test_receiver_close(&receiver);
     publisher_destroy(publisher.publisher);
     RUN("deleteTopic", "{'topic': 't', 'discard_messages': true}");
@@ -543,7 +543,7 @@ static void test_queue_transaction_without_its_markers_is_restored_as_decided(vo
     queue_transaction_commit(t);
     sim_run_for(cluster->sim, 1000 * MS);
     queue_transaction_destroy(t); /* The router must not acknowledge the messages itself. */
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     uint64_t acknowledged = 0;
     for (unsigned i = 0; i < NODES; i++) {
         acknowledged += visitor_describe(&visitor, queue_id(names[i])).acknowledged;
@@ -590,7 +590,7 @@ static void test_job_resumes_after_power_failures(void **state)
     RUN("createTopic", "{'name': 't', 'partitions': 18}");
     write_records("t", 200, 100);
     json_t *expected = read_topic("t");
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     slow_down_bucket();
     /* The second node fails after its first set of logs, and the third while it writes that set. */
     for (unsigned node = 1; node < NODES; node++) {
@@ -658,7 +658,7 @@ static void test_job_that_ends_early_leaves_nothing(void **state)
     (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1}");
     write_records("t", 1, 50);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     set_quota(50 * 600 * NODES * 2);
     sim_run_for(cluster->sim, 1000 * MS);
     assert_int_equal(start(NULL, "t", "copy", at_ms), ERR_STORAGE_QUOTA_EXCEEDED);

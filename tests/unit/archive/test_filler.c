@@ -393,7 +393,7 @@ static void on_history(struct history_req *req, int status)
     *(bool *)req->data = true;
 }
 
-static void test_earlier_moment_does_not_inherit_a_later_compaction(void **state)
+static void test_earlier_restore_point_does_not_inherit_a_later_compaction(void **state)
 {
     (void)state;
     bool is_done = false;
@@ -599,7 +599,7 @@ int main(void)
         cmocka_unit_test(test_cleaned_offset_is_that_of_the_least_cleaned_extent),
         cmocka_unit_test(test_log_far_larger_than_the_archive_starts_over),
         cmocka_unit_test(test_diverged_log_starts_over),
-        cmocka_unit_test(test_earlier_moment_does_not_inherit_a_later_compaction),
+        cmocka_unit_test(test_earlier_restore_point_does_not_inherit_a_later_compaction),
         cmocka_unit_test(test_bad_object_is_named),
         cmocka_unit_test(test_invalid_batch_in_an_intact_object_is_rejected),
         cmocka_unit_test(test_corrupt_local_log_starts_over),

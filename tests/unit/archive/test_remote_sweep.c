@@ -250,7 +250,7 @@ static void test_partition_whose_term_went_back_keeps_chunks_of_window(void **st
     assert_int_equal(sweep(3), 1);
 }
 
-static void test_only_moments_of_one_history_prove_anything(void **state)
+static void test_only_restore_points_of_one_history_prove_anything(void **state)
 {
     (void)state;
     add_chunks(1);
@@ -324,7 +324,7 @@ int main(void)
         TEST(test_deleted_group_is_swept_and_later_group_is_not),
         TEST(test_partition_that_went_back_keeps_its_chunks),
         TEST(test_partition_whose_term_went_back_keeps_chunks_of_window),
-        TEST(test_only_moments_of_one_history_prove_anything),
+        TEST(test_only_restore_points_of_one_history_prove_anything),
         TEST(test_cut_without_settled_group_proves_nothing),
         TEST(test_unreadable_page_protects_only_its_group),
         TEST(test_long_log_is_swept_in_several_passes_and_can_be_abandoned),

@@ -352,7 +352,7 @@ static void test_outage_only_delays_and_cancel_deletes_downloads(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_missing_object_stops_restore_and_earlier_moment_reuses_downloads(void **state)
+static void test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads(void **state)
 {
     char name[BUCKET_NAME_SIZE];
     struct client client;
@@ -381,18 +381,18 @@ static void test_missing_object_stops_restore_and_earlier_moment_reuses_download
     assert_int_equal(call(&host, "cancelRestore", "{}"), ERR_CONFLICT);
 }
 
-static void test_corrupt_newest_cut_leaves_earlier_moment_restorable(void **state)
+static void test_corrupt_newest_cut_leaves_earlier_restore_point_restorable(void **state)
 {
     char name[BUCKET_NAME_SIZE];
     (void)state;
-    int64_t moment_ms = backup_status(primary.nodes[0]->service.backup)->moment_ms;
+    int64_t restore_point_ms = backup_status(primary.nodes[0]->service.backup)->restore_point_ms;
     archive_batch("second", RECORDS);
     assert_true(sim_bucket_corrupt(store, newest_object(ARCHIVE_CUTS, name), 100));
     open_cluster(&host, 1);
     assert_int_equal(call(&host, "startRestore", "{}"), ERR_CORRUPT);
     assert_non_null(strstr(message, name));
     assert_non_null(strstr(message, "--at"));
-    assert_int_equal(restore_at(moment_ms), 0);
+    assert_int_equal(restore_at(restore_point_ms), 0);
     await_switch(&host);
     expect_last_batch(&host, "first", 0);
 }
@@ -557,24 +557,24 @@ static void test_standby_lag_is_low_while_idle_and_grows_with_missing_object(voi
     open_standby(&host, 3);
     run_ms(&host, 20000);
     assert_in_range(status_of(&host).lag_ms, 0, 2 * INTERVAL_MS);
-    int64_t moment_ms = status_of(&host).moment_ms;
+    int64_t restore_point_ms = status_of(&host).restore_point_ms;
 
     archive_batch("second", RECORDS);
     struct sim_bucket *replica = sim_bucket_clone(store);
     assert_true(sim_bucket_lose(replica, newest_object(ARCHIVE_DATA, name)));
     sim_bucket_attach(replica, host.hosts[1]);
     run_ms(&host, 40000);
-    assert_int_equal(status_of(&host).moment_ms, moment_ms);
+    assert_int_equal(status_of(&host).restore_point_ms, restore_point_ms);
     assert_true(local_nodes_metric(&host, 0, "flotilla_standby_lag_seconds") >= 40);
     assert_true(status_of(&host).is_stuck);
     assert_non_null(strstr(status_of(&host).obstacle, name));
 
     sim_bucket_attach(store, host.hosts[1]);
     run_ms(&host, 10000);
-    assert_true(status_of(&host).moment_ms > moment_ms);
+    assert_true(status_of(&host).restore_point_ms > restore_point_ms);
     assert_string_equal(status_of(&host).obstacle, "");
 
-    assert_int_equal(restore_at(moment_ms), 0);
+    assert_int_equal(restore_at(restore_point_ms), 0);
     await_switch(&host);
     expect_last_batch(&host, "first", 0);
     close_cluster(&host);
@@ -739,7 +739,7 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
     run_ms(&host, 3 * SETTLE_MS);
     assert_int_equal(status_of(&host).phase, RESTORE_CLAIMING);
     assert_non_null(strstr(status_of(&host).obstacle, "another cluster"));
-    assert_int_equal(restore_at(backup_status(primary.nodes[0]->service.backup)->moment_ms), 0);
+    assert_int_equal(restore_at(backup_status(primary.nodes[0]->service.backup)->restore_point_ms), 0);
     await_switch(&host);
     expect_last_batch(&host, "other", 0);
 }
@@ -752,8 +752,8 @@ int main(void)
         TEST(test_restore_into_any_size_survives_crashes),
         TEST(test_restore_needs_empty_cluster_with_all_nodes),
         TEST(test_outage_only_delays_and_cancel_deletes_downloads),
-        TEST(test_missing_object_stops_restore_and_earlier_moment_reuses_downloads),
-        TEST(test_corrupt_newest_cut_leaves_earlier_moment_restorable),
+        TEST(test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads),
+        TEST(test_corrupt_newest_cut_leaves_earlier_restore_point_restorable),
         TEST(test_node_without_majority_learns_of_switch_from_peer),
         TEST(test_node_with_replaced_disk_joins_after_switch),
         TEST(test_power_loss_while_files_move_completes_at_next_start),

@@ -65,7 +65,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-static int64_t await_moment(void)
+static int64_t await_restore_point(void)
 {
     run_ms(ARCHIVED_MS);
     int64_t at_ms = cluster_time_ms(cluster->nodes[0]->cluster);
@@ -141,7 +141,7 @@ static void test_open_transaction_is_aborted_and_its_producer_fenced(void **stat
 {
     (void)state;
     begin_transaction();
-    int64_t at_ms = await_moment(), old_id = producer.req.producer_id;
+    int64_t at_ms = await_restore_point(), old_id = producer.req.producer_id;
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
     restore(at_ms);
     assert_ended(1);
@@ -154,12 +154,12 @@ static void test_open_transaction_is_aborted_and_its_producer_fenced(void **stat
     assert_ended(1);
 }
 
-static void test_producer_cannot_continue_transaction_that_began_after_the_moment(void **state)
+static void test_producer_cannot_continue_transaction_that_began_after_the_restore_point(void **state)
 {
     (void)state;
     begin_transaction();
     assert_int_equal(test_producer_end(&producer, true), 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     assert_int_equal(test_producer_add(&producer, "t", 0), 0);
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
     restore(at_ms);
@@ -203,7 +203,7 @@ static void test_decided_transaction_commits_everywhere(void **state)
     begin_transaction();
     for (uint64_t lead_us = 0; !leaves_commit_unfinished(lead_us); lead_us += 100)
         write_both_partitions();
-    restore(await_moment());
+    restore(await_restore_point());
     assert_ended(0);
 }
 
@@ -244,7 +244,7 @@ static void test_idempotent_producer_learns_of_lost_batch_and_continues(void **s
     assert_int_equal(r->error_code, 0);
     kafka_client_close(&c);
     assert_int_equal(produce_idempotently(id, 0, 0), 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     assert_int_equal(produce_idempotently(id, 0, 1), 0);
     restore(at_ms);
     assert_int_equal(produce_idempotently(id, 0, 2), KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -264,7 +264,7 @@ static void produce_plainly(unsigned count)
 static int32_t restore_and_reuse_offset(void)
 {
     produce_plainly(1);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     produce_plainly(1);
     const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster->nodes[0]->cluster), "t");
     const struct node *leader = cluster->nodes[await_partition_leader(cluster, "t", 0)];
@@ -339,7 +339,7 @@ static void test_member_must_join_again_and_finds_restored_offset(void **state)
              joined->member_id.size, joined->member_id.data);
     kafka_client_call_text(&c, KAFKA_API_SYNC_GROUP, 3, "group_id=g %s", member);
     assert_int_equal(commit(&c, member, 7), 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     assert_int_equal(commit(&c, member, 8), 0);
     kafka_client_close(&c);
 
@@ -373,7 +373,7 @@ static void test_receipt_of_lost_message_does_not_settle_the_one_at_its_offset(v
     char lost[65], current[65];
     (void)state;
     assert_int_equal(client_run(&client, NULL, "putQueue", "{'queue': 'q'}"), 0);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     publish_and_receive(lost);
     restore(at_ms);
     publish_and_receive(current);
@@ -391,7 +391,7 @@ static void test_leased_message_is_delivered_again(void **state)
     assert_int_equal(client_run(&client, NULL, "publishToQueue", "{'queue': 'q', 'value': 'text'}"), 0);
     test_consume(&receiver, &visitor, queue_id, 1);
     AWAIT(receiver.count == 1);
-    int64_t at_ms = await_moment();
+    int64_t at_ms = await_restore_point();
     test_settle(&receiver, 1, OUTCOME_DONE);
     test_receiver_close(&receiver);
 
@@ -407,7 +407,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_open_transaction_is_aborted_and_its_producer_fenced),
-        TEST(test_producer_cannot_continue_transaction_that_began_after_the_moment),
+        TEST(test_producer_cannot_continue_transaction_that_began_after_the_restore_point),
         TEST(test_decided_transaction_commits_everywhere),
         TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
         TEST(test_kafka_consumer_finds_where_its_epoch_was_cut_off),

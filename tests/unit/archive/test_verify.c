@@ -1,4 +1,4 @@
-/* Tests the check of a whole archive. Each test has nine moments, of which 1, 4 and 7 are full cuts. */
+/* Tests the check of a whole archive. Each test has nine restore points, of which 1, 4 and 7 are full cuts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -83,12 +83,12 @@ static void test_intact_archive_is_read_once(void **state)
     assert_int_equal(r->cuts, CUTS);
     assert_int_equal(r->total_cuts, CUTS);
     assert_int_equal(r->objects, CUTS);
-    assert_int_equal(r->whole_moments, CUTS);
-    assert_int_equal(r->newest_whole_moment_ms, 1000 * CUTS);
+    assert_int_equal(r->whole_restore_points, CUTS);
+    assert_int_equal(r->newest_whole_restore_point_ms, 1000 * CUTS);
     assert_int_equal(sim_bucket_counts(m.store).gets, 2 * CUTS + 1);
 }
 
-static void test_bad_objects_spoil_only_the_moments_that_need_them(void **state)
+static void test_bad_objects_spoil_only_the_restore_points_that_need_them(void **state)
 {
     (void)state;
     sim_bucket_corrupt(m.store, m.object_names[2], 200);
@@ -100,9 +100,9 @@ static void test_bad_objects_spoil_only_the_moments_that_need_them(void **state)
     assert_int_equal(r->damage[0].status, ERR_CORRUPT);
     assert_string_equal(r->damage[1].name, m.object_names[8]);
     assert_int_equal(r->damage[1].status, ERR_NOT_FOUND);
-    assert_int_equal(r->moments, CUTS);
-    assert_int_equal(r->whole_moments, 5);
-    assert_int_equal(r->newest_whole_moment, 7);
+    assert_int_equal(r->restore_points, CUTS);
+    assert_int_equal(r->whole_restore_points, 5);
+    assert_int_equal(r->newest_whole_restore_point, 7);
 }
 
 static void test_missing_cut_spoils_its_chain(void **state)
@@ -115,7 +115,7 @@ static void test_missing_cut_spoils_its_chain(void **state)
     assert_int_equal(r->damage_count, 2);
     assert_string_equal(r->damage[0].name, archive_cut_name(5, name));
     assert_string_equal(r->damage[1].name, m.object_names[6]);
-    assert_int_equal(r->newest_whole_moment, 4);
+    assert_int_equal(r->newest_whole_restore_point, 4);
 }
 
 static void test_missing_base_of_the_newest_chain_is_damage(void **state)
@@ -127,7 +127,7 @@ static void test_missing_base_of_the_newest_chain_is_damage(void **state)
     const struct verify_report *r = run();
     assert_int_equal(r->damage_count, 1);
     assert_string_equal(r->damage[0].name, archive_cut_name(7, name));
-    assert_int_equal(r->newest_whole_moment, 0);
+    assert_int_equal(r->newest_whole_restore_point, 0);
 }
 
 static void test_invalid_batch_in_an_intact_object_is_damage(void **state)
@@ -141,7 +141,7 @@ static void test_invalid_batch_in_an_intact_object_is_damage(void **state)
     assert_string_equal(r->damage[0].name, m.object_names[CUTS + 1]);
 }
 
-static void test_moment_with_a_hole_before_its_log_is_damage(void **state)
+static void test_restore_point_with_a_hole_before_its_log_is_damage(void **state)
 {
     (void)state;
     model_append(&m, 1, 5);
@@ -149,7 +149,7 @@ static void test_moment_with_a_hole_before_its_log_is_damage(void **state)
     model_cut(&m, false);
     const struct verify_report *r = run();
     assert_int_equal(r->damage_count, 1);
-    assert_int_equal(r->newest_whole_moment, CUTS);
+    assert_int_equal(r->newest_whole_restore_point, CUTS);
 }
 
 static void test_long_list_of_damage_is_cut_short(void **state)
@@ -185,7 +185,7 @@ static void test_sweep_at_any_point_is_no_damage(void **state)
             model_await(&m, &is_done);
             assert_int_equal(r->status, 0);
             assert_int_equal(r->damage_count, 0);
-            assert_int_equal(r->newest_whole_moment, CUTS);
+            assert_int_equal(r->newest_whole_restore_point, CUTS);
             assert_int_equal(r->cuts, r->total_cuts);
             tear_down(state);
             set_up(state);
@@ -225,11 +225,11 @@ int main(void)
     seed = unit_seed();
     const struct CMUnitTest tests[] = {
         TEST(test_intact_archive_is_read_once),
-        TEST(test_bad_objects_spoil_only_the_moments_that_need_them),
+        TEST(test_bad_objects_spoil_only_the_restore_points_that_need_them),
         TEST(test_missing_cut_spoils_its_chain),
         TEST(test_missing_base_of_the_newest_chain_is_damage),
         TEST(test_invalid_batch_in_an_intact_object_is_damage),
-        TEST(test_moment_with_a_hole_before_its_log_is_damage),
+        TEST(test_restore_point_with_a_hole_before_its_log_is_damage),
         TEST(test_long_list_of_damage_is_cut_short),
         TEST(test_sweep_at_any_point_is_no_damage),
         TEST(test_outage_is_a_failure_and_no_damage),

@@ -15,7 +15,7 @@
 
 static const struct field gap_fields[] = {
     INTEGER("from_ms", REQUIRED, "Its start, in milliseconds since 1970."),
-    INTEGER("to_ms", REQUIRED, "The moment that has ended it."),
+    INTEGER("to_ms", REQUIRED, "The restore point that has ended it."),
     {0},
 };
 
@@ -54,14 +54,14 @@ static const struct field status_fields[] = {
     INTEGER("window_ms", REQUIRED, "The setting archive-window."),
     INTEGER("lag_ms", OPTIONAL, "For how long acknowledged writes may be missing from the archive."),
     INTEGER("newest_ms", OPTIONAL,
-            "The newest moment. An idle cluster adds none, so it can be older than the lag."),
-    INTEGER("oldest_ms", OPTIONAL, "The oldest moment."),
-    INTEGER("bytes", OPTIONAL, "What a restore of the newest moment downloads."),
+            "The newest restore point. An idle cluster adds none, so it can be older than the lag."),
+    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point."),
+    INTEGER("bytes", OPTIONAL, "What a restore of the newest point downloads."),
     INTEGER("remote_bytes", OPTIONAL,
             "The size of the records in remote storage, which a restore leaves there."),
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
-    STRING("failure", OPTIONAL, "Why the last attempt gave no moment."),
+    STRING("failure", OPTIONAL, "Why the last attempt gave no restore point."),
     BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
     STRING("remote_loss", OPTIONAL, "Names a remote object that is still missing after such a loss."),
     REMOTE_COPY_FIELD,
@@ -91,13 +91,13 @@ static void get_backup(struct api_call *call)
         if (r.status->awaits_accepted_loss)
             json_object_set_new(result, "awaits_accepted_loss", json_true());
     }
-    if (r.status != NULL && (r.status->stale_groups > 0 || r.status->moment != 0))
+    if (r.status != NULL && (r.status->stale_groups > 0 || r.status->restore_point != 0))
         json_object_set_new(result, "stale_partitions", json_integer(r.status->stale_groups));
     if (r.lag_ms >= 0) {
         json_object_set_new(result, "lag_ms", json_integer(r.lag_ms));
         json_object_set_new(result, "bytes", json_integer((json_int_t)r.status->live_bytes));
         json_object_set_new(result, "remote_bytes", json_integer((json_int_t)r.status->remote_bytes));
-        set_known(result, "newest_ms", r.status->moment_ms);
+        set_known(result, "newest_ms", r.status->restore_point_ms);
         set_known(result, "oldest_ms", r.status->oldest_ms);
         set_gaps(result, r.status->gaps, r.status->n_gaps, r.status->oldest_ms);
     }
@@ -122,24 +122,24 @@ enum { LISTED_DEFAULT = 10 };
 
 static const struct field list_parameters[] = {
     URL_FIELD,
-    INTEGER("at_ms", OPTIONAL, "Omits the moments after this time."),
-    INTEGER_IN("limit", OPTIONAL, 1, LISTED_MOMENTS_MAX, "The most moments to return. The default is 10."),
+    INTEGER("at_ms", OPTIONAL, "Omits the restore points after this time."),
+    INTEGER_IN("limit", OPTIONAL, 1, LISTED_RESTORE_POINTS_MAX, "The most restore points to return. The default is 10."),
     {0},
 };
-static const struct field moment_fields[] = {
+static const struct field restore_point_fields[] = {
     INTEGER("time_ms", REQUIRED, "Its time, in milliseconds since 1970."),
     INTEGER("cut", REQUIRED, "The number of its object under cuts/."),
     {0},
 };
 static const struct field list_result[] = {
     STRING("cluster", REQUIRED, "The id of the cluster that has written to the archive last."),
-    INTEGER("oldest_ms", OPTIONAL, "The oldest moment, if there is one."),
-    INTEGER("newest_ms", OPTIONAL, "The newest moment."),
+    INTEGER("oldest_ms", OPTIONAL, "The oldest restore point, if there is one."),
+    INTEGER("newest_ms", OPTIONAL, "The newest restore point."),
     BOOLEAN("final", REQUIRED,
-            "True if the cluster was demoted, and acknowledged nothing after that moment."),
+            "True if the cluster was demoted, and acknowledged nothing after that restore point."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
     GAPS_FIELD,
-    OBJECT("items", REQUIRED | LIST, moment_fields, "The moments, newest first."),
+    OBJECT("items", REQUIRED | LIST, restore_point_fields, "The restore points, newest first."),
     STRING("failure", OPTIONAL, "Names an unreadable object that has ended the list early."),
     {0},
 };
@@ -154,19 +154,19 @@ static void on_listed(struct listing_req *req, int status)
     const Flotilla__Archive__Header *h = r->newest;
     json_t *items = json_array();
     for (unsigned i = 0; i < r->count; i++)
-        json_array_append_new(items, json_pack("{sI sI}", "time_ms", (json_int_t)r->moments[i].time_ms, "cut",
-                                               (json_int_t)r->moments[i].cut));
+        json_array_append_new(items, json_pack("{sI sI}", "time_ms", (json_int_t)r->restore_points[i].time_ms, "cut",
+                                               (json_int_t)r->restore_points[i].cut));
     json_t *result = json_pack("{so sb so}", "cluster", value_of_text(h->cluster_id), "final", h->is_final,
                                "items", items);
     set_known(result, "oldest_ms", r->oldest_ms);
-    set_known(result, "newest_ms", r->oldest_ms != 0 ? h->moment_ms : 0);
-    set_known(result, "stale_ms", h->stale_moment > h->moment ? h->time_ms : 0);
+    set_known(result, "newest_ms", r->oldest_ms != 0 ? h->restore_point_ms : 0);
+    set_known(result, "stale_ms", h->stale_restore_point > h->restore_point ? h->time_ms : 0);
     set_gaps(result, h->gaps, h->n_gaps, r->oldest_ms);
     set_text(result, "failure", req->message);
     api_respond(req->data, result);
 }
 
-static void list_moments(struct api_call *call)
+static void list_restore_points(struct api_call *call)
 {
     const struct listing_query query = {api_string(call, "url", NULL), api_integer(call, "at_ms", INT64_MAX),
                                         (unsigned)api_integer(call, "limit", LISTED_DEFAULT)};
@@ -198,9 +198,9 @@ static const struct field verification_fields[] = {
     INTEGER("total_cuts", OPTIONAL, "The number of those objects, once it is known."),
     INTEGER("objects", REQUIRED, "The data objects that it has read."),
     INTEGER("bytes", REQUIRED, "Their size."),
-    INTEGER("moments", REQUIRED, "The moments among the readable cuts."),
-    INTEGER("intact_moments", REQUIRED, "Those that can be restored."),
-    INTEGER("newest_intact_ms", OPTIONAL, "The time of the newest such moment."),
+    INTEGER("restore_points", REQUIRED, "The restore points among the readable cuts."),
+    INTEGER("intact_restore_points", REQUIRED, "Those that can be restored."),
+    INTEGER("newest_intact_ms", OPTIONAL, "The time of the newest such restore point."),
     INTEGER("damaged_objects", REQUIRED, "The objects that are corrupt or missing, or have another key."),
     OBJECT("damage", REQUIRED | LIST, damage_fields, "The first 20 of them."),
     STRING("failure", OPTIONAL, "Why it could not be completed."),
@@ -242,8 +242,8 @@ static void respond_with_verification(struct api_call *call, int status, const s
         "{ss sI so sI sI sI sI sI sI sI so}", "state", states[v->state], "node",
         (json_int_t)host_of_node(call->service->config->node_id), "url", value_of_text(v->url), "started_ms",
         (json_int_t)v->started_ms, "cuts", (json_int_t)v->cuts, "objects", (json_int_t)v->objects, "bytes",
-        (json_int_t)v->bytes, "moments", (json_int_t)v->moments, "intact_moments",
-        (json_int_t)v->intact_moments, "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
+        (json_int_t)v->bytes, "restore_points", (json_int_t)v->restore_points, "intact_restore_points",
+        (json_int_t)v->intact_restore_points, "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
     set_known(result, "total_cuts", (int64_t)v->total_cuts);
     set_known(result, "newest_intact_ms", v->newest_intact_ms);
     set_text(result, "failure", v->failure);
@@ -278,9 +278,9 @@ static void cancel_verification(struct api_call *call)
 const struct api_operation backup_operations[] = {
     {"getBackup", "GET", "/v1/backup", "Get the state, lag and window of the backup",
      "describe on the cluster", .result = status_fields, .gate = API_GATE_NONE, .run = get_backup},
-    {"listMoments", "GET", "/v1/backup/moments", "List the restorable moments of an archive",
+    {"listRestorePoints", "GET", "/v1/backup/restore-points", "List the restore points of an archive",
      "describe on the cluster; alter with a URL", list_parameters, .result = list_result,
-     .gate = API_GATE_NONE, .run = list_moments},
+     .gate = API_GATE_NONE, .run = list_restore_points},
     {"startVerification", "POST", "/v1/backup/verification", "Start to read an archive back",
      "alter on the cluster", .body = verify_body, .result = verification_fields, .is_idempotent = true,
      .gate = API_GATE_NONE, .run = start_verification},

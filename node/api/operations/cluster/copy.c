@@ -14,7 +14,7 @@ static const struct field start_fields[] = {
               "The archived queue. If it is attached, its topic is copied too."),
     VHOST_PARAMETER,
     STRING_IN("name", REQUIRED, 1, QUEUE_NAME_MAX, "The name of the copy."),
-    INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest moment at or before this time."),
+    INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     {0},
 };
 
@@ -25,7 +25,7 @@ static const struct field copy_fields[] = {
     STRING("topic", OPTIONAL, "The name of the new topic, if there is one."),
     STRING("queue", OPTIONAL, "The name of the new queue, if there is one."),
     STRING("vhost", OPTIONAL, "The virtual host of that queue."),
-    INTEGER("moment_ms", REQUIRED, "The time of the moment that is restored."),
+    INTEGER("restore_point_ms", REQUIRED, "The time of the restore point that is restored."),
     INTEGER("done_bytes", REQUIRED, "The bytes that the nodes have downloaded."),
     INTEGER("total_bytes", REQUIRED, "The size of all replicas."),
     STRING("obstacle", REQUIRED, "What delays or has stopped the job; may be empty."),
@@ -68,8 +68,8 @@ static json_t *describe_job(const struct service *s, const Flotilla__CopyJob *jo
                      "source", value_of_text(job->source), "topic",
                      job->topic->name[0] != '\0' ? value_of_text(job->topic->name) : NULL, "queue",
                      job->queue != NULL ? value_of_text(job->queue->name) : NULL, "vhost",
-                     job->queue != NULL ? value_of_text(job->queue->vhost) : NULL, "moment_ms",
-                     (json_int_t)job->moment_ms, "done_bytes", (json_int_t)done_bytes, "total_bytes",
+                     job->queue != NULL ? value_of_text(job->queue->vhost) : NULL, "restore_point_ms",
+                     (json_int_t)job->restore_point_ms, "done_bytes", (json_int_t)done_bytes, "total_bytes",
                      (json_int_t)(job->replica_bytes * job->topic->partitions[0]->n_replicas), "obstacle",
                      describe_obstacle(s, job), "omitted_topic_settings", topic, "omitted_queue_settings",
                      queue);

@@ -14,9 +14,9 @@ static const struct field status_fields[] = {
     BOOLEAN("standby", REQUIRED, "True if the phase is that of a standby or its promotion."),
     STRING("url", OPTIONAL, "The archive that is restored or followed."),
     INTEGER(
-        "moment_ms", OPTIONAL,
-        "The moment that is restored, that a standby has reached, or that a demoted cluster has archived."),
-    BOOLEAN("final", REQUIRED, "True if the primary was demoted, and acknowledged nothing after the moment."),
+        "restore_point_ms", OPTIONAL,
+        "The restore point that is restored, that a standby has reached, or that a demoted cluster has archived."),
+    BOOLEAN("final", REQUIRED, "True if the primary was demoted, and acknowledged nothing after the restore point."),
     INTEGER("stale_partitions", REQUIRED, "The number of partitions that are restored to an earlier time."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
     INTEGER("done_bytes", REQUIRED, "What the nodes have downloaded, together."),
@@ -24,8 +24,8 @@ static const struct field status_fields[] = {
     INTEGER("lag_ms", OPTIONAL, "How long ago every node of a standby had all that the archive had."),
     STRING("obstacle", OPTIONAL, "What delays the work, or has stopped it."),
     BOOLEAN("stuck", REQUIRED, "True if the obstacle has lasted, so that an operator must act."),
-    INTEGER("earlier_moment_ms", OPTIONAL,
-            "After a failure, the newest moment that does not need the object."),
+    INTEGER("earlier_restore_point_ms", OPTIONAL,
+            "After a failure, the newest restore point that does not need the object."),
     STRING("promotion_failure", OPTIONAL, "The reason why the last promotion did not happen."),
     REMOTE_COPY_FIELD,
     {0},
@@ -62,11 +62,11 @@ static void get_restore(struct api_call *call)
                   (json_int_t)s.stale_groups, "done_bytes", (json_int_t)s.done_bytes, "total_bytes",
                   (json_int_t)s.total_bytes, "stuck", s.is_stuck);
     set_text(result, "url", s.url);
-    set_integer(result, "moment_ms", s.moment_ms, s.moment_ms > 0);
+    set_integer(result, "restore_point_ms", s.restore_point_ms, s.restore_point_ms > 0);
     set_integer(result, "stale_ms", s.stale_ms, s.stale_ms > 0);
     set_integer(result, "lag_ms", s.lag_ms, s.lag_ms >= 0);
     set_text(result, "obstacle", s.obstacle);
-    set_integer(result, "earlier_moment_ms", s.whole_ms, s.whole_ms > 0);
+    set_integer(result, "earlier_restore_point_ms", s.whole_ms, s.whole_ms > 0);
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
     api_respond(call, result);
@@ -136,7 +136,7 @@ static void cancel_demotion(struct api_call *call)
 
 static const struct field restore_fields[] = {
     URL_FIELD,
-    INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest moment at or before this time."),
+    INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     BOOLEAN("allow_stale", OPTIONAL,
             "Also accepts a state in which some partitions are older than the rest."),
     {0},
@@ -150,7 +150,7 @@ static const struct field promotion_fields[] = {
 const struct api_operation restore_operations[] = {
     {"getRestore", "GET", "/v1/restore", "Describe the cluster's restore, standby or switchover",
      "describe on the cluster", .result = status_fields, .gate = API_GATE_NONE, .run = get_restore},
-    {"startRestore", "PUT", "/v1/restore", "Start to restore a moment into this empty cluster",
+    {"startRestore", "PUT", "/v1/restore", "Start to restore a point into this empty cluster",
      "alter on the cluster", .body = restore_fields, .result = status_fields, .status = 202,
      .gate = API_GATE_NONE, .run = start_restore},
     {"cancelRestore", "DELETE", "/v1/restore", "End a restore or a standby, and delete its downloads",

@@ -10,8 +10,8 @@ enum cluster_role {
     ROLE_DEMOTED = 1,    /* It awaits a switchover, and its cuts are final. */
     ROLE_RESUMING = 2,   /* The switchover was canceled. It becomes the primary with its next cut. */
     ROLE_SUPERSEDED = 3, /* A standby has been promoted. */
-    ROLE_RESTORING = 4,  /* It downloads one moment, which then replaces its data. */
-    ROLE_STANDBY = 5,    /* It downloads each new moment. */
+    ROLE_RESTORING = 4,  /* It downloads one restore point, which then replaces its data. */
+    ROLE_STANDBY = 5,    /* It downloads each new restore point. */
     CLUSTER_ROLES
 };
 
@@ -24,7 +24,7 @@ struct archive_meta {
     uint64_t owner;
     enum cluster_role role;
     bool is_paused;       /* The cluster was restored, and runs no retention, expiry or webhooks yet. */
-    int64_t paused_ms;    /* With is_paused, the time of the restored moment. */
+    int64_t paused_ms;    /* With is_paused, the time of the restore point. */
     bool is_frozen;       /* The nodes switch to restored data, so the metadata accepts no further command. */
     int64_t restarted_ms; /* When the operator last asked to upload everything again, or 0. */
     /* Identifies the URL at which the cluster has seen a cut of its own since then, or 0. If that URL has no
@@ -43,7 +43,7 @@ struct archive_meta {
 /* The result is valid until the next apply or restore. */
 const struct archive_meta *metadata_archive(const struct metadata *m);
 /* Returns the first producer id that was assigned after the last restore or promotion, or 0 if there was
- * none. It differs between two restores of one moment, so it also identifies the cluster's history. */
+ * none. It differs between two restores of one point, so it also identifies the cluster's history. */
 int64_t metadata_restored_producer_id(const struct metadata *m);
 
 /* Returns true if retention, expiry and webhooks may run. */

@@ -281,7 +281,7 @@ static void test_corrupt_object_is_a_problem_until_it_is_repaired(void **state)
     assert_string_equal(problem_of(leader(), "remote_object_damaged"), "");
 }
 
-static void test_every_moment_stays_intact_during_retention_and_failovers(void **state)
+static void test_every_restore_point_stays_intact_during_retention_and_failovers(void **state)
 {
     struct listing before = {0};
     (void)state;
@@ -295,7 +295,7 @@ static void test_every_moment_stays_intact_during_retention_and_failovers(void *
         run(ARCHIVE_WINDOW_MS / 3);
         struct verify_report report = verify();
         assert_int_equal(report.damage_count, 0);
-        assert_int_equal(report.whole_moments, report.moments);
+        assert_int_equal(report.whole_restore_points, report.restore_points);
     }
     settle();
     run(SWEPT_MS);
@@ -314,7 +314,7 @@ static void test_verification_reads_each_object_once_and_names_damage(void **sta
         struct verify_report report = verify();
         assert_int_equal(report.damage_count, 1);
         assert_string_equal(report.damage[0].name, l.names[i]);
-        assert_true(report.whole_moments < report.moments);
+        assert_true(report.whole_restore_points < report.restore_points);
         assert_true(sim_bucket_corrupt(bucket, l.names[i], 100)); /* This repairs it. */
     }
     assert_int_equal(verify().damage_count, 0);
@@ -636,7 +636,7 @@ int main(void)
         TEST(test_sweeps_during_a_copy_keep_its_objects),
         TEST(test_catalog_follows_remote_log_across_outages_and_restarts),
         TEST(test_corrupt_object_is_a_problem_until_it_is_repaired),
-        TEST(test_every_moment_stays_intact_during_retention_and_failovers),
+        TEST(test_every_restore_point_stays_intact_during_retention_and_failovers),
         TEST(test_verification_reads_each_object_once_and_names_damage),
         TEST(test_restart_before_the_loss_is_noticed_begins_no_archive),
         TEST(test_accepted_loss_is_a_problem_until_no_log_needs_the_objects),
