@@ -214,7 +214,7 @@ bool management_keeps_setting(const char *manager, const char *name)
     return manager != NULL && label_key(name) == NULL;
 }
 
-struct management management_of_copy(const struct management *source)
+struct management management_of_clone(const struct management *source)
 {
     return (struct management){NULL, source->rules & RULES_FIXED, source->attributes,
                                source->attribute_count};

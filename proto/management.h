@@ -94,6 +94,6 @@ const char *rules_conflict(uint32_t rules, const struct queue_settings *settings
  * be NULL. */
 bool management_keeps_setting(const char *manager, const char *name);
 /* Returns the state of a copy under another name, which the manager's clients do not know. */
-struct management management_of_copy(const struct management *source);
+struct management management_of_clone(const struct management *source);
 
 #endif

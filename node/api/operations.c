@@ -41,7 +41,7 @@ static const struct {
     {"Traces", trace_operations},
     {"Operations", catalog_operations},
     {"Messages", redrive_operations},
-    {"Backup", copy_operations},
+    {"Backup", clone_operations},
     {"Backup", restore_operations},
 };
 

@@ -27,12 +27,12 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
 }
 
-void cluster_change_copy(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeCopy *change,
+void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
                          void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
-    Flotilla__ChangeCopy body = *change;
-    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_COPY;
-    request.change_copy = &body;
+    Flotilla__ChangeClone body = *change;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_CLONE;
+    request.change_clone = &body;
     operation_change_membership(c, op, &request, cb);
 }

@@ -16,9 +16,9 @@ void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct 
 /* Works likewise, but also fails with ERR_CONFLICT unless `version` is 0 or still the metadata's version. */
 void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
                             uint64_t version, void (*cb)(struct cluster_op *op));
-/* Starts, advances or ends the restore of one topic or queue (metadata/archive/copy_job.h). Copies `change`.
+/* Starts, advances or ends the restore of one topic or queue (metadata/archive/clone_job.h). Copies `change`.
  */
-void cluster_change_copy(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeCopy *change,
+void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
                          void (*cb)(struct cluster_op *op));
 /* Erases the files of the deleted Raft groups that run no replica, such as those of a canceled copy. */
 void cluster_erase_orphans(struct cluster *c);

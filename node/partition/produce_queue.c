@@ -119,7 +119,7 @@ static struct validation_options options_of(const struct partition *p, const str
 {
     const struct cluster *cluster = p->broker->cluster;
     return (struct validation_options){
-        .config = req->is_copy ? validation_config_of_copy(&p->config) : p->config,
+        .config = req->is_copy ? validation_config_of_clone(&p->config) : p->config,
         .is_copy = req->is_copy,
         .now_ms = req->is_from_client ? cluster_wall_ms(cluster) : cluster_time_ms(cluster),
         .clock_trusted = cluster_time_is_agreed(cluster),

@@ -44,7 +44,7 @@ static int check_size(struct validation *v, const struct topic_config *config, s
     return 0;
 }
 
-struct topic_config validation_config_of_copy(const struct topic_config *config)
+struct topic_config validation_config_of_clone(const struct topic_config *config)
 {
     struct topic_config lenient = *config;
     lenient.cleanup = 0;

@@ -43,7 +43,7 @@ enum { VALIDATION_GAVE_UP = 1, VALIDATION_RECORD_ERRORS_MAX = 1024 };
 
 /* Returns the settings by which a copy is validated. The source has accepted its records, possibly compressed
  * or under earlier settings. */
-struct topic_config validation_config_of_copy(const struct topic_config *config);
+struct topic_config validation_config_of_clone(const struct topic_config *config);
 
 struct validation {
     struct batch_header header; /* The header of the batch to store. Its CRC field may be stale. */

@@ -55,7 +55,7 @@ struct service {
     struct remote_store *remote;               /* See node/remote/store.h. */
     struct backup *backup;                     /* See node/archive/backup/backup.h. */
     struct restore *restore;                   /* See node/archive/restore/restore.h. */
-    struct copy_runner *copy_runner;           /* See node/archive/copy/runner.h. */
+    struct clone_runner *clone_runner;           /* See node/archive/clone/runner.h. */
 
     struct service_extensions extensions; /* Set by frontends. */
 

@@ -783,7 +783,7 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             path = pattern[len("/v1"):].format(**examples).replace("/redrives/secret", "/redrives/1")
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             if body is not None:  # A schema cannot express that these operations need more.
-                body |= {"resetGroup": {"to": "end"}, "startCopy": {"topic": "secret"}, "revokeAcl": {"name": "secret"},
+                body |= {"resetGroup": {"to": "end"}, "startClone": {"topic": "secret"}, "revokeAcl": {"name": "secret"},
                          "alterSchemaSettings": {"mode": "default"}, "createUser": {"password": "p"}, "setPassword": {"password": "p"},
                          "setPermission": {"tags": []}}.get(operation["operationId"], {})
             anonymous(method.upper(), path, body, 401)
@@ -953,9 +953,9 @@ def test_restore_and_standby():
             api("DELETE", "/standby/demotion")
             eventually(lambda: api("GET", "/restore")["cluster_mode"] == "primary")
             with c.frozen(3):  # The copy waits for this node.
-                api("POST", "/cluster/copy", {"topic": "t", "name": "u"})
-                assert api("GET", "/cluster/copy")["state"] == "running"
-                api("DELETE", "/cluster/copy")
+                api("POST", "/cluster/clone", {"topic": "t", "name": "u"})
+                assert api("GET", "/cluster/clone")["state"] == "running"
+                api("DELETE", "/cluster/clone")
         with cluster(*options) as c:
             api = Client(c.addresses[0])
             api("PUT", "/standby", {})

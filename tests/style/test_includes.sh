@@ -11,7 +11,7 @@ frontend_headers=(
     node/archive/restore/restore_view.h
     node/cluster/cluster_op.h
     node/cluster/health.h
-    node/cluster/metadata/archive/copy_job.h
+    node/cluster/metadata/archive/clone_job.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
     node/cluster/metadata/access/metadata_access.h

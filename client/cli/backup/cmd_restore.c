@@ -2,7 +2,7 @@
  */
 #include "client/cli/backup/archive_url.h"
 #include "client/cli/backup/remote_copy.h"
-#include "client/cli/backup/restore_copy.h"
+#include "client/cli/backup/restore_clone.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/operation.h"
@@ -80,7 +80,7 @@ static const char *describe_state(const json_t *status)
     if (cli_member_is_true(status, "paused"))
         return "restored, and paused until `flotilla restore finish`";
     return !is_in(status, "done")
-               ? (has(status, "copy") ? "primary" : "primary; no restore or standby is running")
+               ? (has(status, "clone") ? "primary" : "primary; no restore or standby is running")
            : is_standby ? "primary, by a promotion"
                         : "primary, by a restore";
 }
@@ -116,8 +116,8 @@ static void print_status(const json_t *status)
     if (has(status, "promotion_failure"))
         display_field("Promotion", "did not happen: %s", cli_member_text(status, "promotion_failure"));
     remote_copy_print(status);
-    if (has(status, "copy"))
-        restore_copy_print_status(cli_member(status, "copy"));
+    if (has(status, "clone"))
+        restore_clone_print_status(cli_member(status, "clone"));
 }
 
 static void print_outcome(const json_t *status)
@@ -246,17 +246,17 @@ static int call_start(struct cli_session *s, const char *operation, json_t *argu
     return error;
 }
 
-struct copy_choice {
+struct clone_choice {
     const char *topic, *queue, *vhost, *name;
 };
 
 /* Returns the mistake in the options of `flotilla restore`, or NULL. */
-static const char *check_choice(const struct copy_choice *c, bool has_url, bool allows_stale)
+static const char *check_choice(const struct clone_choice *c, bool has_url, bool allows_stale)
 {
     if (c->topic == NULL && c->queue == NULL && c->name == NULL && c->vhost == NULL)
         return has_url ? NULL : "name the URL of an archive, or use --topic or --queue";
     if ((c->topic == NULL) == (c->queue == NULL) || c->name == NULL)
-        return "to restore one topic or queue, use either --topic or --queue, and name the copy with --as";
+        return "to restore one topic or queue, use either --topic or --queue, and name the clone with --as";
     if (c->topic != NULL && c->vhost != NULL)
         return "--vhost needs --queue";
     return allows_stale ? "--allow-stale applies only to a whole cluster" : NULL;
@@ -266,7 +266,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *at = NULL;
-    struct copy_choice copy = {0};
+    struct clone_choice clone = {0};
     bool allows_stale = false;
     int64_t at_ms = 0;
     char restore_point[DISPLAY_TEXT_SIZE];
@@ -275,18 +275,18 @@ static int restore(const struct cli_command *self, int argc, char **argv)
          0},
         {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
          "also accept a state in which partitions without a leader are older", 0, 0},
-        {"topic", 0, CLI_TEXT, &copy.topic, "NAME", "restore only this topic, into the running cluster", 0,
+        {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
          0},
-        {"queue", 0, CLI_TEXT, &copy.queue, "NAME", "restore only this queue, into the running cluster", 0,
+        {"queue", 0, CLI_TEXT, &clone.queue, "NAME", "restore only this queue, into the running cluster", 0,
          0},
-        {"vhost", 0, CLI_TEXT, &copy.vhost, "VHOST", "the queue's virtual host (default: /)", 0, 0},
-        {"as", 0, CLI_TEXT, &copy.name, "NEW", "the name of the restored topic or queue", 0, 0},
+        {"vhost", 0, CLI_TEXT, &clone.vhost, "VHOST", "the queue's virtual host (default: /)", 0, 0},
+        {"as", 0, CLI_TEXT, &clone.name, "NEW", "the name of the restored topic or queue", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (rc >= 0)
         return rc;
-    const char *mistake = check_choice(&copy, s.rest_count > 0, allows_stale);
+    const char *mistake = check_choice(&clone, s.rest_count > 0, allows_stale);
     if (mistake != NULL) {
         cli_error(self, "%s", mistake);
         return CLI_USAGE;
@@ -297,15 +297,15 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     }
     if ((rc = cli_open(self, &s)) >= 0)
         return rc;
-    json_t *status, *arguments = copy.name == NULL
+    json_t *status, *arguments = clone.name == NULL
                                      ? json_pack("{sb}", "allow_stale", allows_stale)
-                                     : json_pack("{ss* ss* ss* ss}", "topic", copy.topic, "queue", copy.queue,
-                                                 "vhost", copy.vhost, "name", copy.name);
+                                     : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue", clone.queue,
+                                                 "vhost", clone.vhost, "name", clone.name);
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
-    int error = call_start(&s, copy.name != NULL ? "startCopy" : "startRestore", arguments, &status);
-    if (copy.name != NULL)
-        return restore_copy_follow(self, &s, error, status);
+    int error = call_start(&s, clone.name != NULL ? "startClone" : "startRestore", arguments, &status);
+    if (clone.name != NULL)
+        return restore_clone_follow(self, &s, error, status);
     if (error == 0 && !s.target.json && is_working(status)) {
         cli_line(stdout, "restoring the point %s of %s", restore_point_of(restore_point, status),
                  cli_member_text(status, "url"));
@@ -332,13 +332,13 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
     int error = cli_call(&s, "getRestore", json_object(), &status);
     if (error == 0 && waits && is_working(status))
         return follow_job(self, &s, 0, status);
-    json_t *copy = error == 0 && has_mode(status, "primary") ? restore_copy_find(&s) : NULL;
-    if (waits && restore_copy_is_running(copy)) {
+    json_t *clone = error == 0 && has_mode(status, "primary") ? restore_clone_find(&s) : NULL;
+    if (waits && restore_clone_is_running(clone)) {
         json_decref(status);
-        return restore_copy_follow(self, &s, 0, copy);
+        return restore_clone_follow(self, &s, 0, clone);
     }
-    if (copy != NULL)
-        json_object_set_new(status, "copy", copy);
+    if (clone != NULL)
+        json_object_set_new(status, "clone", clone);
     bool is_stuck = cli_member_is_true(status, "stuck");
     rc = conclude(self, &s, error, status, print_status, NULL);
     return rc == CLI_OK && is_stuck ? CLI_UNHEALTHY : rc;
@@ -348,7 +348,7 @@ static const struct cli_operation cancel_restore = {
     "cancelRestore",
     .text = "no restore or standby is running now; the nodes delete what they have downloaded"};
 static const struct cli_operation cancel_copy = {
-    "cancelCopy", .text = "the restore is canceled; the nodes delete what they have downloaded"};
+    "cancelClone", .text = "the restore is canceled; the nodes delete what they have downloaded"};
 static const struct cli_operation finish_restore = {"finishRestore",
                                                     .text = "retention, expiry and webhooks are running"};
 
@@ -359,10 +359,10 @@ static int cancel(const struct cli_command *self, int argc, char **argv)
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (rc >= 0)
         return rc;
-    json_t *copy;
-    int error = cli_call(&s, "getCopy", json_object(), &copy);
-    bool is_copying = restore_copy_is_running(copy);
-    json_decref(copy);
+    json_t *clone;
+    int error = cli_call(&s, "getClone", json_object(), &clone);
+    bool is_copying = restore_clone_is_running(clone);
+    json_decref(clone);
     if (error != 0 && is_outage(error))
         return cli_end(self, &s, error);
     return cli_finish_operation(self, &s, is_copying ? &cancel_copy : &cancel_restore, json_object());

@@ -198,7 +198,7 @@ function copyReport(job) {
 
 /** The restore of one topic or queue under a new name. */
 const SingleRestore = component(() => {
-  const job = resource(() => 'cluster/copy', { everyMs: 2000 });
+  const job = resource(() => 'cluster/clone', { everyMs: 2000 });
   const start = () => ask({
     title: 'Restore a topic or queue', action: 'Restore', text: 'It gets a new name, and nothing else in the cluster changes.',
     fields: [
@@ -208,11 +208,11 @@ const SingleRestore = component(() => {
       { name: 'name', label: 'New name', required: true },
       { name: 'at_ms', label: 'Time', type: 'datetime-local', hint: 'A time before the mistake. The default is the newest restore point.' },
     ],
-    submit: ({ kind, source, ...rest }) => change('POST', 'cluster/copy', { [kind]: source, ...rest }).then(() => 'Started the restore.'),
+    submit: ({ kind, source, ...rest }) => change('POST', 'cluster/clone', { [kind]: source, ...rest }).then(() => 'Started the restore.'),
   });
   const cancel = () => ask({
     title: 'Stop the restore?', action: 'Stop', text: 'The nodes delete what they have downloaded.',
-    submit: () => change('DELETE', 'cluster/copy').then(() => 'Stopped the restore.'),
+    submit: () => change('DELETE', 'cluster/clone').then(() => 'Stopped the restore.'),
   });
   return () => html`
     <section class="stack">

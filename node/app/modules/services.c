@@ -3,7 +3,7 @@
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/archive/backup/backup.h"
-#include "node/archive/copy/runner.h"
+#include "node/archive/clone/runner.h"
 #include "node/archive/restore/restore.h"
 #include "node/monitor/host_health.h"
 #include "node/monitor/metrics/scrape.h"
@@ -165,10 +165,10 @@ static void free_monitor(struct node *n)
     n->monitoring.monitor = NULL;
 }
 
-static int start_copy_runner(struct module_start *s)
+static int start_clone_runner(struct module_start *s)
 {
     struct node *n = s->node;
-    n->service.copy_runner = copy_runner_create(&(struct copy_options){.env = n->env,
+    n->service.clone_runner = clone_runner_create(&(struct clone_options){.env = n->env,
                                                                        .logger = n->logger,
                                                                        .cluster = n->cluster,
                                                                        .config = &n->config.archive,
@@ -182,14 +182,14 @@ static int start_copy_runner(struct module_start *s)
     return 0;
 }
 
-static void stop_copy_runner(struct node *n)
+static void stop_clone_runner(struct node *n)
 {
-    copy_runner_stop(n->service.copy_runner, node_stop_next, n);
+    clone_runner_stop(n->service.clone_runner, node_stop_next, n);
 }
 
-static void free_copy_runner(struct node *n)
+static void free_clone_runner(struct node *n)
 {
-    copy_runner_destroy(n->service.copy_runner);
+    clone_runner_destroy(n->service.clone_runner);
 }
 
 static int start_frontends(struct module_start *s)
@@ -376,7 +376,7 @@ static const struct module modules[] = {
     {.start_service = partition_queries_start, .stop_service = partition_queries_stop},
     {.start_service = inspector_start, .stop_service = inspector_stop},
     {.start = start_tracer, .stop = stop_tracer},
-    {.start = start_copy_runner, .stop_async = stop_copy_runner, .free = free_copy_runner},
+    {.start = start_clone_runner, .stop_async = stop_clone_runner, .free = free_clone_runner},
     {.start = start_frontends, .stop = stop_frontends},
     /* Requests use all of the modules above, so they end first. */
     {.stop_service = service_stop},

@@ -4,7 +4,7 @@
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/remote/spare.h"
@@ -303,12 +303,12 @@ static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archi
     c->round.plan = cut_plan_create(&c->catalog);
     cut_plan_add_group(c->round.plan, METADATA_GROUP_ID);
     metadata_each_stored_topic(metadata(c), add_partitions, c->round.plan);
-    const Flotilla__CopyJob *copy = metadata_running_copy_job(metadata(c));
+    const Flotilla__CloneJob *copy = metadata_running_clone_job(metadata(c));
     c->round.copy_id = copy != NULL ? copy->id : 0;
     c->round.settled_group_id = metadata_next_group_id(metadata(c));
     for (size_t i = 0; copy != NULL && i < copy->n_source_groups; i++)
         c->round.settled_group_id =
-            min_u64(c->round.settled_group_id, copy_job_partition(copy, i)->raft_group_id);
+            min_u64(c->round.settled_group_id, clone_job_partition(copy, i)->raft_group_id);
     release_nodes(&c->timer);
 }
 

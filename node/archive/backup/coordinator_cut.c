@@ -1,7 +1,7 @@
 /* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance. */
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -218,8 +218,8 @@ static void make_restore_point(const struct coordinator *c, Flotilla__Archive__H
  * partitions, a restore would take it for empty. */
 static bool may_lack_copy(const struct coordinator *c)
 {
-    const Flotilla__CopyJob *job = metadata_copy_job(metadata(c));
-    return c->round.copy_id != 0 && (job->id != c->round.copy_id || job->state == COPY_DONE);
+    const Flotilla__CloneJob *job = metadata_clone_job(metadata(c));
+    return c->round.copy_id != 0 && (job->id != c->round.copy_id || job->state == CLONE_DONE);
 }
 
 void coordinator_finish_cut(struct coordinator *c)

@@ -2,7 +2,7 @@
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/census.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -37,7 +37,7 @@ bool coordinator_extend_location(struct coordinator *c)
 
 bool coordinator_remove_location(struct coordinator *c)
 {
-    if (metadata_archive(metadata(c))->remote.len == 0 || metadata_running_copy_job(metadata(c)) != NULL ||
+    if (metadata_archive(metadata(c))->remote.len == 0 || metadata_running_clone_job(metadata(c)) != NULL ||
         needs_location(c))
         return false;
     coordinator_store_meta_with(c, (ProtobufCBinaryData){0});

@@ -1,7 +1,7 @@
 /* Compares a Location with a node's settings, and keeps its copy in a data directory. */
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/remote/location.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/storage/format.h"
 #include "node/storage/text_file.h"
 #include "proto/error.h"
@@ -124,7 +124,7 @@ static void note_wish(void *is_wanted, const struct topic_meta *topic)
 
 bool location_is_wanted(const struct metadata *m)
 {
-    const Flotilla__CopyJob *copy = metadata_running_copy_job(m);
+    const Flotilla__CloneJob *copy = metadata_running_clone_job(m);
     bool is_wanted = false;
     for (size_t i = 0; copy != NULL && i < copy->topic->n_config; i++)
         is_wanted |= strcmp(copy->topic->config[i]->name, "remote.storage.enable") == 0;

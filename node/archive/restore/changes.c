@@ -4,7 +4,7 @@
 #include "node/archive/restore/internal.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/node_id.h"
@@ -275,7 +275,7 @@ static bool check_host(struct restore_change *c)
     struct definition_counts queues = metadata_definition_counts(m);
     size_t topics = 0, others = queues.exchanges + queues.bindings + metadata_schema_subject_count(m);
     metadata_each_topic(m, count_topic, &topics);
-    topics += metadata_running_copy_job(m) != NULL;
+    topics += metadata_running_clone_job(m) != NULL;
     metadata_each_configured_group(m, count_group, &others);
     if (topics + queues.queues + others > 0) {
         finish(

@@ -4,10 +4,10 @@
  *               ^                          |                      |
  *               +------ a log must start over --------------------+
  *
- * A seal takes the same steps, which find nothing to do after a fill. copy.h has the rules for one log. */
+ * A seal takes the same steps, which find nothing to do after a fill. restored_log.h has the rules for one log. */
 #include "node/archive/catalog/fetch.h"
-#include "node/archive/restore/copy.h"
 #include "node/archive/restore/filler.h"
+#include "node/archive/restore/restored_log.h"
 #include "node/base/assert.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/format.h"
@@ -35,7 +35,7 @@ struct local_log {
     struct filler *filler;
     uint64_t id;
     char name[sizeof "0123456789abcdef"];
-    struct copy copy; /* Its target has no group unless the current operation names the log. */
+    struct restored_log restored; /* Its target has no group unless the current operation names the log. */
     bool must_erase;
     bool was_erased; /* In the current operation. */
     struct log_open_req open_req;
@@ -144,7 +144,7 @@ static struct local_log *find_or_add(struct filler *f, uint64_t id)
     if (l != NULL)
         return l;
     l = memory_alloc(sizeof *l);
-    *l = (struct local_log){.filler = f, .id = id, .copy.journal = f->options.journal};
+    *l = (struct local_log){.filler = f, .id = id, .restored.journal = f->options.journal};
     snprintf(l->name, sizeof l->name, LOG_NAME_FORMAT, id);
     list_push(&f->logs, &l->node);
     id_map_add(&f->logs_by_id, id, l);
@@ -160,7 +160,7 @@ static void drop(struct filler *f, struct local_log *l)
 
 static bool is_target(const struct local_log *l)
 {
-    return l->copy.target.group != NULL;
+    return l->restored.target.group != NULL;
 }
 
 static void on_log_closed(void *f)
@@ -170,10 +170,10 @@ static void on_log_closed(void *f)
 
 static void close_log(struct local_log *l)
 {
-    struct log *log = l->copy.log;
+    struct log *log = l->restored.log;
     if (log == NULL)
         return;
-    l->copy.log = NULL;
+    l->restored.log = NULL;
     l->filler->pending++;
     log_close(log, !l->must_erase, on_log_closed, l->filler);
 }
@@ -187,7 +187,7 @@ static void check_disk(struct filler *f)
         fail_disk(f, ERR_NO_SPACE);
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        int status = l->copy.log != NULL ? log_writable(l->copy.log) : 0;
+        int status = l->restored.log != NULL ? log_writable(l->restored.log) : 0;
         if (status != 0)
             fail_disk(f, status);
         l->must_erase |= status != 0 && status != ERR_NO_SPACE;
@@ -297,9 +297,9 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery)
 {
     struct local_log *l = container_of(req, struct local_log, open_req);
-    l->copy.log = log;
+    l->restored.log = log;
     l->must_erase =
-        status == ERR_CORRUPT || (status == 0 && (recovery->corrupt || !copy_load(&l->copy, l->id)));
+        status == ERR_CORRUPT || (status == 0 && (recovery->corrupt || !restored_log_load(&l->restored, l->id)));
     if (l->must_erase ? l->was_erased : status != 0)
         fail_disk(l->filler, status != 0 ? status : ERR_IO);
     end_io(l->filler);
@@ -317,7 +317,7 @@ static void open_log(struct filler *f, struct local_log *l)
                                         .raft_group_id = l->id,
                                         .name = l->name,
                                         .directory = path,
-                                        .segment_bytes = l->copy.target.segment_bytes,
+                                        .segment_bytes = l->restored.target.segment_bytes,
                                         .max_batch_bytes = BATCH_MAX_SIZE};
     int status = log_open(&options, &l->open_req, on_log_open);
     if (status != 0)
@@ -353,15 +353,15 @@ static void on_appended(struct log_append_req *req, int status)
 
 static void on_snapshot(const struct reader_source *source, struct slice record)
 {
-    struct local_log *l = container_of(source->data, struct local_log, copy);
-    copy_put_snapshot(&l->copy, source->group->snapshot.last_index, record);
+    struct local_log *l = container_of(source->data, struct local_log, restored);
+    restored_log_put_snapshot(&l->restored, source->group->snapshot.last_index, record);
     l->filler->progress.done_bytes += record.size;
 }
 
 static void on_entries(const struct reader_source *source, const Flotilla__Archive__Extent *extent,
                        const struct log_entry *entries, unsigned count)
 {
-    struct local_log *l = container_of(source->data, struct local_log, copy);
+    struct local_log *l = container_of(source->data, struct local_log, restored);
     struct filler *f = l->filler;
     if (l->must_erase)
         return;
@@ -370,12 +370,12 @@ static void on_entries(const struct reader_source *source, const Flotilla__Archi
         return;
     }
     struct append *a = append_create(l, extent->size);
-    if (copy_append(&l->copy, entries, count, &a->req, on_appended)) {
+    if (restored_log_append(&l->restored, entries, count, &a->req, on_appended)) {
         archive_reader_pause(f->reader, f->unsynced_bytes >= UNSYNCED_MAX_BYTES);
         return;
     }
     on_appended(&a->req, 0);
-    if (l->copy.is_matched)
+    if (l->restored.is_matched)
         fail_object(f, extent);
     else
         l->must_erase = true;
@@ -404,7 +404,7 @@ static void step_finish(struct filler *f)
     slice_unref(&f->state);
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        l->copy.target.group = NULL;
+        l->restored.target.group = NULL;
         l->was_erased = false;
     }
     /* The callback may start the next operation. */
@@ -420,8 +420,8 @@ static void step_seal(struct filler *f)
         if (!is_target(l))
             continue;
         if (f->operation == OPERATION_SEAL_SNAPSHOT)
-            copy_replace_state(&l->copy, f->state);
-        copy_seal(&l->copy, f->options.node_id, &append_create(l, 0)->req, on_appended);
+            restored_log_replace_state(&l->restored, f->state);
+        restored_log_seal(&l->restored, f->options.node_id, &append_create(l, 0)->req, on_appended);
     }
     f->step = step_finish;
 }
@@ -431,11 +431,11 @@ static void step_conclude(struct filler *f)
     f->step = f->operation == OPERATION_FILL ? step_finish : step_seal;
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        const struct catalog_group *g = l->copy.target.group;
-        f->sequence = max_u64(f->sequence, l->copy.sequence);
+        const struct catalog_group *g = l->restored.target.group;
+        f->sequence = max_u64(f->sequence, l->restored.sequence);
         if (l->must_erase) {
             f->step = step_close;
-        } else if (g != NULL && !copy_is_complete(&l->copy)) {
+        } else if (g != NULL && !restored_log_is_complete(&l->restored)) {
             l->must_erase = true;
             fail_object(f, g->extent_count > 0 ? &g->extents[g->extent_count - 1] : &g->snapshot);
         }
@@ -461,8 +461,8 @@ static void step_download(struct filler *f)
         struct local_log *l = log_of(node);
         if (!is_target(l))
             continue;
-        sources[count] = copy_prepare(&l->copy);
-        uint64_t total = catalog_group_bytes(l->copy.target.group), missing = missing_bytes(&sources[count]);
+        sources[count] = restored_log_prepare(&l->restored);
+        uint64_t total = catalog_group_bytes(l->restored.target.group), missing = missing_bytes(&sources[count]);
         f->progress.total_bytes += total;
         f->progress.done_bytes += total - missing;
         count += missing > 0;
@@ -477,7 +477,7 @@ static void step_compare(struct filler *f)
     f->step = step_download;
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        if (!is_target(l) || (!l->must_erase && copy_compare(&l->copy)))
+        if (!is_target(l) || (!l->must_erase && restored_log_compare(&l->restored)))
             continue;
         l->must_erase = true;
         f->step = step_close;
@@ -488,7 +488,7 @@ static void step_open(struct filler *f)
 {
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        if (is_target(l) && l->copy.log == NULL && !l->must_erase && f->pending < OPENING_MAX)
+        if (is_target(l) && l->restored.log == NULL && !l->must_erase && f->pending < OPENING_MAX)
             open_log(f, l);
     }
     if (f->pending == 0)
@@ -608,7 +608,7 @@ static void begin(struct filler *f, enum operation operation, const struct fill_
     for (size_t i = 0; i < count; i++) {
         char message[BUCKET_MESSAGE_SIZE];
         struct local_log *l = find_or_add(f, targets[i].group->id);
-        l->copy.target = targets[i];
+        l->restored.target = targets[i];
         if (operation == OPERATION_SEAL_SNAPSHOT || catalog_group_is_whole(targets[i].group))
             continue;
         snprintf(message, sizeof message, "the cut lacks a part of Raft group %" PRIu64, l->id);

@@ -1,6 +1,6 @@
 /* Lists and checks the nodes that may receive new replicas; see candidates.h. */
 #include "node/cluster/controller/candidates.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
@@ -70,9 +70,9 @@ struct candidates candidates_list(const struct cluster *c)
     };
     metadata_each_node(m, add_candidate, &candidates);
     metadata_each_stored_topic(m, count_topic, &candidates);
-    const Flotilla__CopyJob *job = metadata_running_copy_job(m);
+    const Flotilla__CloneJob *job = metadata_running_clone_job(m);
     for (size_t i = 0; job != NULL && i < job->n_source_groups; i++) {
-        const Flotilla__PartitionRecord *p = copy_job_partition(job, i);
+        const Flotilla__PartitionRecord *p = clone_job_partition(job, i);
         struct node_set target;
         if (node_set_parse(&target, p->replicas, p->n_replicas))
             candidates_note_target(&candidates, &(struct node_set){0}, &target);

@@ -352,7 +352,7 @@ static const struct request_type request_types[] = {
     REQUEST(ALTER_TOPIC) = {.plan = plan_alter},
     REQUEST(ALTER_DEFAULTS) = {.plan = plan_defaults},
     REQUEST(CHANGE_SCHEMAS) = {.plan = plan_schemas},
-    REQUEST(CHANGE_COPY) = {.plan = plan_copy},
+    REQUEST(CHANGE_CLONE) = {.plan = plan_clone},
     REQUEST(JOIN) = {.propose = admit_propose},
     REQUEST(DECOMMISSION) = {.propose = leave_serve_decommission},
     REQUEST(MOVE_PARTITIONS) = {.propose = reassign_propose_moves},

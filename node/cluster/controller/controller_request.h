@@ -69,7 +69,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                              Flotilla__MetadataCommand *command);
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command);
-enum plan_result plan_copy(struct controller_request *r, struct plan *plan,
+enum plan_result plan_clone(struct controller_request *r, struct plan *plan,
                            Flotilla__MetadataCommand *command);
 /* Adds a private topic, or the reason why there is none, to each change of the request that needs one. */
 void plan_private_topics(struct controller_request *r);

@@ -15,7 +15,7 @@ static bool creates_internal_topic(const Flotilla__MetadataCommand *command)
 
 static bool continues_copy(const Flotilla__MetadataCommand *command)
 {
-    return command->change_copy->change_case != FLOTILLA__CHANGE_COPY__CHANGE_START;
+    return command->change_clone->change_case != FLOTILLA__CHANGE_CLONE__CHANGE_START;
 }
 
 static enum space_demand demand_of_create_topic(const struct metadata *m,
@@ -35,7 +35,7 @@ static enum space_demand demand_of_alter_topic(const struct metadata *m,
                                                                                        : SPACE_EXEMPT;
 }
 
-static enum space_demand demand_of_change_copy(const struct metadata *m,
+static enum space_demand demand_of_change_clone(const struct metadata *m,
                                                const Flotilla__MetadataCommand *command)
 {
     (void)m;
@@ -148,7 +148,7 @@ static const struct command_type command_types[] = {
     ROW(DELETE_TOPIC) = {COMMAND_PLANNED, command_delete_topic, .demand = SPACE_EXEMPT},
     ROW(DELETE_RECORDS) = {COMMAND_AWAITED, command_delete_records, command_check_delete_records,
                            .demand = SPACE_EXEMPT, .is_unlogged = true},
-    ROW(CHANGE_COPY) = {COMMAND_PLANNED, command_change_copy, .demand_of = demand_of_change_copy,
+    ROW(CHANGE_CLONE) = {COMMAND_PLANNED, command_change_clone, .demand_of = demand_of_change_clone,
                         .in_any_role_if = continues_copy},
     ROW(CHANGE_SCHEMAS) = {COMMAND_PLANNED, command_change_schemas, .demand_of = demand_of_change_schemas},
 

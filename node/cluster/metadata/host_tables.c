@@ -82,7 +82,7 @@ static bool is_removable(const struct metadata *m, uint32_t node_id)
 static void remove_core(struct metadata *m, uint32_t node_id)
 {
     tables_remove_node(m, node_id);
-    copy_note_retired(m, node_id);
+    clone_note_retired(m, node_id);
 }
 
 int command_remove_core(struct metadata *m, const Flotilla__MetadataCommand *message)

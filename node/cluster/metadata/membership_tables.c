@@ -31,7 +31,7 @@ static void retire_core(struct metadata *m, uint32_t id)
 {
     tables_remove_node(m, id);
     id_set_add(&m->retired, id);
-    copy_note_retired(m, id);
+    clone_note_retired(m, id);
 }
 
 void tables_retire_node(struct metadata *m, uint32_t id)

@@ -436,7 +436,7 @@ void metadata_destroy(struct metadata *m)
     free(m->recovery.skipped_group_ids);
     free(m->archive.job.data);
     free(m->archive.remote.data);
-    flotilla__copy_job__free_unpacked(m->copy, NULL);
+    flotilla__clone_job__free_unpacked(m->clone, NULL);
     definition_free(m->cluster);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);
@@ -518,7 +518,7 @@ const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint6
 bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id)
 {
     return raft_group_id != METADATA_GROUP_ID && raft_group_id < m->next_group_id &&
-           !tables_has_group(m, raft_group_id) && !copy_reserves_group(m, raft_group_id);
+           !tables_has_group(m, raft_group_id) && !clone_reserves_group(m, raft_group_id);
 }
 
 static int compare_changed(const void *since, const void *item)

@@ -1,6 +1,6 @@
 /* Encodes and decodes the metadata as one MetadataSnapshot message. The order of the records is fixed, so
  * equal metadata produces equal bytes. */
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -127,7 +127,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.defaults = settings_records(&m->defaults.settings);
     Flotilla__ArchiveRecord archive;
     snapshot.archive = archive_encode(&m->archive, &archive);
-    snapshot.copy = m->copy;
+    snapshot.clone = m->clone;
     Flotilla__RecoverySnapshot recovery;
     snapshot.recovery = recovery_encode(&m->recovery, &recovery);
     struct deleted_pack deleted;
@@ -250,12 +250,12 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
             return ERR_CORRUPT;
         }
     }
-    const Flotilla__CopyJob *copy = snapshot->copy;
+    const Flotilla__CloneJob *copy = snapshot->clone;
     if (copy != NULL &&
-        (!copy_job_is_valid(copy) || copy->state < COPY_RUNNING || copy->state > COPY_CANCELED)) {
+        (!clone_job_is_valid(copy) || copy->state < CLONE_RUNNING || copy->state > CLONE_CANCELED)) {
         return ERR_CORRUPT;
     }
-    m->copy = copy != NULL ? definition_copy(&copy->base) : NULL;
+    m->clone = copy != NULL ? definition_copy(&copy->base) : NULL;
     return read_deleted(&m->deleted_topics, snapshot);
 }
 

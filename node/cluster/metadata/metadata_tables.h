@@ -97,7 +97,7 @@ struct metadata {
     struct schema_tables schemas;
     struct secrets_meta secrets;
     struct archive_meta archive;
-    Flotilla__CopyJob *copy; /* NULL if there has been none. */
+    Flotilla__CloneJob *clone; /* NULL if there has been none. */
 };
 
 /* Replaces m->cluster with a copy of `record`, which may point into it. */
@@ -168,12 +168,12 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
 /* Restores the members of a partition that has just been added. Returns 0 or ERR_CORRUPT. */
 int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRecord *record);
 
-/* ---- archive/copy_job.c ---- */
+/* ---- archive/clone_job.c ---- */
 
-bool copy_reserves_group(const struct metadata *m, uint64_t raft_group_id);
-bool copy_reserves_queue(const struct metadata *m, uint64_t queue_id);
+bool clone_reserves_group(const struct metadata *m, uint64_t raft_group_id);
+bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id);
 /* Fails a running job that has a replica on the node. */
-void copy_note_retired(struct metadata *m, uint32_t node_id);
+void clone_note_retired(struct metadata *m, uint32_t node_id);
 
 /* ---- recovery/tables.c ---- */
 
@@ -196,8 +196,8 @@ command_apply_fn command_alter_user, command_seed_users, command_log_out, comman
 /* archive/archive_tables.c */
 command_apply_fn command_set_archive;
 
-/* archive/copy_job.c */
-command_apply_fn command_change_copy;
+/* archive/clone_job.c */
+command_apply_fn command_change_clone;
 
 /* host_tables.c */
 command_apply_fn command_remove_core;

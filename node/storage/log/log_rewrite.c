@@ -1,12 +1,12 @@
-/* Drives a rewrite on the event loop. It divides the covered segments into runs. A copier turns each run into
+/* Drives a rewrite on the event loop. It divides the covered segments into runs. A rewriter turns each run into
  * one new segment, which takes the run's place in memory immediately and on disk with a flush operation. The
  * swap is therefore ordered with all truncations and removals. */
 #include "node/base/assert.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/disk_reserve.h"
-#include "node/storage/log/copier.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/log/log_rewrite.h"
+#include "node/storage/log/rewriter.h"
 #include "node/storage/transient.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -30,7 +30,7 @@ struct rewrite {
     uint64_t end_index;
     int status; /* The reason to stop, or 0. */
 
-    struct copier copier; /* Belongs to the worker while `job` or `step` runs. */
+    struct rewriter rewriter; /* Belongs to the worker while `job` or `step` runs. */
     unsigned run_segments;
     uint64_t run_written_bytes;
     int64_t run_timestamp_ms; /* Greatest timestamp of the run's first segment that kept a record, or -1. */
@@ -66,14 +66,14 @@ static void finish(struct rewrite *r, int status)
 
 static void discard_work(struct env_work *job)
 {
-    copier_discard(&container_of(job, struct rewrite, job)->copier);
+    rewriter_discard(&container_of(job, struct rewrite, job)->rewriter);
 }
 
 static void discard_done(struct env_work *job)
 {
     struct rewrite *r = container_of(job, struct rewrite, job);
 
-    copier_close(&r->copier);
+    rewriter_close(&r->rewriter);
     finish(r, r->status);
 }
 
@@ -142,10 +142,10 @@ static void replace_segments(struct log *log, struct segment *output)
 static void swap(struct rewrite *r)
 {
     struct log *log = r->log;
-    struct operation *op = operation_create(OPERATION_SWAP, r->copier.output, 0);
+    struct operation *op = operation_create(OPERATION_SWAP, r->rewriter.output, 0);
 
     replace_segments(log, op->segment);
-    copier_close(&r->copier);
+    rewriter_close(&r->rewriter);
     r->next_index = op->swap_end_index = op->segment->end.index;
     r->swap_req.cb = on_swapped;
     op->req = &r->swap_req;
@@ -166,7 +166,7 @@ static enum disk_space free_space(const struct rewrite *r)
 
 static bool should_merge(const struct rewrite *r, const struct segment *next)
 {
-    const struct copier *c = &r->copier;
+    const struct rewriter *c = &r->rewriter;
     uint64_t size = c->output->end.position;
 
     /* On a nearly full disk, a run of several segments could exceed a limit that each alone would meet. */
@@ -183,21 +183,21 @@ static bool should_merge(const struct rewrite *r, const struct segment *next)
 
 static void end_source(struct rewrite *r)
 {
-    struct copier *c = &r->copier;
+    struct rewriter *c = &r->rewriter;
     uint64_t index = c->source->end.index;
     struct segment *next = LIST_ITEM(c->source->node.next, struct segment, node);
 
     if (r->run_timestamp_ms < 0)
         r->run_timestamp_ms = c->output->end.max_timestamp_ms;
     if (index < r->end_index && should_merge(r, next)) {
-        copier_add(c, next);
+        rewriter_add(c, next);
         r->run_segments++;
         request_step(r);
     } else if (c->is_changed) {
-        copier_finish(c);
+        rewriter_finish(c);
         request_step(r);
     } else {
-        copier_close(c);
+        rewriter_close(c);
         r->next_index = index;
         begin_run(r);
     }
@@ -206,7 +206,7 @@ static void end_source(struct rewrite *r)
 /* Returns the status of the last step. Corruption and I/O errors fail the log, as they do elsewhere. */
 static int check_step(struct rewrite *r)
 {
-    const struct copier *c = &r->copier;
+    const struct rewriter *c = &r->rewriter;
 
     if (c->read_failed)
         log_read_failed(r->log, c->source, &c->walker.at, c->status);
@@ -220,19 +220,19 @@ static void step_work(struct decode_job *job)
     struct rewrite *r = container_of(job, struct rewrite, step);
 
     r->req->max_bytes = job->max_bytes;
-    copier_step(&r->copier);
-    job->needs_more = r->copier.needs_memory && r->copier.status == 0;
+    rewriter_step(&r->rewriter);
+    job->needs_more = r->rewriter.needs_memory && r->rewriter.status == 0;
 }
 
 static void account_step(struct rewrite *r)
 {
-    const struct copier *c = &r->copier;
+    const struct rewriter *c = &r->rewriter;
 
     if (r->req->throttle != NULL)
         throttle_release(r->req->throttle, &r->permit, c->read_bytes);
     if (r->log->options.reserve != NULL)
         disk_reserve_charge(r->log->options.reserve, c->written_bytes);
-    if (c->state == COPIER_FILTERING || c->state == COPIER_SOURCE_DONE)
+    if (c->state == REWRITER_FILTERING || c->state == REWRITER_SOURCE_DONE)
         r->req->read_bytes += c->read_bytes;
     r->req->written_bytes += c->written_bytes;
     r->run_written_bytes += c->written_bytes;
@@ -246,9 +246,9 @@ static void step_done(struct decode_job *job)
     account_step(r);
     if (status != 0)
         give_up(r, status);
-    else if (r->copier.state == COPIER_PREPARED)
+    else if (r->rewriter.state == REWRITER_PREPARED)
         swap(r);
-    else if (r->copier.state == COPIER_SOURCE_DONE)
+    else if (r->rewriter.state == REWRITER_SOURCE_DONE)
         end_source(r);
     else
         request_step(r);
@@ -275,7 +275,7 @@ static void request_step(struct rewrite *r)
     if (!has_space(r))
         give_up(r, ERR_NO_SPACE);
     else if (throttle == NULL ||
-             throttle_acquire(throttle, &r->permit, THROTTLE_NORMAL, COPIER_CHUNK_BYTES, on_admitted))
+             throttle_acquire(throttle, &r->permit, THROTTLE_NORMAL, REWRITER_CHUNK_BYTES, on_admitted))
         on_admitted(&r->permit);
 }
 
@@ -301,7 +301,7 @@ static void begin_run(struct rewrite *r)
         finish(r, stop_reason(r));
         return;
     }
-    copier_init(&r->copier, r->req, log->directory, log->max_batch_bytes,
+    rewriter_init(&r->rewriter, r->req, log->directory, log->max_batch_bytes,
                 log_segment_of_index(log, r->next_index));
     r->run_segments = 1;
     r->run_written_bytes = 0;

@@ -3,7 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/archive/remote/location.h"
 #include "node/archive/restore/restore.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/env_ops.h"
 #include "node/env/limits.h"
 #include "node/partition/partition.h"
@@ -538,10 +538,10 @@ static int copy_topic(struct local_nodes *c, int64_t at_ms)
     char arguments[2 * CONFIG_PATH_SIZE];
     snprintf(arguments, sizeof arguments, "{'url': '%s', 'topic': 't', 'name': 'back', 'at_ms': %lld}",
              source_url, (long long)at_ms);
-    int error = call(c, NULL, "startCopy", arguments);
+    int error = call(c, NULL, "startClone", arguments);
     if (error == 0) {
         run_ms(c, SETTLE_MS);
-        WAIT(c, metadata_running_copy_job(metadata(c)) == NULL);
+        WAIT(c, metadata_running_clone_job(metadata(c)) == NULL);
         run_ms(c, SETTLE_MS);
     }
     return error;
@@ -556,7 +556,7 @@ static void test_copy_of_deleted_topic_outlives_its_objects(void **state)
     succeed(&primary, "deleteTopic", "{'topic': 't'}");
     WAIT(&primary, metadata_archive(metadata(&primary))->remote.len == 0);
     assert_int_equal(copy_topic(&primary, at_ms), 0);
-    assert_string_equal(metadata_copy_job(metadata(&primary))->failure, "");
+    assert_string_equal(metadata_clone_job(metadata(&primary))->failure, "");
     WAIT(&primary, strcmp(remote_objects().names[0], original.names[original.count - 1]) > 0);
     restart_nodes(&primary);
     expect_history(&primary, "back");
@@ -570,7 +570,7 @@ static void test_copy_of_queue_delivers_its_remote_backlog(void **state)
     succeed(&primary, "putQueue",
             "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest', 'lease': '1h'}}");
     run_ms(&primary, SETTLE_MS);
-    succeed(&primary, "startCopy", "{'queue': 'q', 'name': 'back'}");
+    succeed(&primary, "startClone", "{'queue': 'q', 'name': 'back'}");
     WAIT(&primary, metadata_topic(metadata(&primary), "back") != NULL);
     run_ms(&primary, SETTLE_MS);
     for (json_int_t offset = 0; offset < RECORDS; json_decref(result)) {
@@ -595,7 +595,7 @@ static void test_copy_without_archive_or_with_lost_object_fails_clearly(void **s
     struct objects o = remote_objects();
     assert_true(sim_bucket_corrupt(store, o.names[0], 100));
     assert_int_equal(copy_topic(&primary, at_ms), 0);
-    assert_non_null(strstr(metadata_copy_job(metadata(&primary))->failure, o.names[0]));
+    assert_non_null(strstr(metadata_clone_job(metadata(&primary))->failure, o.names[0]));
     assert_null(metadata_topic(metadata(&primary), "back"));
 }
 
@@ -604,7 +604,7 @@ static void test_copy_survives_crashes_of_all_nodes(void **state)
     (void)state;
     size_t before = count_objects(REMOTE_FOLDER);
     slow_down_bucket(100);
-    succeed(&primary, "startCopy", "{'topic': 't', 'name': 'back'}");
+    succeed(&primary, "startClone", "{'topic': 't', 'name': 'back'}");
     WAIT(&primary, count_objects(REMOTE_FOLDER) > before + 1);
     for (unsigned i = 0; i < primary.count; i++)
         local_nodes_kill_node(&primary, i);
@@ -794,7 +794,7 @@ static void test_old_key_stays_while_a_topic_is_copied(void **state)
     set_all_keys(OLD_KEY NEW_KEY);
     set_all_keys(NEW_KEY OLD_KEY);
     slow_down_bucket(200);
-    succeed(&primary, "startCopy", "{'topic': 't', 'name': 'back'}");
+    succeed(&primary, "startClone", "{'topic': 't', 'name': 'back'}");
     succeed(&primary, "restartBackup", "{}");
     WAIT(&primary, copy_status_has(&primary, "running restore"));
     assert_false(has_replaced_first_object(&before.key_ids[0]));

@@ -7,7 +7,7 @@
 #include "node/service/admin/background_io.h"
 #include "node/service/admin/clients.h"
 #include "node/service/admin/election.h"
-#include "node/service/backup/copy.h"
+#include "node/service/backup/clone.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/backup/restore.h"
 #include "node/service/data/fetch.h"
@@ -61,11 +61,11 @@ REQUEST(admin_req)
     return &req->async;
 }
 
-REQUEST(copy_req)
+REQUEST(clone_req)
 {
-    struct copy_req *req =
-        NEW(copy_req, .url = "file:///archive", .source = "t", .name = "u", .at_ms = INT64_MAX);
-    admin_start_copy(s, req, on_copy_req);
+    struct clone_req *req =
+        NEW(clone_req, .url = "file:///archive", .source = "t", .name = "u", .at_ms = INT64_MAX);
+    admin_start_clone(s, req, on_copy_req);
     return &req->async;
 }
 
@@ -296,7 +296,7 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ROW(admin_req),         ROW(copy_req),        ROW(produce_call),   ROW(list_offset_call),
+        ROW(admin_req),         ROW(clone_req),        ROW(produce_call),   ROW(list_offset_call),
         ROW(epoch_end_call),    ROW(lag_call),        ROW(search_step),    ROW(fetch_call),
         ROW(partition_query),   ROW(transaction_req), ROW(definition_req), ROW(inspect_req),
         ROW(result_req),        ROW(group_req),       ROW(restore_req),    ROW(election_req),

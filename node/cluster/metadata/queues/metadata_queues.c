@@ -113,7 +113,7 @@ uint64_t metadata_last_queue_id(const struct metadata *m)
 bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id)
 {
     return id != 0 && id <= m->queues.last_queue_id && metadata_queue_by_id(m, id) == NULL &&
-           !copy_reserves_queue(m, id);
+           !clone_reserves_queue(m, id);
 }
 
 static void each_queue(const struct sorted_set *queues, void (*each)(void *data, const struct queue_meta *q),

@@ -1,6 +1,6 @@
 /* Creates an object through each protocol, and checks that every tool treats all of them by the same rule
  * (proto/management.h). */
-#include "node/archive/copy/internal.h"
+#include "node/archive/clone/internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
@@ -266,12 +266,12 @@ static void recreate_from_export(const struct object *o)
 static void check_copy(const struct metadata *archived, const struct object *o, const char *name)
 {
     Flotilla__Archive__Header header = FLOTILLA__ARCHIVE__HEADER__INIT;
-    const struct copy_query query = {"", o->kind == QUEUE ? VHOST_DEFAULT : NULL, o->name, name, 0};
-    Flotilla__CopyJob job;
+    const struct clone_query query = {"", o->kind == QUEUE ? VHOST_DEFAULT : NULL, o->name, name, 0};
+    Flotilla__CloneJob job;
     struct arena arena;
-    char message[COPY_MESSAGE_SIZE];
+    char message[CLONE_MESSAGE_SIZE];
     arena_init(&arena, SIZE_MAX);
-    assert_int_equal(definition_fill(&(struct copy_options){.cluster = nodes.nodes[0]->cluster}, archived,
+    assert_int_equal(definition_fill(&(struct clone_options){.cluster = nodes.nodes[0]->cluster}, archived,
                                      &(struct catalog){.header = &header}, &query, &arena, &job, message),
                      0);
     struct management copy =

@@ -5,7 +5,7 @@
 #include "node/archive/remote/location.h"
 #include "node/archive/verify.h"
 #include "node/cluster/archive_changes.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
 #include "tests/unit/app/remote/fixture.h"
@@ -209,7 +209,7 @@ static void test_sweeps_during_a_copy_keep_its_objects(void **state)
     write_batches(300);
     settle();
     set_latency(100);
-    call("startCopy", "{'topic': 't', 'name': 'back'}");
+    call("startClone", "{'topic': 't', 'name': 'back'}");
     const struct metadata *m = view_metadata(service(0));
     unsigned objects = remote_objects();
     WAIT_UNTIL(remote_objects() > objects);
@@ -219,7 +219,7 @@ static void test_sweeps_during_a_copy_keep_its_objects(void **state)
     run(SWEPT_MS);
     assert_false(
         sim_bucket_lose(bucket, remote_object_name(group_id, (struct remote_object){1, 1, 1}, orphan)));
-    assert_non_null(metadata_running_copy_job(m));
+    assert_non_null(metadata_running_clone_job(m));
     WAIT_UNTIL(metadata_topic(m, "back") != NULL);
     set_latency(1);
     call("deleteTopic", "{'topic': 't'}");

@@ -1,7 +1,7 @@
 /* The operations that restore one topic or queue into the running cluster. */
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/service/backup/copy.h"
+#include "node/service/backup/clone.h"
 #include "node/service/metadata_view.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
@@ -13,14 +13,14 @@ static const struct field start_fields[] = {
     STRING_IN("queue", OPTIONAL, 1, QUEUE_NAME_MAX,
               "The archived queue. If it is attached, its topic is copied too."),
     VHOST_PARAMETER,
-    STRING_IN("name", REQUIRED, 1, QUEUE_NAME_MAX, "The name of the copy."),
+    STRING_IN("name", REQUIRED, 1, QUEUE_NAME_MAX, "The name of the clone."),
     INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     {0},
 };
 
-static const struct field copy_fields[] = {
+static const struct field clone_fields[] = {
     STRING("id", REQUIRED, "Identifies the job."),
-    STRING("state", REQUIRED, "running, done, failed or canceled. The copy exists only once it is done."),
+    STRING("state", REQUIRED, "running, done, failed or canceled. The clone exists only once it is done."),
     STRING("source", REQUIRED, "The name in the archive."),
     STRING("topic", OPTIONAL, "The name of the new topic, if there is one."),
     STRING("queue", OPTIONAL, "The name of the new queue, if there is one."),
@@ -34,11 +34,11 @@ static const struct field copy_fields[] = {
     {0},
 };
 
-static json_t *describe_obstacle(const struct service *s, const Flotilla__CopyJob *job)
+static json_t *describe_obstacle(const struct service *s, const Flotilla__CloneJob *job)
 {
     char text[1024];
-    for (size_t i = 0; job->state == COPY_RUNNING && i < job->n_nodes; i++) {
-        const Flotilla__CopyNode *n = job->nodes[i];
+    for (size_t i = 0; job->state == CLONE_RUNNING && i < job->n_nodes; i++) {
+        const Flotilla__CloneNode *n = job->nodes[i];
         bool is_down = !view_node_is_alive(s, n->node_id);
         if (n->is_done || (!is_down && n->obstacle[0] == '\0'))
             continue;
@@ -49,7 +49,7 @@ static json_t *describe_obstacle(const struct service *s, const Flotilla__CopyJo
     return value_of_text(job->failure);
 }
 
-static json_t *describe_job(const struct service *s, const Flotilla__CopyJob *job)
+static json_t *describe_job(const struct service *s, const Flotilla__CloneJob *job)
 {
     static const char *const states[] = {"", "running", "done", "failed", "canceled"};
     json_t *topic = json_object(), *queue = json_object();
@@ -75,60 +75,60 @@ static json_t *describe_job(const struct service *s, const Flotilla__CopyJob *jo
                      queue);
 }
 
-static void get_copy(struct api_call *call)
+static void get_clone(struct api_call *call)
 {
-    const Flotilla__CopyJob *job;
-    int status = admin_describe_copy(call->session, &job);
+    const Flotilla__CloneJob *job;
+    int status = admin_describe_clone(call->session, &job);
     if (status != 0)
         api_fail(call, status, status == ERR_NOT_FOUND ? "no topic or queue has been restored" : NULL);
     else
         api_respond(call, describe_job(call->service, job));
 }
 
-static void on_changed(struct copy_req *req, int status)
+static void on_changed(struct clone_req *req, int status)
 {
     if (status != 0)
         api_fail(req->data, status, req->message);
     else
-        get_copy(req->data);
+        get_clone(req->data);
 }
 
-static struct copy_req *create_request(struct api_call *call)
+static struct clone_req *create_request(struct api_call *call)
 {
-    struct copy_req *req = api_allocate(call, sizeof *req);
+    struct clone_req *req = api_allocate(call, sizeof *req);
     req->data = call;
     req->timeout_ms = call->timeout_ms;
     return req;
 }
 
-static void start_copy(struct api_call *call)
+static void start_clone(struct api_call *call)
 {
     const char *topic = api_string(call, "topic", NULL), *queue = api_string(call, "queue", NULL);
     if ((topic == NULL) == (queue == NULL) || (topic != NULL && api_string(call, "vhost", NULL) != NULL)) {
         api_fail(call, ERR_INVALID_ARGUMENT, "name either a topic, or a queue and optionally its vhost");
         return;
     }
-    struct copy_req *req = create_request(call);
+    struct clone_req *req = create_request(call);
     req->url = api_string(call, "url", "");
     req->vhost = queue != NULL ? api_vhost(call) : NULL;
     req->source = queue != NULL ? queue : topic;
     req->name = api_string(call, "name", "");
     req->at_ms = api_integer(call, "at_ms", INT64_MAX);
     api_cancel_with(call, &req->async);
-    admin_start_copy(call->session, req, on_changed);
+    admin_start_clone(call->session, req, on_changed);
 }
 
-static void cancel_copy(struct api_call *call)
+static void cancel_clone(struct api_call *call)
 {
-    admin_abort_copy(call->session, create_request(call), on_changed);
+    admin_abort_clone(call->session, create_request(call), on_changed);
 }
 
-const struct api_operation copy_operations[] = {
-    {"startCopy", "POST", "/v1/cluster/copy", "Start to restore one topic or queue under a new name",
-     "alter on the cluster", .body = start_fields, .result = copy_fields, .status = 202, .run = start_copy},
-    {"getCopy", "GET", "/v1/cluster/copy", "Describe the most recent restore of a topic or queue",
-     "describe on the cluster", .result = copy_fields, .run = get_copy},
-    {"cancelCopy", "DELETE", "/v1/cluster/copy", "Cancel that restore, and delete what it has downloaded",
-     "alter on the cluster", .result = copy_fields, .run = cancel_copy},
+const struct api_operation clone_operations[] = {
+    {"startClone", "POST", "/v1/cluster/clone", "Start to restore one topic or queue under a new name",
+     "alter on the cluster", .body = start_fields, .result = clone_fields, .status = 202, .run = start_clone},
+    {"getClone", "GET", "/v1/cluster/clone", "Describe the most recent restore of a topic or queue",
+     "describe on the cluster", .result = clone_fields, .run = get_clone},
+    {"cancelClone", "DELETE", "/v1/cluster/clone", "Cancel that restore, and delete what it has downloaded",
+     "alter on the cluster", .result = clone_fields, .run = cancel_clone},
     {0},
 };

@@ -1,7 +1,7 @@
-/* Finds the restore point of a copy. If the newest one lacks the name, it searches backwards, first restore point by
+/* Finds the restore point of a clone. If the newest one lacks the name, it searches backwards, first restore point by
  * restore point and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
-#include "node/archive/copy/internal.h"
+#include "node/archive/clone/internal.h"
 #include "node/archive/restore/reader.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -14,10 +14,10 @@ enum {
     SINGLE_STEPS = 16, /* A longer step can miss a name, and most restores follow soon after the deletion. */
 };
 
-struct copy_planner {
-    struct copy_runner *runner;
-    struct copy_query query;
-    copy_plan_cb cb;
+struct clone_planner {
+    struct clone_runner *runner;
+    struct clone_query query;
+    clone_plan_cb cb;
     void *data;
     struct bucket *bucket;
     struct history_req history;
@@ -32,7 +32,7 @@ struct copy_planner {
     int64_t found_ms; /* The latest restore point that is known to have the name, or 0. */
 };
 
-static void finish(struct copy_planner *p, int status, const Flotilla__CopyJob *job, const char *message)
+static void finish(struct clone_planner *p, int status, const Flotilla__CloneJob *job, const char *message)
 {
     p->runner->planner = NULL;
     p->cb(p->data, status, job, message);
@@ -52,9 +52,9 @@ static const char *format_time(int64_t time_ms, char text[TIME_TEXT_SIZE])
     return text;
 }
 
-static void fail_as_missing(struct copy_planner *p)
+static void fail_as_missing(struct clone_planner *p)
 {
-    char message[COPY_MESSAGE_SIZE], time[TIME_TEXT_SIZE];
+    char message[CLONE_MESSAGE_SIZE], time[TIME_TEXT_SIZE];
     const char *kind = p->query.vhost != NULL ? "queue" : "topic";
     if (p->query.at_ms != INT64_MAX)
         snprintf(message, sizeof message,
@@ -75,7 +75,7 @@ static void fail_as_missing(struct copy_planner *p)
 
 static void on_history(struct history_req *req, int status);
 
-static void search(struct copy_planner *p)
+static void search(struct clone_planner *p)
 {
     if (p->stride >= p->high - p->low)
         p->stride = 0;
@@ -91,7 +91,7 @@ static void search(struct copy_planner *p)
                  on_history);
 }
 
-static void note_probe(struct copy_planner *p, bool has_name)
+static void note_probe(struct clone_planner *p, bool has_name)
 {
     if (p->high == 0) {
         p->low = p->history.oldest_cut > 0 ? p->history.oldest_cut - 1 : 0;
@@ -107,10 +107,10 @@ static void note_probe(struct copy_planner *p, bool has_name)
     search(p);
 }
 
-static void plan_job(struct copy_planner *p, const struct metadata *archived)
+static void plan_job(struct clone_planner *p, const struct metadata *archived)
 {
-    char message[COPY_MESSAGE_SIZE] = "";
-    Flotilla__CopyJob job;
+    char message[CLONE_MESSAGE_SIZE] = "";
+    Flotilla__CloneJob job;
     struct arena arena;
     arena_init(&arena, SIZE_MAX);
     int status =
@@ -121,7 +121,7 @@ static void plan_job(struct copy_planner *p, const struct metadata *archived)
 
 static void on_metadata(struct archived_metadata_req *req, int status)
 {
-    struct copy_planner *p = req->data;
+    struct clone_planner *p = req->data;
     if (status != 0) {
         finish(p, status, NULL, req->message);
         return;
@@ -139,7 +139,7 @@ static void on_metadata(struct archived_metadata_req *req, int status)
 
 static void on_history(struct history_req *req, int status)
 {
-    struct copy_planner *p = req->data;
+    struct clone_planner *p = req->data;
     if (status == 0) {
         archived_metadata_load(&p->load, p->runner->options.env, p->bucket, &p->catalog, on_metadata);
     } else if (status == ERR_NOT_FOUND && p->high != 0) {
@@ -151,20 +151,20 @@ static void on_history(struct history_req *req, int status)
     }
 }
 
-int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_cb cb, void *data,
-              char message[COPY_MESSAGE_SIZE])
+int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
+              char message[CLONE_MESSAGE_SIZE])
 {
     struct bucket *bucket;
     if (r->planner != NULL || r->stopped != NULL) {
-        snprintf(message, COPY_MESSAGE_SIZE, "the node is %s; try again",
+        snprintf(message, CLONE_MESSAGE_SIZE, "the node is %s; try again",
                  r->planner != NULL ? "preparing another restore" : "stopping");
         return r->planner != NULL ? ERR_IN_USE : ERR_SHUTTING_DOWN;
     }
-    int status = copy_open_bucket(&r->options, query->url, &bucket, message);
+    int status = clone_open_bucket(&r->options, query->url, &bucket, message);
     if (status != 0)
         return status;
-    struct copy_planner *p = r->planner = memory_alloc(sizeof *p);
-    *p = (struct copy_planner){.runner = r,
+    struct clone_planner *p = r->planner = memory_alloc(sizeof *p);
+    *p = (struct clone_planner){.runner = r,
                                .query = *query,
                                .cb = cb,
                                .data = data,
@@ -177,7 +177,7 @@ int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_c
     return 0;
 }
 
-void copy_plan_abort(struct copy_runner *r, int status)
+void clone_plan_abort(struct clone_runner *r, int status)
 {
     if (r->planner != NULL)
         finish(r->planner, status, NULL, error_text(status));

@@ -1,4 +1,4 @@
-#include "node/archive/restore/copy.h"
+#include "node/archive/restore/restored_log.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/recovery/catchup.h"
@@ -10,7 +10,7 @@
 
 enum { EXCESS_MIN_BYTES = 1 << 20 }; /* Starting over must free this much, or a segment. */
 
-bool copy_load(struct copy *c, uint64_t raft_group_id)
+bool restored_log_load(struct restored_log *c, uint64_t raft_group_id)
 {
     struct journal_group state;
     journal_get(c->journal, raft_group_id, &state);
@@ -28,13 +28,13 @@ bool copy_load(struct copy *c, uint64_t raft_group_id)
 
 /* ---- comparing ---- */
 
-static bool is_new(const struct copy *c)
+static bool is_new(const struct restored_log *c)
 {
     return log_last_index(c->log) == 0;
 }
 
 /* Returns the position of the first extent with an entry that the log lacks. */
-static size_t first_missing(const struct copy *c)
+static size_t first_missing(const struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     size_t i = g->extent_count;
@@ -44,7 +44,7 @@ static size_t first_missing(const struct copy *c)
 }
 
 /* Only a seal records members, and it does so before it writes its entry. */
-static void unseal(struct copy *c)
+static void unseal(struct restored_log *c)
 {
     struct journal_group state;
     journal_get(c->journal, c->target.group->id, &state);
@@ -53,7 +53,7 @@ static void unseal(struct copy *c)
         log_truncate_suffix(c->log, state.members.index);
 }
 
-bool copy_is_complete(const struct copy *c)
+bool restored_log_is_complete(const struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     return log_last_index(c->log) == g->last_index && log_last_term(c->log) == g->last_term &&
@@ -61,14 +61,14 @@ bool copy_is_complete(const struct copy *c)
 }
 
 /* The Log Matching Property: equal terms at one index imply equal logs up to it. If the log ends inside an
- * extent, the catalog does not have that term, and copy_append compares it. */
-static bool end_may_match(struct copy *c)
+ * extent, the catalog does not have that term, and restored_log_append compares it. */
+static bool end_may_match(struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     size_t next = first_missing(c);
     c->is_matched = true;
     if (next == g->extent_count)
-        return copy_is_complete(c);
+        return restored_log_is_complete(c);
     const Flotilla__Archive__Extent *e = &g->extents[next];
     if (e->first_index > log_last_index(c->log))
         return e->first_index == log_last_index(c->log) + 1 && e->first_offset == log_end_offset(c->log) &&
@@ -79,7 +79,7 @@ static bool end_may_match(struct copy *c)
 
 /* Returns the progress of a log of the missing entries alone. Tombstones can only be missing within an
  * extent, which keeps the horizon at or below the cleaned offset (rewrite_is_sound). */
-static struct log_cleaning missing_cleaning(const struct copy *c)
+static struct log_cleaning missing_cleaning(const struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     struct log_cleaning cleaning = {.cleaned_offset = INT64_MAX};
@@ -97,7 +97,7 @@ static struct log_cleaning missing_cleaning(const struct copy *c)
 }
 
 /* Nothing compacts these logs, and they roll at other points than the leader's. */
-static bool is_bloated(const struct copy *c)
+static bool is_bloated(const struct restored_log *c)
 {
     return log_size_bytes(c->log) >
            2 * catalog_group_bytes(c->target.group) + min_u64(c->target.segment_bytes, EXCESS_MIN_BYTES);
@@ -105,7 +105,7 @@ static bool is_bloated(const struct copy *c)
 
 /* A log with a later snapshot than the target's stems from a later cut. It may lack records that were
  * superseded only after the target. */
-bool copy_compare(struct copy *c)
+bool restored_log_compare(struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     log_configure(c->log, c->target.segment_bytes, 0);
@@ -123,7 +123,7 @@ bool copy_compare(struct copy *c)
 
 /* ---- copying ---- */
 
-static void begin_log(struct copy *c)
+static void begin_log(struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     if (g->extent_count == 0)
@@ -133,7 +133,7 @@ static void begin_log(struct copy *c)
 }
 
 /* The result also holds for every prefix of the missing entries, so one record serves the whole download. */
-static void record_cleaning(struct copy *c)
+static void record_cleaning(struct restored_log *c)
 {
     struct log_cleaning own = log_cleaning(c->log), cleaning = missing_cleaning(c);
     if (log_has_records(c->log)) {
@@ -146,7 +146,7 @@ static void record_cleaning(struct copy *c)
 }
 
 /* A snapshot beyond the log's end is downloaded again, because no comparison has covered it. */
-struct reader_source copy_prepare(struct copy *c)
+struct reader_source restored_log_prepare(struct restored_log *c)
 {
     const struct catalog_group *g = c->target.group;
     bool wants_snapshot =
@@ -158,13 +158,13 @@ struct reader_source copy_prepare(struct copy *c)
     return (struct reader_source){g, wants_snapshot, log_last_index(c->log) + 1, c};
 }
 
-void copy_put_snapshot(struct copy *c, uint64_t index, struct slice record)
+void restored_log_put_snapshot(struct restored_log *c, uint64_t index, struct slice record)
 {
     c->sequence = journal_put_snapshot(c->journal, c->target.group->id, record);
     c->snapshot_index = index;
 }
 
-static bool append(struct copy *c, const struct log_entry *entries, unsigned count,
+static bool append(struct restored_log *c, const struct log_entry *entries, unsigned count,
                    struct log_append_req *req, void (*cb)(struct log_append_req *req, int status))
 {
     if (log_continues(c->log, entries, count) != count)
@@ -176,7 +176,7 @@ static bool append(struct copy *c, const struct log_entry *entries, unsigned cou
     return true;
 }
 
-bool copy_append(struct copy *c, const struct log_entry *entries, unsigned count, struct log_append_req *req,
+bool restored_log_append(struct restored_log *c, const struct log_entry *entries, unsigned count, struct log_append_req *req,
                  void (*cb)(struct log_append_req *req, int status))
 {
     uint64_t last = log_last_index(c->log);
@@ -201,17 +201,17 @@ bool copy_append(struct copy *c, const struct log_entry *entries, unsigned count
 
 /* ---- sealing ---- */
 
-static uint64_t seal_term(const struct copy *c)
+static uint64_t seal_term(const struct restored_log *c)
 {
     return c->target.group->last_term + RAFT_GROUP_TAKEOVER_TERM_GAP;
 }
 
-static struct slice seal_configuration(const struct copy *c)
+static struct slice seal_configuration(const struct restored_log *c)
 {
     return configuration_encode_voters(c->target.voters.ids, c->target.voters.count);
 }
 
-void copy_replace_state(struct copy *c, struct slice state)
+void restored_log_replace_state(struct restored_log *c, struct slice state)
 {
     struct slice configuration = seal_configuration(c);
     Flotilla__SnapshotRecord record = FLOTILLA__SNAPSHOT_RECORD__INIT;
@@ -221,13 +221,13 @@ void copy_replace_state(struct copy *c, struct slice state)
     record.next_offset = record.log_start_offset = c->target.group->end_offset;
     record.state = (ProtobufCBinaryData){state.size, state.data};
     struct slice packed = archive_pack(&record.base);
-    copy_put_snapshot(c, record.index, packed);
+    restored_log_put_snapshot(c, record.index, packed);
     log_reset(c->log, record.index + 1, record.term, record.next_offset);
     slice_unref(&packed);
     slice_unref(&configuration);
 }
 
-void copy_seal(struct copy *c, uint32_t node_id, struct log_append_req *req,
+void restored_log_seal(struct restored_log *c, uint32_t node_id, struct log_append_req *req,
                void (*cb)(struct log_append_req *req, int status))
 {
     const struct node_set *voters = &c->target.voters;

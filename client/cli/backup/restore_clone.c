@@ -1,4 +1,4 @@
-#include "client/cli/backup/restore_copy.h"
+#include "client/cli/backup/restore_clone.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/progress.h"
 #include "proto/queue/settings.h"
@@ -15,15 +15,15 @@ static bool is_in(const json_t *job, const char *state)
     return strcmp(cli_member_text(job, "state"), state) == 0;
 }
 
-bool restore_copy_is_running(const json_t *job)
+bool restore_clone_is_running(const json_t *job)
 {
     return is_in(job, "running");
 }
 
-json_t *restore_copy_find(struct cli_session *s)
+json_t *restore_clone_find(struct cli_session *s)
 {
     json_t *job;
-    return cli_call(s, "getCopy", json_object(), &job) == 0 ? job : NULL;
+    return cli_call(s, "getClone", json_object(), &job) == 0 ? job : NULL;
 }
 
 static const char *kind_of(const json_t *job)
@@ -40,7 +40,7 @@ static const char *describe_download(char *out, size_t size, const json_t *job)
     return out;
 }
 
-/* Prints the command that gives the copy the omitted settings. */
+/* Prints the command that gives the clone the omitted settings. */
 static void print_omitted(const json_t *job, const char *kind)
 {
     bool is_queue = strcmp(kind, "queue") == 0;
@@ -78,12 +78,12 @@ static void print_outcome(const json_t *job)
              display_exact_time(restore_point, cli_member_integer(job, "restore_point_ms")),
              cli_member_text(job, kind_of(job)));
     if (cli_member(job, "queue") != NULL && cli_member(job, "topic") != NULL)
-        printf("it is attached to a copy of its topic, which has the same name\n");
+        printf("it is attached to a clone of its topic, which has the same name\n");
     print_omitted(job, "topic");
     print_omitted(job, "queue");
 }
 
-void restore_copy_print_status(const json_t *job)
+void restore_clone_print_status(const json_t *job)
 {
     char text[3 * DISPLAY_TEXT_SIZE];
     if (is_in(job, "done")) {
@@ -93,7 +93,7 @@ void restore_copy_print_status(const json_t *job)
     display_field("Copy", "%s %s as %s: %s", kind_of(job), cli_member_text(job, "source"),
                   cli_member_text(job, kind_of(job)), cli_member_text(job, "state"));
     display_field("Restore point", "%s", display_exact_time(text, cli_member_integer(job, "restore_point_ms")));
-    if (restore_copy_is_running(job))
+    if (restore_clone_is_running(job))
         display_field("Downloaded", "%s, on all nodes together", describe_download(text, sizeof(text), job));
     if (cli_member_text(job, "obstacle")[0] != '\0')
         display_field("Problem", "%s", cli_member_text(job, "obstacle"));
@@ -106,9 +106,9 @@ static void await(struct cli_session *s, json_t **job)
     struct cli_obstacle obstacle = {0};
     char text[3 * DISPLAY_TEXT_SIZE];
     uint64_t contact_ns = cli_now_ns();
-    while (restore_copy_is_running(*job) && (cli_now_ns() - contact_ns) / 1000000 < PATIENCE_MS) {
+    while (restore_clone_is_running(*job) && (cli_now_ns() - contact_ns) / 1000000 < PATIENCE_MS) {
         cli_sleep_ms(POLL_MS);
-        json_t *next = restore_copy_find(s);
+        json_t *next = restore_clone_find(s);
         if (!json_equal(cli_member(next, "id"), cli_member(*job, "id"))) {
             json_decref(next);
             continue;
@@ -117,14 +117,14 @@ static void await(struct cli_session *s, json_t **job)
         *job = next;
         contact_ns = cli_now_ns();
         cli_obstacle_note(&obstacle, &progress,
-                          restore_copy_is_running(next) ? cli_member_text(next, "obstacle") : "");
+                          restore_clone_is_running(next) ? cli_member_text(next, "obstacle") : "");
         if (cli_progress_is_due(&progress))
             cli_progress_print(&progress, "restoring: %s", describe_download(text, sizeof(text), next));
     }
     cli_progress_end(&progress);
 }
 
-int restore_copy_follow(const struct cli_command *self, struct cli_session *s, int error, json_t *job)
+int restore_clone_follow(const struct cli_command *self, struct cli_session *s, int error, json_t *job)
 {
     if (error == 0) {
         cli_hint("the restore continues if you interrupt this command");

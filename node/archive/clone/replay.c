@@ -1,4 +1,4 @@
-#include "node/archive/copy/replay.h"
+#include "node/archive/clone/replay.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_snapshot.h"
 #include "node/queue/table/state_entry.h"
@@ -144,7 +144,7 @@ static void encode_queue(const struct replay *r, uint64_t queue_id, struct bytes
         operation_encode(&op, out);
     }
     const struct queue_state *q = queue_table_find(&r->queues, r->queue_id);
-    if (q != NULL) { /* The totals of the copy begin with its unsettled messages. */
+    if (q != NULL) { /* The totals of the clone begin with its unsettled messages. */
         int64_t settled = q->passed - (int64_t)(q->deferred + q->open.messages - q->skipped.messages);
         op = (struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_IGNORED, max_i64(settled, 0)}};
         operation_encode(&op, out);
@@ -275,7 +275,7 @@ static int64_t start_of_copy(const struct replay *r, int64_t local_start_offset)
                    is_adjacent ? min_i64(local_start_offset, r->remote.first_offset) : local_start_offset);
 }
 
-void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
+void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
                         struct bytes *out)
 {
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;

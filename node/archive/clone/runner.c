@@ -1,5 +1,5 @@
 /* Follows the job in the metadata: starts and stops this node's builder, and reports its progress. */
-#include "node/archive/copy/internal.h"
+#include "node/archive/clone/internal.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "proto/node_id.h"
@@ -16,7 +16,7 @@ enum {
     REPORT_MS_PER_NODE = 500, /* Progress thus costs the metadata log two entries per second at most. */
 };
 
-struct bucket_options copy_bucket_options(const struct copy_options *o, const char *url)
+struct bucket_options clone_bucket_options(const struct clone_options *o, const char *url)
 {
     return (struct bucket_options){.env = o->env,
                                    .logger = o->logger,
@@ -24,46 +24,46 @@ struct bucket_options copy_bucket_options(const struct copy_options *o, const ch
                                    .config = o->config};
 }
 
-int copy_open_bucket(const struct copy_options *o, const char *url, struct bucket **bucket,
-                     char message[COPY_MESSAGE_SIZE])
+int clone_open_bucket(const struct clone_options *o, const char *url, struct bucket **bucket,
+                     char message[CLONE_MESSAGE_SIZE])
 {
-    const struct bucket_options options = copy_bucket_options(o, url);
+    const struct bucket_options options = clone_bucket_options(o, url);
     if (options.url[0] != '\0')
-        return bucket_open(&options, bucket, message, COPY_MESSAGE_SIZE);
-    snprintf(message, COPY_MESSAGE_SIZE, "the setting archive is not set; name the URL of an archive");
+        return bucket_open(&options, bucket, message, CLONE_MESSAGE_SIZE);
+    snprintf(message, CLONE_MESSAGE_SIZE, "the setting archive is not set; name the URL of an archive");
     return ERR_INVALID_CONFIG;
 }
 
 static void on_reported(struct cluster_op *op)
 {
     /* The next check repeats whatever the metadata still lacks. */
-    container_of(op, struct copy_runner, report)->is_reporting = false;
+    container_of(op, struct clone_runner, report)->is_reporting = false;
 }
 
-static void send_change(struct copy_runner *r, Flotilla__ChangeCopy *change)
+static void send_change(struct clone_runner *r, Flotilla__ChangeClone *change)
 {
     change->id = r->job_id;
     r->is_reporting = true;
     r->report = (struct cluster_op){0};
-    cluster_change_copy(r->options.cluster, &r->report, change, on_reported);
+    cluster_change_clone(r->options.cluster, &r->report, change, on_reported);
 }
 
-static void report_failure(struct copy_runner *r, const char *reason)
+static void report_failure(struct clone_runner *r, const char *reason)
 {
-    char message[COPY_MESSAGE_SIZE + 32];
-    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
+    char message[CLONE_MESSAGE_SIZE + 32];
+    Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
     snprintf(message, sizeof message, "node %" PRIu32 ": %s", host_of_node(cluster_self(r->options.cluster)),
              reason);
-    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_FAIL;
+    change.change_case = FLOTILLA__CHANGE_CLONE__CHANGE_FAIL;
     change.fail = message;
     send_change(r, &change);
 }
 
-static void report_progress(struct copy_runner *r, const Flotilla__CopyJob *job,
-                            const Flotilla__CopyNode *known)
+static void report_progress(struct clone_runner *r, const Flotilla__CloneJob *job,
+                            const Flotilla__CloneNode *known)
 {
-    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
-    Flotilla__CopyNode node = *known;
+    Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
+    Flotilla__CloneNode node = *known;
     uint64_t now_ms = env_now_ms(r->options.env);
     if (r->builder != NULL && builder_done_bytes(r->builder) > r->done_bytes) {
         r->done_bytes = builder_done_bytes(r->builder);
@@ -78,7 +78,7 @@ static void report_progress(struct copy_runner *r, const Flotilla__CopyJob *job,
     if (!node.is_done && (!has_news || now_ms < r->report_ms))
         return;
     r->report_ms = now_ms + REPORT_MS_PER_NODE * job->n_nodes;
-    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_REPORT;
+    change.change_case = FLOTILLA__CHANGE_CLONE__CHANGE_REPORT;
     change.report = &node;
     send_change(r, &change);
 }
@@ -87,7 +87,7 @@ static void on_check(struct env_timer *timer);
 
 static void on_built(void *data, int status, const char *message)
 {
-    struct copy_runner *r = data;
+    struct clone_runner *r = data;
     r->done_bytes = builder_done_bytes(r->builder);
     r->builder = NULL;
     if (r->stopped != NULL) {
@@ -102,7 +102,7 @@ static void on_built(void *data, int status, const char *message)
     env_timer_start(r->options.env, &r->timer, 0, on_check);
 }
 
-static void run_job(struct copy_runner *r, const Flotilla__CopyJob *job, const Flotilla__CopyNode *known)
+static void run_job(struct clone_runner *r, const Flotilla__CloneJob *job, const Flotilla__CloneNode *known)
 {
     if (!known->is_done && r->builder == NULL && !r->has_result && env_now_ms(r->options.env) >= r->retry_ms)
         r->builder = builder_start(&r->options, job, on_built, r);
@@ -118,7 +118,7 @@ static void run_job(struct copy_runner *r, const Flotilla__CopyJob *job, const F
 }
 
 /* No log may be open, because the files of a job that has failed are erased. */
-static void note_job(struct copy_runner *r, const Flotilla__CopyJob *job)
+static void note_job(struct clone_runner *r, const Flotilla__CloneJob *job)
 {
     cluster_erase_orphans(r->options.cluster);
     r->job_id = job->id;
@@ -130,9 +130,9 @@ static void note_job(struct copy_runner *r, const Flotilla__CopyJob *job)
 
 static void on_check(struct env_timer *timer)
 {
-    struct copy_runner *r = container_of(timer, struct copy_runner, timer);
+    struct clone_runner *r = container_of(timer, struct clone_runner, timer);
     struct cluster *cluster = r->options.cluster;
-    const Flotilla__CopyJob *job = metadata_copy_job(cluster_metadata(cluster));
+    const Flotilla__CloneJob *job = metadata_clone_job(cluster_metadata(cluster));
     env_timer_start(r->options.env, timer, CHECK_MS * NS_PER_MS, on_check);
     /* After a restart, the metadata may show a job as running whose replicas have long been in use. */
     if (job == NULL || !cluster_metadata_loaded(cluster) || !cluster_metadata_current(cluster))
@@ -144,32 +144,32 @@ static void on_check(struct env_timer *timer)
         }
         note_job(r, job);
     }
-    const Flotilla__CopyNode *known = copy_job_node(job, cluster_self(cluster));
-    if (job->state == COPY_RUNNING && known != NULL)
+    const Flotilla__CloneNode *known = clone_job_node(job, cluster_self(cluster));
+    if (job->state == CLONE_RUNNING && known != NULL)
         run_job(r, job, known);
 }
 
-struct copy_runner *copy_runner_create(const struct copy_options *options)
+struct clone_runner *clone_runner_create(const struct clone_options *options)
 {
-    struct copy_runner *r = memory_zalloc(sizeof *r);
+    struct clone_runner *r = memory_zalloc(sizeof *r);
     r->options = *options;
     env_timer_start(options->env, &r->timer, CHECK_MS * NS_PER_MS, on_check);
     return r;
 }
 
-void copy_runner_stop(struct copy_runner *r, void (*stopped)(void *data), void *data)
+void clone_runner_stop(struct clone_runner *r, void (*stopped)(void *data), void *data)
 {
     r->stopped = stopped;
     r->stopped_data = data;
     env_timer_stop(r->options.env, &r->timer);
-    copy_plan_abort(r, ERR_SHUTTING_DOWN);
+    clone_plan_abort(r, ERR_SHUTTING_DOWN);
     if (r->builder != NULL)
         builder_abort(r->builder);
     else
         stopped(data);
 }
 
-void copy_runner_destroy(struct copy_runner *r)
+void clone_runner_destroy(struct clone_runner *r)
 {
     free(r);
 }

@@ -6,7 +6,7 @@
 #include "node/partition/producers/chain.h"
 #include "node/partition/removal/removal.h"
 #include "node/service/access/access_admin.h"
-#include "node/service/backup/copy.h"
+#include "node/service/backup/clone.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/sim/env/sim_bucket.h"
@@ -71,9 +71,9 @@ static const struct metadata *metadata(void)
     return cluster_metadata(cluster->nodes[0]->cluster);
 }
 
-static const Flotilla__CopyJob *job(void)
+static const Flotilla__CloneJob *job(void)
 {
-    return metadata_copy_job(metadata());
+    return metadata_clone_job(metadata());
 }
 
 /* Returns a time whose restore point has everything that was acknowledged so far, and nothing that follows. */
@@ -84,7 +84,7 @@ static int64_t await_restore_point(void)
     return backup_status(cluster->nodes[0]->service.backup)->restore_point_ms;
 }
 
-static void on_started(struct copy_req *req, int status)
+static void on_started(struct clone_req *req, int status)
 {
     snprintf(message, sizeof message, "%s", req->message);
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
@@ -93,19 +93,19 @@ static void on_started(struct copy_req *req, int status)
 static int start(const char *vhost, const char *source, const char *name, int64_t at_ms)
 {
     struct call_outcome outcome = {0};
-    struct copy_req req = {
+    struct clone_req req = {
         .data = &outcome, .url = "", .vhost = vhost, .source = source, .name = name, .at_ms = at_ms};
-    admin_start_copy(&visitor.session, &req, on_started);
+    admin_start_clone(&visitor.session, &req, on_started);
     return await_call(cluster, &outcome);
 }
 
 static void await_copy(void)
 {
-    AWAIT(job()->state != COPY_RUNNING);
+    AWAIT(job()->state != CLONE_RUNNING);
     assert_string_equal(job()->failure, "");
-    assert_int_equal(job()->state, COPY_DONE);
+    assert_int_equal(job()->state, CLONE_DONE);
     for (size_t i = 0; i < job()->n_source_groups; i++)
-        AWAIT(cluster_leader(cluster->nodes[0]->cluster, copy_job_partition(job(), i)->raft_group_id, NULL) !=
+        AWAIT(cluster_leader(cluster->nodes[0]->cluster, clone_job_partition(job(), i)->raft_group_id, NULL) !=
               0);
 }
 
@@ -188,13 +188,13 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     assert_int_equal(start(NULL, "t", "other0", last_ms), ERR_TOPIC_EXISTS);
     assert_int_equal(start(NULL, OFFSETS_TOPIC, "copy", last_ms), ERR_INVALID_ARGUMENT);
 
-    RUN("startCopy", "{'topic': 't', 'name': 't', 'at_ms': %" PRId64 "}", last_ms);
+    RUN("startClone", "{'topic': 't', 'name': 't', 'at_ms': %" PRId64 "}", last_ms);
     assert_null(metadata_topic(metadata(), "t"));
     await_copy();
     assert_topic("t", expected);
     assert_int_equal(metadata_topic(metadata(), "t")->config.retention_ms, -1);
     assert_int_equal(metadata_topic(metadata(), "t")->config.max_message_bytes, 5000);
-    assert_int_equal(client_run(&admin, &result, "getCopy", "{%s}", ""), 0);
+    assert_int_equal(client_run(&admin, &result, "getClone", "{%s}", ""), 0);
     assert_string_equal(
         json_string_value(json_object_get(json_object_get(result, "omitted_topic_settings"), "retention.ms")),
         "3600000");
@@ -296,7 +296,7 @@ static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void
     json_decref(found);
 }
 
-/* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the copy of a
+/* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the clone of a
  * topic with interest retention would be emptied. */
 static void test_removed_records_stay_removed_and_the_others_stay(void **state)
 {
@@ -596,7 +596,7 @@ static void test_job_resumes_after_power_failures(void **state)
     for (unsigned node = 1; node < NODES; node++) {
         const char *name = node == 1 ? "first" : "second";
         assert_int_equal(start(NULL, "t", name, at_ms), 0);
-        uint64_t first_id = copy_job_partition(job(), 0)->raft_group_id;
+        uint64_t first_id = clone_job_partition(job(), 0)->raft_group_id;
         AWAIT(node == 1 ? is_sealed(node, first_id) : has_files(node, first_id));
         sim_run_for(cluster->sim, node == 1 ? 10 * MS : 0);
         assert_int_equal(env_dir_sync(local_nodes_env(cluster, node), "/"), 0);
@@ -608,7 +608,7 @@ static void test_job_resumes_after_power_failures(void **state)
         local_nodes_start_node(cluster, node);
         await_copy();
         for (uint32_t i = 0; i < 18; i++) {
-            uint64_t id = copy_job_partition(job(), i)->raft_group_id;
+            uint64_t id = clone_job_partition(job(), i)->raft_group_id;
             AWAIT(broker_partition(cluster->nodes[node]->broker, id) != NULL);
             assert_false(raft_group_catching_up(broker_partition(cluster->nodes[node]->broker, id)->group));
         }
@@ -647,8 +647,8 @@ static void assert_whole_restore_drops_job(void)
                                        message, sizeof message),
                      0);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
-    assert_null(metadata_copy_job(restored));
-    assert_true(metadata_group_was_deleted(restored, copy_job_partition(job(), 0)->raft_group_id));
+    assert_null(metadata_clone_job(restored));
+    assert_true(metadata_group_was_deleted(restored, clone_job_partition(job(), 0)->raft_group_id));
     metadata_destroy(restored);
     bytes_close(&snapshot);
 }
@@ -668,21 +668,21 @@ static void test_job_that_ends_early_leaves_nothing(void **state)
     sim_bucket_attach(NULL, cluster->hosts[2]);
     assert_int_equal(start(NULL, "t", "copy", at_ms), 0);
     assert_int_equal(start(NULL, "t", "second", at_ms), ERR_IN_USE);
-    uint64_t id = copy_job_partition(job(), 0)->raft_group_id;
-    AWAIT(copy_job_node(job(), 2)->is_done);
+    uint64_t id = clone_job_partition(job(), 0)->raft_group_id;
+    AWAIT(clone_job_node(job(), 2)->is_done);
     local_nodes_stop_node(cluster, 1, true);
     local_nodes_start_node(cluster, 1);
-    AWAIT(copy_job_node(job(), 3)->obstacle[0] != '\0');
-    assert_true(job()->state == COPY_RUNNING && has_files(1, id));
+    AWAIT(clone_job_node(job(), 3)->obstacle[0] != '\0');
+    assert_true(job()->state == CLONE_RUNNING && has_files(1, id));
     assert_whole_restore_drops_job();
-    RUN("cancelCopy", "{%s}", "");
+    RUN("cancelClone", "{%s}", "");
     AWAIT(!has_files(0, id) && !has_files(1, id));
     assert_null(metadata_topic(metadata(), "copy"));
     sim_bucket_attach(bucket, cluster->hosts[2]);
 
     assert_int_equal(start(NULL, "t", "copy", at_ms), 0);
     RUN("createTopic", "{'name': 'copy', 'partitions': 1}");
-    AWAIT(job()->state == COPY_FAILED);
+    AWAIT(job()->state == CLONE_FAILED);
     assert_non_null(strstr(job()->failure, "already exists"));
 
     struct bytes names = {0};
@@ -691,9 +691,9 @@ static void test_job_that_ends_early_leaves_nothing(void **state)
     for (size_t at = 0; at < names.size; at += BUCKET_NAME_SIZE)
         sim_bucket_lose(bucket, (const char *)names.data + at);
     bytes_close(&names);
-    AWAIT(job()->state == COPY_FAILED);
+    AWAIT(job()->state == CLONE_FAILED);
     assert_non_null(strstr(job()->failure, "data/"));
-    AWAIT(!has_files(0, copy_job_partition(job(), 0)->raft_group_id));
+    AWAIT(!has_files(0, clone_job_partition(job(), 0)->raft_group_id));
 }
 
 int main(void)

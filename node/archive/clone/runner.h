@@ -1,19 +1,19 @@
 /* Restores one topic or queue into the running cluster under a new name (docs/internals/archive.md).
  *
  * One node plans the job from the archived metadata, and the controller records it
- * (metadata/archive/copy_job.h). Each node's runner then builds its replicas straight from the bucket, and
+ * (metadata/archive/clone_job.h). Each node's runner then builds its replicas straight from the bucket, and
  * reports through the metadata log. The nodes exchange nothing else, so any of them may restart at any time.
  *
  * All functions and callbacks run on the event loop, and no callback runs from inside the submitting call
  * unless its function says so. */
-#ifndef ARCHIVE_COPY_RUNNER_H
-#define ARCHIVE_COPY_RUNNER_H
+#ifndef ARCHIVE_CLONE_RUNNER_H
+#define ARCHIVE_CLONE_RUNNER_H
 
 #include "node/bucket/bucket.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 
 struct cluster;
-struct copy_runner;
+struct clone_runner;
 struct data_dir;
 struct disk_reserve;
 struct flusher;
@@ -21,7 +21,7 @@ struct journal;
 struct remote_store;
 struct throttle;
 
-struct copy_options {
+struct clone_options {
     struct env *env;
     struct logger *logger;
     struct cluster *cluster;
@@ -35,16 +35,16 @@ struct copy_options {
     struct throttle *throttle;
 };
 
-struct copy_runner *copy_runner_create(const struct copy_options *options);
+struct clone_runner *clone_runner_create(const struct clone_options *options);
 /* Fails a pending plan, closes the logs, and calls `stopped`, possibly from inside this call. Call it before
- * the cluster closes, and copy_runner_destroy after that. */
-void copy_runner_stop(struct copy_runner *r, void (*stopped)(void *data), void *data);
-void copy_runner_destroy(struct copy_runner *r);
+ * the cluster closes, and clone_runner_destroy after that. */
+void clone_runner_stop(struct clone_runner *r, void (*stopped)(void *data), void *data);
+void clone_runner_destroy(struct clone_runner *r);
 
-enum { COPY_MESSAGE_SIZE = 700 };
+enum { CLONE_MESSAGE_SIZE = 700 };
 
 /* The strings must stay valid until the callback. */
-struct copy_query {
+struct clone_query {
     const char *url;   /* "" selects the setting `archive`. */
     const char *vhost; /* NULL for a topic. */
     const char *source, *name;
@@ -52,12 +52,12 @@ struct copy_query {
 };
 /* Receives 0 and a job that lacks only its id and its placement, or an error and a message. Both are valid
  * during the call. */
-typedef void (*copy_plan_cb)(void *data, int status, const Flotilla__CopyJob *job, const char *message);
+typedef void (*clone_plan_cb)(void *data, int status, const Flotilla__CloneJob *job, const char *message);
 /* Reads the archive and plans a job. Returns 0, or an error and a message, in which case `cb` does not run. A
  * node plans one job at a time. */
-int copy_plan(struct copy_runner *r, const struct copy_query *query, copy_plan_cb cb, void *data,
-              char message[COPY_MESSAGE_SIZE]);
+int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
+              char message[CLONE_MESSAGE_SIZE]);
 /* Calls the callback of a pending plan with `status`, from inside this call. */
-void copy_plan_abort(struct copy_runner *r, int status);
+void clone_plan_abort(struct clone_runner *r, int status);
 
 #endif

@@ -1,6 +1,6 @@
-/* Implements the filtered copy of segments (see copier.h). */
-#include "node/storage/log/copier.h"
+/* Implements the filtered copy of segments (see rewriter.h). */
 #include "node/base/assert.h"
+#include "node/storage/log/rewriter.h"
 #include "node/storage/segment/swap.h"
 
 /* A large sync would delay the appends of all logs on the disk. */
@@ -8,14 +8,14 @@ enum { SYNC_BYTES = 8 * 1024 * 1024 };
 
 /* ---- the output ---- */
 
-static void note_change(struct copier *c)
+static void note_change(struct rewriter *c)
 {
     if (!c->is_changed)
         c->prefix_bytes = c->buffer_position = c->output->end.position;
     c->is_changed = true;
 }
 
-static void put_batch(struct copier *c, const unsigned char *batch, size_t size)
+static void put_batch(struct rewriter *c, const unsigned char *batch, size_t size)
 {
     struct log_position before = c->output->end;
     struct batch_header header;
@@ -27,7 +27,7 @@ static void put_batch(struct copier *c, const unsigned char *batch, size_t size)
         bytes_append(&c->buffer, batch, size);
 }
 
-static void put_gap(struct copier *c)
+static void put_gap(struct rewriter *c)
 {
     struct bytes batch;
 
@@ -40,14 +40,14 @@ static void put_gap(struct copier *c)
     c->gap.index = 0;
 }
 
-static void keep(struct copier *c, const unsigned char *batch, size_t size)
+static void keep(struct rewriter *c, const unsigned char *batch, size_t size)
 {
     put_gap(c);
     put_batch(c, batch, size);
 }
 
 /* Adds the entries between `before` and the walker's position to the open gap, or begins one. */
-static void skip(struct copier *c, const struct log_position *before)
+static void skip(struct rewriter *c, const struct log_position *before)
 {
     const struct log_position *after = &c->walker.at;
 
@@ -61,13 +61,13 @@ static void skip(struct copier *c, const struct log_position *before)
     c->gap.end_offset = after->offset;
 }
 
-static void drop(struct copier *c, const struct log_position *before)
+static void drop(struct rewriter *c, const struct log_position *before)
 {
     note_change(c);
     skip(c, before);
 }
 
-static int write_buffer(struct copier *c)
+static int write_buffer(struct rewriter *c)
 {
     const struct env_iovec iov = {c->buffer.data, c->buffer.size};
 
@@ -90,7 +90,7 @@ static int write_buffer(struct copier *c)
 
 /* ---- filtering ---- */
 
-static int replace(struct copier *c, const struct batch_header *original)
+static int replace(struct rewriter *c, const struct batch_header *original)
 {
     struct batch_header header;
 
@@ -104,7 +104,7 @@ static int replace(struct copier *c, const struct batch_header *original)
     return 0;
 }
 
-static void filter_control(struct copier *c, const struct log_position *before, const unsigned char *batch,
+static void filter_control(struct rewriter *c, const struct log_position *before, const unsigned char *batch,
                            size_t size)
 {
     struct batch_control control;
@@ -119,7 +119,7 @@ static void filter_control(struct copier *c, const struct log_position *before, 
         keep(c, batch, size);
 }
 
-static void unread_batch(struct copier *c, const struct log_position *before,
+static void unread_batch(struct rewriter *c, const struct log_position *before,
                          const struct batch_header *header)
 {
     c->needs_memory = true;
@@ -128,7 +128,7 @@ static void unread_batch(struct copier *c, const struct log_position *before,
     walker_init(&c->walker, c->source_file, before, c->source_end, c->max_batch_bytes, true);
 }
 
-static int filter_batch(struct copier *c, const struct log_position *before,
+static int filter_batch(struct rewriter *c, const struct log_position *before,
                         const struct batch_header *header, const unsigned char *batch)
 {
     if (batch_is_control(header)) {
@@ -150,7 +150,7 @@ static int filter_batch(struct copier *c, const struct log_position *before,
 
 /* ---- the input ---- */
 
-static void set_source(struct copier *c, struct segment *s, uint64_t end)
+static void set_source(struct rewriter *c, struct segment *s, uint64_t end)
 {
     segment_ref(s);
     if (c->source != NULL)
@@ -160,7 +160,7 @@ static void set_source(struct copier *c, struct segment *s, uint64_t end)
     c->walker.at = segment_begin(s);
 }
 
-static int open_source(struct copier *c)
+static int open_source(struct rewriter *c)
 {
     const struct log_position begin = c->walker.at;
     int status = segment_file_open_reader(c->source, SEGMENT_IN_PLACE, c->directory, &c->source_file);
@@ -170,26 +170,26 @@ static int open_source(struct copier *c)
     return status;
 }
 
-static void close_file(struct copier *c, struct env_file **file)
+static void close_file(struct rewriter *c, struct env_file **file)
 {
     if (*file != NULL)
         env_file_close(c->output->env, *file);
     *file = NULL;
 }
 
-static void close_source(struct copier *c)
+static void close_source(struct rewriter *c)
 {
     walker_close(&c->walker);
     close_file(c, &c->source_file);
 }
 
-static bool source_is_done(const struct copier *c)
+static bool source_is_done(const struct rewriter *c)
 {
     return c->walker.at.position >= c->source_end;
 }
 
 /* Reads the next batch of the source, which must have one. Returns 0 or an error. */
-static int read_batch(struct copier *c, struct batch_header *header, const unsigned char **batch)
+static int read_batch(struct rewriter *c, struct batch_header *header, const unsigned char **batch)
 {
     int status = c->source_file == NULL ? open_source(c) : 0;
     int result = status == 0 ? walker_next(&c->walker, header, batch) : status;
@@ -199,12 +199,12 @@ static int read_batch(struct copier *c, struct batch_header *header, const unsig
 }
 
 /* Moves one chunk from the source to the output. The prefix is not filtered a second time. */
-static int copy_chunk(struct copier *c)
+static int copy_chunk(struct rewriter *c)
 {
     int status = 0;
 
-    while (status == 0 && !source_is_done(c) && c->read_bytes < COPIER_CHUNK_BYTES &&
-           c->buffer.size < COPIER_CHUNK_BYTES) {
+    while (status == 0 && !source_is_done(c) && c->read_bytes < REWRITER_CHUNK_BYTES &&
+           c->buffer.size < REWRITER_CHUNK_BYTES) {
         const struct log_position before = c->walker.at;
         struct batch_header header;
         const unsigned char *batch;
@@ -213,7 +213,7 @@ static int copy_chunk(struct copier *c)
         if (status != 0)
             return status;
         c->read_bytes += header.size;
-        if (c->state == COPIER_FILTERING)
+        if (c->state == REWRITER_FILTERING)
             status = filter_batch(c, &before, &header, batch);
         else
             bytes_append(&c->buffer, batch, header.size);
@@ -226,18 +226,18 @@ static int copy_chunk(struct copier *c)
 
 /* ---- steps ---- */
 
-static int step_filter(struct copier *c)
+static int step_filter(struct rewriter *c)
 {
     int status = copy_chunk(c);
 
     if (status == 0 && source_is_done(c)) {
         close_source(c);
-        c->state = COPIER_SOURCE_DONE;
+        c->state = REWRITER_SOURCE_DONE;
     }
     return status;
 }
 
-static int step_finish(struct copier *c)
+static int step_finish(struct rewriter *c)
 {
     put_gap(c);
     int status = write_buffer(c);
@@ -251,20 +251,20 @@ static int step_finish(struct copier *c)
     status = swap_prepare(c->output, c->directory, c->output_file);
     close_file(c, &c->output_file);
     if (status == 0)
-        c->state = COPIER_PREPARED;
+        c->state = REWRITER_PREPARED;
     return status;
 }
 
-void copier_step(struct copier *c)
+void rewriter_step(struct rewriter *c)
 {
-    ASSERT(c->state == COPIER_FILTERING || c->state == COPIER_FINISHING);
+    ASSERT(c->state == REWRITER_FILTERING || c->state == REWRITER_FINISHING);
     if (!c->needs_memory)
         c->read_bytes = c->written_bytes = 0;
     c->needs_memory = false;
-    c->status = c->state == COPIER_FILTERING ? step_filter(c) : step_finish(c);
+    c->status = c->state == REWRITER_FILTERING ? step_filter(c) : step_finish(c);
 }
 
-void copier_discard(struct copier *c)
+void rewriter_discard(struct rewriter *c)
 {
     close_source(c);
     close_file(c, &c->output_file);
@@ -273,10 +273,10 @@ void copier_discard(struct copier *c)
 
 /* ---- on the loop ---- */
 
-void copier_init(struct copier *c, const struct log_rewrite_req *req, const char *directory,
+void rewriter_init(struct rewriter *c, const struct log_rewrite_req *req, const char *directory,
                  size_t max_batch_bytes, struct segment *first)
 {
-    *c = (struct copier){.state = COPIER_FILTERING,
+    *c = (struct rewriter){.state = REWRITER_FILTERING,
                          .output = segment_create(first->env, &first->header),
                          .req = req,
                          .directory = directory,
@@ -285,12 +285,12 @@ void copier_init(struct copier *c, const struct log_rewrite_req *req, const char
     bytes_init(&c->scratch);
     bytes_init(&c->buffer);
     /* Reserve a chunk, so that the buffer rarely grows. */
-    bytes_extend(&c->buffer, COPIER_CHUNK_BYTES);
+    bytes_extend(&c->buffer, REWRITER_CHUNK_BYTES);
     c->buffer.size = 0;
     set_source(c, first, first->end.position);
 }
 
-void copier_close(struct copier *c)
+void rewriter_close(struct rewriter *c)
 {
     ASSERT(c->source_file == NULL && c->output_file == NULL);
     segment_unref(c->output);
@@ -300,17 +300,17 @@ void copier_close(struct copier *c)
     bytes_close(&c->buffer);
 }
 
-void copier_add(struct copier *c, struct segment *next)
+void rewriter_add(struct rewriter *c, struct segment *next)
 {
-    ASSERT(c->state == COPIER_SOURCE_DONE && next->header.base_index == c->walker.at.index);
+    ASSERT(c->state == REWRITER_SOURCE_DONE && next->header.base_index == c->walker.at.index);
     note_change(c);
     set_source(c, next, next->end.position);
-    c->state = COPIER_FILTERING;
+    c->state = REWRITER_FILTERING;
 }
 
-void copier_finish(struct copier *c)
+void rewriter_finish(struct rewriter *c)
 {
-    ASSERT(c->state == COPIER_SOURCE_DONE && c->is_changed);
+    ASSERT(c->state == REWRITER_SOURCE_DONE && c->is_changed);
     set_source(c, c->first, c->prefix_bytes);
-    c->state = COPIER_FINISHING;
+    c->state = REWRITER_FINISHING;
 }

@@ -1,10 +1,10 @@
-/* Writes this node's replicas of a copy, a few at a time. Each gets the archived entries, then markers for
+/* Writes this node's replicas of a clone, a few at a time. Each gets the archived entries, then markers for
  * the open transactions, a gap and a configuration, and finally a snapshot that covers all of them. Every
  * node writes the same bytes. A replica is complete once the journal has that snapshot; any other starts
  * over. The first replica of a partition also duplicates its remote objects before that. */
 #include "node/archive/catalog/history.h"
-#include "node/archive/copy/internal.h"
-#include "node/archive/copy/replay.h"
+#include "node/archive/clone/internal.h"
+#include "node/archive/clone/replay.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
@@ -34,7 +34,7 @@ struct commit {
 
 /* A partition that is being read. That of a coordinator has neither a target nor a log. */
 struct part {
-    struct copy_builder *builder;
+    struct clone_builder *builder;
     const struct catalog_group *source; /* NULL if the partition was empty. */
     const Flotilla__PartitionRecord *target;
     struct replay replay;
@@ -45,16 +45,16 @@ struct part {
     struct slice snapshot;
 };
 
-struct copy_builder {
-    const struct copy_options *options;
-    Flotilla__CopyJob *job;
+struct clone_builder {
+    const struct clone_options *options;
+    Flotilla__CloneJob *job;
     void (*done)(void *data, int status, const char *message);
     void *data;
     int status;
-    char message[COPY_MESSAGE_SIZE];
+    char message[CLONE_MESSAGE_SIZE];
 
     /* The next step runs once nothing is pending or awaited. Only what is awaited can be canceled. */
-    void (*step)(struct copy_builder *b);
+    void (*step)(struct clone_builder *b);
     unsigned pending;
     bool is_waiting;
     struct env_task task;
@@ -82,7 +82,7 @@ struct copy_builder {
 
 struct append {
     struct log_append_req req;
-    struct copy_builder *builder;
+    struct clone_builder *builder;
     uint64_t bytes;
 };
 
@@ -90,12 +90,12 @@ struct append {
 
 static void advance(struct env_task *task);
 
-static void wake(struct copy_builder *b)
+static void wake(struct clone_builder *b)
 {
     env_defer(b->options->env, &b->task, advance);
 }
 
-__attribute__((format(printf, 3, 4))) static void fail(struct copy_builder *b, int status, const char *format,
+__attribute__((format(printf, 3, 4))) static void fail(struct clone_builder *b, int status, const char *format,
                                                        ...)
 {
     va_list arguments;
@@ -108,7 +108,7 @@ __attribute__((format(printf, 3, 4))) static void fail(struct copy_builder *b, i
     wake(b);
 }
 
-static void end_pending(struct copy_builder *b, int status)
+static void end_pending(struct clone_builder *b, int status)
 {
     b->pending--;
     if (status != 0)
@@ -116,7 +116,7 @@ static void end_pending(struct copy_builder *b, int status)
     wake(b);
 }
 
-static void end_wait(struct copy_builder *b, int status, const char *message)
+static void end_wait(struct clone_builder *b, int status, const char *message)
 {
     b->is_waiting = false;
     if (status != 0)
@@ -129,7 +129,7 @@ static void on_closed(void *data)
     end_pending(data, 0);
 }
 
-static void close_logs(struct copy_builder *b)
+static void close_logs(struct clone_builder *b)
 {
     for (struct part *p = b->parts; p < b->parts + b->count; p++) {
         struct log *log = p->log;
@@ -140,14 +140,14 @@ static void close_logs(struct copy_builder *b)
     }
 }
 
-static void stop_reading(struct copy_builder *b)
+static void stop_reading(struct clone_builder *b)
 {
     archive_reader_destroy(b->reader);
     b->reader = NULL;
     throttle_release(b->options->throttle, &b->permit, 0);
 }
 
-static void clear_parts(struct copy_builder *b)
+static void clear_parts(struct clone_builder *b)
 {
     for (; b->count > 0; b->count--) {
         replay_close(&b->parts[b->count - 1].replay);
@@ -155,7 +155,7 @@ static void clear_parts(struct copy_builder *b)
     }
 }
 
-static void finish(struct copy_builder *b)
+static void finish(struct clone_builder *b)
 {
     env_task_stop(b->options->env, &b->task);
     clear_parts(b);
@@ -164,12 +164,12 @@ static void finish(struct copy_builder *b)
     inheritance_close(&b->archives);
     bucket_close(b->bucket);
     bytes_close(&b->commits);
-    flotilla__copy_job__free_unpacked(b->job, NULL);
+    flotilla__clone_job__free_unpacked(b->job, NULL);
     b->done(b->data, b->status, b->message);
     free(b);
 }
 
-static void pace_reader(struct copy_builder *b)
+static void pace_reader(struct clone_builder *b)
 {
     if (b->reader != NULL)
         archive_reader_pause(b->reader,
@@ -178,7 +178,7 @@ static void pace_reader(struct copy_builder *b)
 
 static void advance(struct env_task *task)
 {
-    struct copy_builder *b = container_of(task, struct copy_builder, task);
+    struct clone_builder *b = container_of(task, struct clone_builder, task);
     if (b->status != 0) {
         stop_reading(b);
         history_close(&b->history);
@@ -196,7 +196,7 @@ static void advance(struct env_task *task)
 }
 
 /* Ends a step that has started its operations, of which there may be none. */
-static void then(struct copy_builder *b, void (*step)(struct copy_builder *b))
+static void then(struct clone_builder *b, void (*step)(struct clone_builder *b))
 {
     b->step = step;
     wake(b);
@@ -234,7 +234,7 @@ static void append(struct part *p, const struct log_entry *entries, unsigned cou
 
 static void on_admitted(struct throttle_req *permit)
 {
-    struct copy_builder *b = container_of(permit, struct copy_builder, permit);
+    struct clone_builder *b = container_of(permit, struct clone_builder, permit);
     throttle_release(b->options->throttle, permit, b->permit_bytes);
     wake(b);
 }
@@ -242,7 +242,7 @@ static void on_admitted(struct throttle_req *permit)
 static void store(struct part *p, const Flotilla__Archive__Extent *extent, const struct log_entry *entries,
                   unsigned count)
 {
-    struct copy_builder *b = p->builder;
+    struct clone_builder *b = p->builder;
     const struct log_cleaning source = {extent->cleaned_offset, extent->horizon_offset, 0};
     if (disk_reserve_space(b->options->reserve) != DISK_SPACE_OK) {
         fail(b, ERR_NO_SPACE, "the disk is nearly full; free some space, and start the restore again");
@@ -282,7 +282,7 @@ static void on_read(void *data, int status, const Flotilla__Archive__Extent *obj
     end_wait(data, status, message);
 }
 
-static void read_parts(struct copy_builder *b, void (*step)(struct copy_builder *b))
+static void read_parts(struct clone_builder *b, void (*step)(struct clone_builder *b))
 {
     static const struct reader_callbacks callbacks = {on_snapshot, on_entries, on_read};
     struct reader_source sources[OPEN_LOGS_MAX];
@@ -322,7 +322,7 @@ static struct slice configuration_of(const struct part *p)
  */
 static void append_marker(struct part *p, const struct open_transaction *t)
 {
-    const struct copy_builder *b = p->builder;
+    const struct clone_builder *b = p->builder;
     const struct commit *commits = (const struct commit *)(const void *)b->commits.data;
     struct marker marker = {t->producer_id,   t->producer_epoch, false, -1, t->first_offset, -1,
                             b->job->restore_point_ms};
@@ -353,7 +353,7 @@ static void append_gap(struct part *p)
 
 static struct slice pack_snapshot(const struct part *p)
 {
-    const Flotilla__CopyJob *job = p->builder->job;
+    const Flotilla__CloneJob *job = p->builder->job;
     Flotilla__SnapshotRecord record = FLOTILLA__SNAPSHOT_RECORD__INIT;
     struct slice configuration = configuration_of(p);
     struct bytes state = {0};
@@ -362,7 +362,7 @@ static struct slice pack_snapshot(const struct part *p)
     record.configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
     record.next_offset = log_end_offset(p->log);
     record.log_start_offset = log_start_offset(p->log);
-    replay_encode_copy(&p->replay, p->source != NULL ? p->source->start_offset : 0,
+    replay_encode_clone(&p->replay, p->source != NULL ? p->source->start_offset : 0,
                        job->queue != NULL ? job->queue->id : 0, &state);
     record.state = (ProtobufCBinaryData){state.size, state.data};
     struct slice packed = archive_pack(&record.base);
@@ -391,17 +391,17 @@ static void end_log(struct part *p)
 
 /* ---- the steps for some partitions, last first ---- */
 
-static void choose_partitions(struct copy_builder *b);
+static void choose_partitions(struct clone_builder *b);
 
 static void on_sealed(struct journal_wait *wait, int status)
 {
-    struct copy_builder *b = wait->data;
+    struct clone_builder *b = wait->data;
     wait->data = NULL;
     end_wait(b, status, "the journal has failed");
 }
 
 /* The puts of one loop iteration become durable together. */
-static void seal(struct copy_builder *b)
+static void seal(struct clone_builder *b)
 {
     struct journal *j = b->options->journal;
     uint64_t sequence = 0;
@@ -425,8 +425,8 @@ static void on_duplicated(struct remote_copier *c, int status)
 /* The archived cluster may not have adopted all objects of its own restore. */
 static void on_archived_metadata(struct archived_metadata_req *req, int status)
 {
-    struct copy_builder *b = req->data;
-    const struct bucket_options source = copy_bucket_options(b->options, b->job->url);
+    struct clone_builder *b = req->data;
+    const struct bucket_options source = clone_bucket_options(b->options, b->job->url);
     if (status == 0) {
         Flotilla__Remote__Location *l = location_unpack(metadata_archive(req->metadata)->remote);
         status = inheritance_open(&b->archives, b->bucket, source, l, req->message);
@@ -442,10 +442,10 @@ static bool needs_duplicates(const struct part *p)
            p->target->replicas[0] == cluster_self(p->builder->options->cluster);
 }
 
-/* The sweep deletes the objects of a Raft group with that group, so the copy cannot share them. */
-static void duplicate_objects(struct copy_builder *b)
+/* The sweep deletes the objects of a Raft group with that group, so the clone cannot share them. */
+static void duplicate_objects(struct clone_builder *b)
 {
-    const struct copy_options *o = b->options;
+    const struct clone_options *o = b->options;
     while (b->next_duplicate < b->count && !needs_duplicates(&b->parts[b->next_duplicate]))
         b->next_duplicate++;
     if (b->next_duplicate == b->count) {
@@ -470,14 +470,14 @@ static void duplicate_objects(struct copy_builder *b)
     }
 }
 
-static void close_parts(struct copy_builder *b)
+static void close_parts(struct clone_builder *b)
 {
     close_logs(b);
     b->next_duplicate = 0;
     then(b, duplicate_objects);
 }
 
-static void end_logs(struct copy_builder *b)
+static void end_logs(struct clone_builder *b)
 {
     stop_reading(b);
     for (struct part *p = b->parts; p < b->parts + b->count; p++)
@@ -485,7 +485,7 @@ static void end_logs(struct copy_builder *b)
     then(b, close_parts);
 }
 
-static void fill_logs(struct copy_builder *b)
+static void fill_logs(struct clone_builder *b)
 {
     for (struct part *p = b->parts; p < b->parts + b->count; p++) {
         const struct catalog_group *g = p->source;
@@ -517,7 +517,7 @@ static void on_opened(struct log_open_req *req, int status, struct log *log,
     end_pending(p->builder, status);
 }
 
-static uint64_t segment_bytes(const struct copy_builder *b, const struct part *p)
+static uint64_t segment_bytes(const struct clone_builder *b, const struct part *p)
 {
     struct topic_meta topic = {0};
     const Flotilla__TopicRecord *planned = b->job->topic;
@@ -531,9 +531,9 @@ static uint64_t segment_bytes(const struct copy_builder *b, const struct part *p
     return bytes;
 }
 
-static void open_logs(struct copy_builder *b)
+static void open_logs(struct clone_builder *b)
 {
-    const struct copy_options *o = b->options;
+    const struct clone_options *o = b->options;
     for (struct part *p = b->parts; p < b->parts + b->count; p++) {
         const struct log_options options = {.env = o->env,
                                             .logger = o->logger,
@@ -541,7 +541,7 @@ static void open_logs(struct copy_builder *b)
                                             .journal = o->journal,
                                             .reserve = o->reserve,
                                             .raft_group_id = p->target->raft_group_id,
-                                            .name = copy_job_name(b->job),
+                                            .name = clone_job_name(b->job),
                                             .directory = p->directory,
                                             .segment_bytes = segment_bytes(b, p),
                                             .max_batch_bytes = BATCH_MAX_SIZE,
@@ -561,7 +561,7 @@ static void open_logs(struct copy_builder *b)
  * files with the new ones. */
 static void erase_parts(struct env_work *job)
 {
-    struct copy_builder *b = container_of(job, struct copy_builder, erasure);
+    struct clone_builder *b = container_of(job, struct clone_builder, erasure);
     char parent[PATH_SIZE];
     b->erasure_status = 0;
     for (unsigned i = 0; i < b->count && b->erasure_status == 0; i++) {
@@ -576,13 +576,13 @@ static void erase_parts(struct env_work *job)
 
 static void on_erased(struct env_work *job)
 {
-    struct copy_builder *b = container_of(job, struct copy_builder, erasure);
+    struct clone_builder *b = container_of(job, struct clone_builder, erasure);
     end_pending(b, b->erasure_status);
 }
 
 enum replica_need { NOT_HERE, SEALED, MISSING };
 
-static enum replica_need need_of(const struct copy_options *o, const Flotilla__PartitionRecord *target)
+static enum replica_need need_of(const struct clone_options *o, const Flotilla__PartitionRecord *target)
 {
     struct journal_group state;
     journal_get(o->journal, target->raft_group_id, &state);
@@ -592,18 +592,18 @@ static enum replica_need need_of(const struct copy_options *o, const Flotilla__P
     return NOT_HERE;
 }
 
-static struct part *add_part(struct copy_builder *b, uint64_t source_group)
+static struct part *add_part(struct clone_builder *b, uint64_t source_group)
 {
     struct part *p = &b->parts[b->count++];
     *p = (struct part){.builder = b, .source = catalog_group(&b->catalog, source_group)};
     return p;
 }
 
-static void choose_partitions(struct copy_builder *b)
+static void choose_partitions(struct clone_builder *b)
 {
     clear_parts(b);
     for (; b->next_partition < b->job->n_source_groups && b->count < OPEN_LOGS_MAX; b->next_partition++) {
-        const Flotilla__PartitionRecord *target = copy_job_partition(b->job, b->next_partition);
+        const Flotilla__PartitionRecord *target = clone_job_partition(b->job, b->next_partition);
         if (need_of(b->options, target) != MISSING)
             continue;
         struct part *p = add_part(b, b->job->source_groups[b->next_partition]);
@@ -619,7 +619,7 @@ static void choose_partitions(struct copy_builder *b)
 
 /* ---- the first steps, last first ---- */
 
-static void note_commits(struct copy_builder *b, const struct id_table *ids)
+static void note_commits(struct clone_builder *b, const struct id_table *ids)
 {
     for (const struct id_entry *e = ids->entries; e != NULL; e = e->hh.next) {
         const struct transaction *t = &e->transaction;
@@ -629,7 +629,7 @@ static void note_commits(struct copy_builder *b, const struct id_table *ids)
     }
 }
 
-static void read_coordinators(struct copy_builder *b)
+static void read_coordinators(struct clone_builder *b)
 {
     stop_reading(b);
     for (unsigned i = 0; i < b->count; i++)
@@ -640,13 +640,13 @@ static void read_coordinators(struct copy_builder *b)
     read_parts(b, b->count > 0 ? read_coordinators : choose_partitions);
 }
 
-/* A copy that filled the disk would stop the writes of all clients. */
-static void check_space(struct copy_builder *b)
+/* A clone that filled the disk would stop the writes of all clients. */
+static void check_space(struct clone_builder *b)
 {
     uint64_t needed_bytes = 0;
     for (size_t i = 0; i < b->job->n_source_groups; i++) {
         const struct catalog_group *g = catalog_group(&b->catalog, b->job->source_groups[i]);
-        enum replica_need need = need_of(b->options, copy_job_partition(b->job, i));
+        enum replica_need need = need_of(b->options, clone_job_partition(b->job, i));
         if (g != NULL && need != NOT_HERE)
             *(need == SEALED ? &b->done_bytes : &needed_bytes) += catalog_group_bytes(g);
     }
@@ -661,26 +661,26 @@ static void check_space(struct copy_builder *b)
 
 static void on_catalog(struct history_req *req, int status)
 {
-    struct copy_builder *b = req->data;
+    struct clone_builder *b = req->data;
     if (status == 0 && req->found->id != b->job->cut_id)
         end_wait(b, ERR_NOT_FOUND, "it reads another archive than the node that has started the restore");
     else
         end_wait(b, status, req->message);
 }
 
-static void load_catalog(struct copy_builder *b)
+static void load_catalog(struct clone_builder *b)
 {
-    b->status = copy_open_bucket(b->options, b->job->url, &b->bucket, b->message);
+    b->status = clone_open_bucket(b->options, b->job->url, &b->bucket, b->message);
     if ((b->is_waiting = b->status == 0))
         history_load(&b->history, b->bucket, (struct history_query){HISTORY_CUT, .number = b->job->cut},
                      &b->catalog, on_catalog);
     then(b, check_space);
 }
 
-struct copy_builder *builder_start(const struct copy_options *o, const Flotilla__CopyJob *job,
+struct clone_builder *builder_start(const struct clone_options *o, const Flotilla__CloneJob *job,
                                    void (*done)(void *data, int status, const char *message), void *data)
 {
-    struct copy_builder *b = memory_zalloc(sizeof *b);
+    struct clone_builder *b = memory_zalloc(sizeof *b);
     b->options = o;
     b->job = definition_copy(&job->base);
     b->done = done;
@@ -691,25 +691,25 @@ struct copy_builder *builder_start(const struct copy_options *o, const Flotilla_
     return b;
 }
 
-void builder_abort(struct copy_builder *b)
+void builder_abort(struct clone_builder *b)
 {
     fail(b, ERR_CANCELED, "%s", "");
 }
 
-uint64_t builder_done_bytes(const struct copy_builder *b)
+uint64_t builder_done_bytes(const struct clone_builder *b)
 {
     return b->done_bytes;
 }
 
-bool builder_is_duplicating(const struct copy_builder *b)
+bool builder_is_duplicating(const struct clone_builder *b)
 {
     return b->copier.copy != NULL;
 }
 
-bool builder_is_complete(const struct copy_options *o, const Flotilla__CopyJob *job)
+bool builder_is_complete(const struct clone_options *o, const Flotilla__CloneJob *job)
 {
     for (size_t i = 0; i < job->n_source_groups; i++)
-        if (need_of(o, copy_job_partition(job, i)) == MISSING)
+        if (need_of(o, clone_job_partition(job, i)) == MISSING)
             return false;
     return true;
 }

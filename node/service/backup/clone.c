@@ -1,7 +1,7 @@
-#include "node/archive/copy/runner.h"
+#include "node/archive/clone/runner.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
-#include "node/service/backup/copy.h"
+#include "node/service/backup/clone.h"
 #include "node/service/metadata_view.h"
 #include "node/service/storage_quota.h"
 #include "node/session/access.h"
@@ -10,7 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void finish(struct copy_req *req, int status, const char *message)
+static void finish(struct clone_req *req, int status, const char *message)
 {
     access_change_end(req->change, status);
     snprintf(req->text, sizeof req->text, "%s", message != NULL ? message : "");
@@ -19,22 +19,22 @@ static void finish(struct copy_req *req, int status, const char *message)
 
 static void on_changed(struct cluster_op *op)
 {
-    finish(container_of(op, struct copy_req, op), op->status, op->message);
+    finish(container_of(op, struct clone_req, op), op->status, op->message);
 }
 
-ASYNC_DEFINE_DELIVER(deliver, struct copy_req)
+ASYNC_DEFINE_DELIVER(deliver, struct clone_req)
 
 static void cancel(struct async *a)
 {
-    struct copy_req *req = container_of(a, struct copy_req, async);
+    struct clone_req *req = container_of(a, struct clone_req, async);
     if (req->is_planning)
-        copy_plan_abort(req->service->copy_runner, ERR_CANCELED);
+        clone_plan_abort(req->service->clone_runner, ERR_CANCELED);
 }
 
 static const struct async_type copy_type = {.deliver = deliver, .cancel = cancel, .has_timeout = true};
 
-static void submit(const struct session *session, struct copy_req *req,
-                   void (*run)(const struct session *session, struct copy_req *req), copy_cb cb)
+static void submit(const struct session *session, struct clone_req *req,
+                   void (*run)(const struct session *session, struct clone_req *req), clone_cb cb)
 {
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     req->service = session->service;
@@ -51,8 +51,8 @@ static void submit(const struct session *session, struct copy_req *req,
     async_submitted(&req->async);
 }
 
-/* The copy has the owner of the original. */
-static int check_quota(const struct service *s, const Flotilla__CopyJob *job, char message[COPY_MESSAGE_SIZE])
+/* The clone has the owner of the original. */
+static int check_quota(const struct service *s, const Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
 {
     const char *owner = job->topic->name[0] != '\0' ? job->topic->owner : job->queue->user;
     uint64_t limit = owner[0] != '\0' ? metadata_storage_quota(cluster_metadata(s->cluster), owner) : 0;
@@ -63,17 +63,17 @@ static int check_quota(const struct service *s, const Flotilla__CopyJob *job, ch
         job->replica_bytes * (replicas < nodes ? replicas : nodes) + (uint64_t)(used > 0 ? used : 0);
     if (limit == 0 || needed <= limit)
         return 0;
-    snprintf(message, COPY_MESSAGE_SIZE,
-             "with the copy, user '%s' would store %" PRIu64 " bytes, and has a storage quota of %" PRIu64
+    snprintf(message, CLONE_MESSAGE_SIZE,
+             "with the clone, user '%s' would store %" PRIu64 " bytes, and has a storage quota of %" PRIu64
              "; raise it with flotilla quota set",
              owner, needed, limit);
     return ERR_STORAGE_QUOTA_EXCEEDED;
 }
 
-static void on_planned(void *data, int status, const Flotilla__CopyJob *job, const char *message)
+static void on_planned(void *data, int status, const Flotilla__CloneJob *job, const char *message)
 {
-    struct copy_req *req = data;
-    char reason[COPY_MESSAGE_SIZE];
+    struct clone_req *req = data;
+    char reason[CLONE_MESSAGE_SIZE];
     req->is_planning = false;
     if (status == 0 && (status = check_quota(req->service, job, reason)) != 0)
         message = reason;
@@ -81,67 +81,67 @@ static void on_planned(void *data, int status, const Flotilla__CopyJob *job, con
         finish(req, status, message);
         return;
     }
-    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
+    Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
     env_random_bytes(req->service->env, &change.id, sizeof change.id);
-    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_START;
-    change.start = (Flotilla__CopyJob *)(uintptr_t)job;
+    change.change_case = FLOTILLA__CHANGE_CLONE__CHANGE_START;
+    change.start = (Flotilla__CloneJob *)(uintptr_t)job;
     req->op.timeout_ms = req->timeout_ms;
-    cluster_change_copy(req->service->cluster, &req->op, &change, on_changed);
+    cluster_change_clone(req->service->cluster, &req->op, &change, on_changed);
 }
 
-static void start_job(const struct session *session, struct copy_req *req)
+static void start_job(const struct session *session, struct clone_req *req)
 {
-    char message[COPY_MESSAGE_SIZE];
+    char message[CLONE_MESSAGE_SIZE];
     snprintf(message, sizeof message, "source=%s", req->source);
     req->change =
         access_change_begin(session, "restore", req->vhost != NULL ? "queue" : "topic", req->name, message);
-    const struct copy_query query = {req->url, req->vhost, req->source, req->name, req->at_ms};
-    int status = copy_plan(req->service->copy_runner, &query, on_planned, req, message);
+    const struct clone_query query = {req->url, req->vhost, req->source, req->name, req->at_ms};
+    int status = clone_plan(req->service->clone_runner, &query, on_planned, req, message);
     req->is_planning = status == 0;
     if (status != 0)
         finish(req, status, message);
 }
 
-void admin_start_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+void admin_start_clone(const struct session *session, struct clone_req *req, clone_cb cb)
 {
     submit(session, req, start_job, cb);
 }
 
 static void on_aborted(struct cluster_op *op)
 {
-    finish(container_of(op, struct copy_req, op), op->status,
-           op->status == ERR_CONFLICT ? "the copy is complete; delete it like any other" : op->message);
+    finish(container_of(op, struct clone_req, op), op->status,
+           op->status == ERR_CONFLICT ? "the clone is complete; delete it like any other" : op->message);
 }
 
-static void abort_job(const struct session *session, struct copy_req *req)
+static void abort_job(const struct session *session, struct clone_req *req)
 {
-    const Flotilla__CopyJob *job = metadata_copy_job(cluster_metadata(req->service->cluster));
+    const Flotilla__CloneJob *job = metadata_clone_job(cluster_metadata(req->service->cluster));
     if (job == NULL) {
         finish(req, view_missing_error(req->service, ERR_NOT_FOUND), "no topic or queue is being restored");
         return;
     }
-    Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
+    Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
     change.id = job->id;
-    change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_CANCEL;
+    change.change_case = FLOTILLA__CHANGE_CLONE__CHANGE_CANCEL;
     change.cancel = true;
     req->change = access_change_begin(session, "cancel-restore", job->queue != NULL ? "queue" : "topic",
-                                      copy_job_name(job), "");
+                                      clone_job_name(job), "");
     req->op.timeout_ms = req->timeout_ms;
-    cluster_change_copy(req->service->cluster, &req->op, &change, on_aborted);
+    cluster_change_clone(req->service->cluster, &req->op, &change, on_aborted);
 }
 
-void admin_abort_copy(const struct session *session, struct copy_req *req, copy_cb cb)
+void admin_abort_clone(const struct session *session, struct clone_req *req, clone_cb cb)
 {
     submit(session, req, abort_job, cb);
 }
 
-int admin_describe_copy(const struct session *session, const Flotilla__CopyJob **job)
+int admin_describe_clone(const struct session *session, const Flotilla__CloneJob **job)
 {
     int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0)
         return denial;
     if (!view_is_loaded(session->service))
         return ERR_LEADER_NOT_AVAILABLE;
-    *job = metadata_copy_job(cluster_metadata(session->service->cluster));
+    *job = metadata_clone_job(cluster_metadata(session->service->cluster));
     return *job != NULL ? 0 : view_missing_error(session->service, ERR_NOT_FOUND);
 }

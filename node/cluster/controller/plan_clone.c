@@ -1,28 +1,28 @@
-/* Plans the copy of a topic or a queue from an archive. What these functions add to the job is freed with the
+/* Plans the clone of a topic or a queue from an archive. What these functions add to the job is freed with the
  * request. */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/archive/copy_job.h"
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-static int check_copy(struct controller_request *r, const Flotilla__CopyJob *job)
+static int check_copy(struct controller_request *r, const Flotilla__CloneJob *job)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
     char reason[sizeof r->message];
-    if (!copy_job_is_valid(job)) {
+    if (!clone_job_is_valid(job)) {
         return controller_reject(r, ERR_PROTOCOL, "the job is malformed");
     }
     if (metadata_archive(m)->role != ROLE_PRIMARY) {
         return controller_reject(r, ERR_CONFLICT, "only a primary cluster can restore a topic or a queue");
     }
-    if (metadata_running_copy_job(m) != NULL) {
+    if (metadata_running_clone_job(m) != NULL) {
         return controller_reject(r, ERR_IN_USE, "%.100s is still being restored; wait for that, or cancel it",
-                                 copy_job_name(metadata_copy_job(m)));
+                                 clone_job_name(metadata_clone_job(m)));
     }
-    int rc = copy_job_check(m, job, reason, sizeof reason);
+    int rc = clone_job_check(m, job, reason, sizeof reason);
     if (rc != 0) {
         return controller_reject(r, rc, "%s", reason);
     }
@@ -46,7 +46,7 @@ static void complete_topic(struct env *env, Flotilla__TopicRecord *topic, uint32
     topic->wanted_replicas = topic->wanted_replicas > replicas ? topic->wanted_replicas : 0;
 }
 
-static void assign_replicas(Flotilla__CopyJob *job, Flotilla__PartitionRecord *p,
+static void assign_replicas(Flotilla__CloneJob *job, Flotilla__PartitionRecord *p,
                             const Flotilla__PartitionRecord *placed)
 {
     free(p->replicas);
@@ -54,9 +54,9 @@ static void assign_replicas(Flotilla__CopyJob *job, Flotilla__PartitionRecord *p
     p->n_replicas = placed->n_replicas;
     p->replicas = memory_dup(placed->replicas, p->n_replicas * sizeof *p->replicas);
     for (size_t i = 0; i < p->n_replicas; i++) {
-        Flotilla__CopyNode node = FLOTILLA__COPY_NODE__INIT;
+        Flotilla__CloneNode node = FLOTILLA__CLONE_NODE__INIT;
         node.node_id = p->replicas[i];
-        if (copy_job_node(job, node.node_id) == NULL) {
+        if (clone_job_node(job, node.node_id) == NULL) {
             job->nodes = memory_realloc(job->nodes, (job->n_nodes + 1) * sizeof *job->nodes);
             job->nodes[job->n_nodes++] = definition_copy(&node.base);
         }
@@ -64,7 +64,7 @@ static void assign_replicas(Flotilla__CopyJob *job, Flotilla__PartitionRecord *p
 }
 
 /* The job waits for all of its nodes, so those that are down get no replica. The topic grows later. */
-static int place_copy(struct controller_request *r, struct plan *plan, Flotilla__CopyJob *job)
+static int place_copy(struct controller_request *r, struct plan *plan, Flotilla__CloneJob *job)
 {
     struct candidates candidates = plan_list_candidates(r->cluster);
     unsigned alive = 0;
@@ -81,7 +81,7 @@ static int place_copy(struct controller_request *r, struct plan *plan, Flotilla_
         &(struct new_partitions){.count = (uint32_t)job->n_source_groups, .replicas = replicas});
     candidates_free(&candidates);
     for (size_t i = 0; rc == 0 && i < job->n_source_groups; i++) {
-        assign_replicas(job, copy_job_partition(job, i), &plan->records[i]);
+        assign_replicas(job, clone_job_partition(job, i), &plan->records[i]);
     }
     complete_topic(r->cluster->env, job->topic, replicas);
     if (job->inbox != NULL) {
@@ -90,16 +90,16 @@ static int place_copy(struct controller_request *r, struct plan *plan, Flotilla_
     return rc;
 }
 
-enum plan_result plan_copy(struct controller_request *r, struct plan *plan,
+enum plan_result plan_clone(struct controller_request *r, struct plan *plan,
                            Flotilla__MetadataCommand *command)
 {
-    Flotilla__ChangeCopy *change = r->request->change_copy;
-    const Flotilla__CopyJob *known = metadata_copy_job(r->cluster->metadata_log.metadata);
-    if (change->change_case == FLOTILLA__CHANGE_COPY__CHANGE__NOT_SET) {
+    Flotilla__ChangeClone *change = r->request->change_clone;
+    const Flotilla__CloneJob *known = metadata_clone_job(r->cluster->metadata_log.metadata);
+    if (change->change_case == FLOTILLA__CHANGE_CLONE__CHANGE__NOT_SET) {
         (void)controller_reject(r, ERR_UNSUPPORTED, "the controller does not know this change");
         return PLAN_RESPOND;
     }
-    if (change->change_case == FLOTILLA__CHANGE_COPY__CHANGE_START) {
+    if (change->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_START) {
         bool is_retry = known != NULL && known->id == change->id;
         if (is_retry || check_copy(r, change->start) != 0 || place_copy(r, plan, change->start) != 0) {
             return PLAN_RESPOND;
@@ -107,7 +107,7 @@ enum plan_result plan_copy(struct controller_request *r, struct plan *plan,
         (void)snprintf(r->summary, sizeof r->summary, "change=start_copy partitions=%zu",
                        change->start->n_source_groups);
     }
-    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_COPY;
-    command->change_copy = change;
+    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_CLONE;
+    command->change_clone = change;
     return PLAN_PROPOSE;
 }

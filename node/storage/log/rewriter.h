@@ -3,24 +3,24 @@
  *
  * Nothing is written until the output first differs from the input, so a segment that does not change is only
  * read. If it does change, the identical prefix is copied last. */
-#ifndef STORAGE_LOG_COPIER_H
-#define STORAGE_LOG_COPIER_H
+#ifndef STORAGE_LOG_REWRITER_H
+#define STORAGE_LOG_REWRITER_H
 
 #include "node/storage/log/log_rewrite.h"
 #include "node/storage/segment/segment.h"
 #include "node/storage/segment/walker.h"
 
-enum { COPIER_CHUNK_BYTES = 1024 * 1024 };
+enum { REWRITER_CHUNK_BYTES = 1024 * 1024 };
 
-enum copier_state {
-    COPIER_FILTERING,
-    COPIER_SOURCE_DONE, /* The caller must call copier_add or copier_finish. */
-    COPIER_FINISHING,
-    COPIER_PREPARED, /* The new segment is durable and ready for swap_run. */
+enum rewriter_state {
+    REWRITER_FILTERING,
+    REWRITER_SOURCE_DONE, /* The caller must call rewriter_add or rewriter_finish. */
+    REWRITER_FINISHING,
+    REWRITER_PREPARED, /* The new segment is durable and ready for swap_run. */
 };
 
-struct copier {
-    enum copier_state state; /* read-only, like the next fields */
+struct rewriter {
+    enum rewriter_state state; /* read-only, like the next fields */
     struct segment *output;  /* Holds one reference. */
     bool is_changed;         /* True if the output differs from the first source. */
     struct segment *source;  /* The segment that is being read. Holds one reference. */
@@ -47,19 +47,19 @@ struct copier {
     uint64_t unsynced_bytes;
 };
 
-/* Begins a run with the sealed segment `first`. `req` and `directory` must outlive the copier. */
-void copier_init(struct copier *c, const struct log_rewrite_req *req, const char *directory,
+/* Begins a run with the sealed segment `first`. `req` and `directory` must outlive the rewriter. */
+void rewriter_init(struct rewriter *c, const struct log_rewrite_req *req, const char *directory,
                  size_t max_batch_bytes, struct segment *first);
-/* Frees the memory. The files must be closed, by the last step or by copier_discard. */
-void copier_close(struct copier *c);
+/* Frees the memory. The files must be closed, by the last step or by rewriter_discard. */
+void rewriter_close(struct rewriter *c);
 /* Continues the run with the next segment of the log. */
-void copier_add(struct copier *c, struct segment *next);
-/* Ends a run whose output has changed. The following steps lead to COPIER_PREPARED. */
-void copier_finish(struct copier *c);
+void rewriter_add(struct rewriter *c, struct segment *next);
+/* Ends a run whose output has changed. The following steps lead to REWRITER_PREPARED. */
+void rewriter_finish(struct rewriter *c);
 
 /* Processes about one chunk, and stores the results in `c`. [worker] */
-void copier_step(struct copier *c);
+void rewriter_step(struct rewriter *c);
 /* Closes the files and deletes the output. [worker] */
-void copier_discard(struct copier *c);
+void rewriter_discard(struct rewriter *c);
 
 #endif

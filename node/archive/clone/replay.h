@@ -1,7 +1,7 @@
 /* Computes the state of an archived partition from its snapshot and the entries after it, without running a
  * replica. All functions are deterministic and perform no I/O. */
-#ifndef ARCHIVE_COPY_REPLAY_H
-#define ARCHIVE_COPY_REPLAY_H
+#ifndef ARCHIVE_CLONE_REPLAY_H
+#define ARCHIVE_CLONE_REPLAY_H
 
 #include "node/partition/cleaner/compaction.h"
 #include "node/partition/removal/removal_state.h"
@@ -53,11 +53,11 @@ void replay_commit_prepared(struct replay *r, int64_t producer_id);
 /* Keeps or drops the message ids of the producer's open transaction. */
 void replay_decide_ids(struct replay *r, int64_t producer_id, bool commits);
 
-/* Appends the packed PartitionState of a copy. It keeps the message ids and the chained producers, which
+/* Appends the packed PartitionState of a clone. It keeps the message ids and the chained producers, which
  * detect duplicates. It has no other producers, and no queue other than the wanted one, whose id becomes
  * `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is that of the
  * archived leader's log. */
-void replay_encode_copy(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
+void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
                         struct bytes *out);
 
 #endif

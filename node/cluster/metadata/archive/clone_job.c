@@ -1,5 +1,5 @@
-/* Applies the ChangeCopy command; see copy_job.h. */
-#include "node/cluster/metadata/archive/copy_job.h"
+/* Applies the ChangeClone command; see clone_job.h. */
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -9,27 +9,27 @@
 
 enum { FAILURE_SIZE = 700 };
 
-const Flotilla__CopyJob *metadata_copy_job(const struct metadata *m)
+const Flotilla__CloneJob *metadata_clone_job(const struct metadata *m)
 {
-    return m->copy;
+    return m->clone;
 }
 
-const Flotilla__CopyJob *metadata_running_copy_job(const struct metadata *m)
+const Flotilla__CloneJob *metadata_running_clone_job(const struct metadata *m)
 {
-    return m->copy != NULL && m->copy->state == COPY_RUNNING ? m->copy : NULL;
+    return m->clone != NULL && m->clone->state == CLONE_RUNNING ? m->clone : NULL;
 }
 
-const char *copy_job_name(const Flotilla__CopyJob *job)
+const char *clone_job_name(const Flotilla__CloneJob *job)
 {
     return job->queue != NULL ? job->queue->name : job->topic->name;
 }
 
-Flotilla__PartitionRecord *copy_job_partition(const Flotilla__CopyJob *job, size_t i)
+Flotilla__PartitionRecord *clone_job_partition(const Flotilla__CloneJob *job, size_t i)
 {
     return i < job->topic->n_partitions ? job->topic->partitions[i] : job->inbox->partitions[0];
 }
 
-const Flotilla__CopyNode *copy_job_node(const Flotilla__CopyJob *job, uint32_t node_id)
+const Flotilla__CloneNode *clone_job_node(const Flotilla__CloneJob *job, uint32_t node_id)
 {
     for (size_t i = 0; i < job->n_nodes; i++)
         if (job->nodes[i]->node_id == node_id)
@@ -37,7 +37,7 @@ const Flotilla__CopyNode *copy_job_node(const Flotilla__CopyJob *job, uint32_t n
     return NULL;
 }
 
-bool copy_job_is_valid(const Flotilla__CopyJob *job)
+bool clone_job_is_valid(const Flotilla__CloneJob *job)
 {
     return job->topic != NULL && job->topic->n_partitions > 0 &&
            (job->inbox == NULL || (job->queue != NULL && job->inbox->n_partitions == 1)) &&
@@ -45,15 +45,15 @@ bool copy_job_is_valid(const Flotilla__CopyJob *job)
 }
 
 /* The ids of a job are consecutive. */
-bool copy_reserves_group(const struct metadata *m, uint64_t raft_group_id)
+bool clone_reserves_group(const struct metadata *m, uint64_t raft_group_id)
 {
-    const Flotilla__CopyJob *job = metadata_running_copy_job(m);
-    return job != NULL && raft_group_id - copy_job_partition(job, 0)->raft_group_id < job->n_source_groups;
+    const Flotilla__CloneJob *job = metadata_running_clone_job(m);
+    return job != NULL && raft_group_id - clone_job_partition(job, 0)->raft_group_id < job->n_source_groups;
 }
 
-bool copy_reserves_queue(const struct metadata *m, uint64_t queue_id)
+bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id)
 {
-    const Flotilla__CopyJob *job = metadata_running_copy_job(m);
+    const Flotilla__CloneJob *job = metadata_running_clone_job(m);
     return job != NULL && job->queue != NULL && job->queue->id == queue_id;
 }
 
@@ -65,7 +65,7 @@ static int check_queue(const struct queue_tables *t, const Flotilla__QueueRecord
     return fits ? tables_check_queue(t, queue, &settings) : ERR_TOO_LARGE;
 }
 
-int copy_job_check(const struct metadata *m, const Flotilla__CopyJob *job, char *message, size_t message_size)
+int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message, size_t message_size)
 {
     if (metadata_topic(m, job->topic->name) != NULL) {
         snprintf(message, message_size, "topic %s already exists; choose another name", job->topic->name);
@@ -83,14 +83,14 @@ int copy_job_check(const struct metadata *m, const Flotilla__CopyJob *job, char 
 
 static void fail(struct metadata *m, const char *message)
 {
-    m->copy->state = COPY_FAILED;
-    m->copy->failure = memory_strdup(message);
+    m->clone->state = CLONE_FAILED;
+    m->clone->failure = memory_strdup(message);
 }
 
-void copy_note_retired(struct metadata *m, uint32_t node_id)
+void clone_note_retired(struct metadata *m, uint32_t node_id)
 {
     char message[FAILURE_SIZE];
-    if (metadata_running_copy_job(m) == NULL || copy_job_node(m->copy, node_id) == NULL)
+    if (metadata_running_clone_job(m) == NULL || clone_job_node(m->clone, node_id) == NULL)
         return;
     snprintf(message, sizeof message, "node %" PRIu32 " has left the cluster; start the restore again",
              host_of_node(node_id));
@@ -101,8 +101,8 @@ static int add_topic(struct metadata *m, const Flotilla__TopicRecord *planned)
 {
     char name[TOPIC_NAME_MAX + 1];
     Flotilla__TopicRecord topic = *planned;
-    if (topic.name[0] == '\0' && m->copy->queue != NULL) {
-        topic.queue_id = m->copy->queue->id;
+    if (topic.name[0] == '\0' && m->clone->queue != NULL) {
+        topic.queue_id = m->clone->queue->id;
         snprintf(name, sizeof name, PRIVATE_TOPIC_PREFIX "%" PRIu64, topic.queue_id);
         topic.name = name;
     } else {
@@ -116,7 +116,7 @@ static void remove_topic(struct metadata *m, const Flotilla__TopicRecord *planne
     tables_remove_topic(m, tables_topic_by_id(m, planned->id.data, planned->id.len));
 }
 
-static int add_queue(struct metadata *m, const Flotilla__CopyJob *job)
+static int add_queue(struct metadata *m, const Flotilla__CloneJob *job)
 {
     int rc = job->inbox != NULL ? add_topic(m, job->inbox) : 0;
     if (rc != 0)
@@ -138,76 +138,76 @@ static int add_queue(struct metadata *m, const Flotilla__CopyJob *job)
 static void complete(struct metadata *m)
 {
     char message[FAILURE_SIZE];
-    int rc = add_topic(m, m->copy->topic);
-    if (rc == 0 && m->copy->queue != NULL && (rc = add_queue(m, m->copy)) != 0)
-        remove_topic(m, m->copy->topic);
+    int rc = add_topic(m, m->clone->topic);
+    if (rc == 0 && m->clone->queue != NULL && (rc = add_queue(m, m->clone)) != 0)
+        remove_topic(m, m->clone->topic);
     if (rc == 0) {
-        m->copy->state = COPY_DONE;
+        m->clone->state = CLONE_DONE;
         return;
     }
-    snprintf(message, sizeof message, "cannot create %s: %s", copy_job_name(m->copy), error_text(rc));
+    snprintf(message, sizeof message, "cannot create %s: %s", clone_job_name(m->clone), error_text(rc));
     fail(m, message);
 }
 
 /* ---- the command ---- */
 
-static int start(struct metadata *m, uint64_t id, const Flotilla__CopyJob *job)
+static int start(struct metadata *m, uint64_t id, const Flotilla__CloneJob *job)
 {
-    if (m->copy != NULL && m->copy->id == id)
+    if (m->clone != NULL && m->clone->id == id)
         return 0; /* This is a retry. */
-    if (metadata_running_copy_job(m) != NULL)
+    if (metadata_running_clone_job(m) != NULL)
         return ERR_IN_USE;
-    if (!copy_job_is_valid(job) || job->n_nodes == 0 || job->failure[0] != '\0')
+    if (!clone_job_is_valid(job) || job->n_nodes == 0 || job->failure[0] != '\0')
         return ERR_INVALID_ARGUMENT;
     for (size_t i = 0; i < job->n_source_groups; i++)
-        if (copy_job_partition(job, i)->raft_group_id != m->next_group_id + i)
+        if (clone_job_partition(job, i)->raft_group_id != m->next_group_id + i)
             return ERR_INVALID_ARGUMENT;
     for (size_t i = 0; i < job->n_nodes; i++)
         if (tables_node(m, job->nodes[i]->node_id) == NULL)
             return ERR_INVALID_REPLICATION;
-    flotilla__copy_job__free_unpacked(m->copy, NULL);
-    m->copy = definition_copy(&job->base);
-    m->copy->id = id;
-    m->copy->state = COPY_RUNNING;
+    flotilla__clone_job__free_unpacked(m->clone, NULL);
+    m->clone = definition_copy(&job->base);
+    m->clone->id = id;
+    m->clone->state = CLONE_RUNNING;
     m->next_group_id += job->n_source_groups;
     if (job->queue != NULL)
-        m->copy->queue->id = ++m->queues.last_queue_id;
+        m->clone->queue->id = ++m->queues.last_queue_id;
     return 0;
 }
 
-static void note_report(struct metadata *m, const Flotilla__CopyNode *report)
+static void note_report(struct metadata *m, const Flotilla__CloneNode *report)
 {
     char message[FAILURE_SIZE];
     bool is_done = true;
-    for (size_t i = 0; i < m->copy->n_nodes; i++) {
-        Flotilla__CopyNode **node = &m->copy->nodes[i];
+    for (size_t i = 0; i < m->clone->n_nodes; i++) {
+        Flotilla__CloneNode **node = &m->clone->nodes[i];
         if ((*node)->node_id == report->node_id && !(*node)->is_done) {
-            flotilla__copy_node__free_unpacked(*node, NULL);
+            flotilla__clone_node__free_unpacked(*node, NULL);
             *node = definition_copy(&report->base);
         }
         is_done &= (*node)->is_done;
     }
-    if (copy_job_check(m, m->copy, message, sizeof message) != 0)
+    if (clone_job_check(m, m->clone, message, sizeof message) != 0)
         fail(m, message);
     else if (is_done)
         complete(m);
 }
 
-int command_change_copy(struct metadata *m, const Flotilla__MetadataCommand *message)
+int command_change_clone(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
-    const Flotilla__ChangeCopy *command = message->change_copy;
-    if (command->change_case == FLOTILLA__CHANGE_COPY__CHANGE_START)
+    const Flotilla__ChangeClone *command = message->change_clone;
+    if (command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_START)
         return start(m, command->id, command->start);
-    if (command->change_case == FLOTILLA__CHANGE_COPY__CHANGE__NOT_SET)
+    if (command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE__NOT_SET)
         return ERR_UNSUPPORTED_VERSION;
-    bool cancels = command->change_case == FLOTILLA__CHANGE_COPY__CHANGE_CANCEL;
-    if (m->copy == NULL || m->copy->id != command->id)
+    bool cancels = command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_CANCEL;
+    if (m->clone == NULL || m->clone->id != command->id)
         return ERR_NOT_FOUND;
-    if (m->copy->state != COPY_RUNNING)
-        return cancels && m->copy->state == COPY_DONE ? ERR_CONFLICT : 0;
+    if (m->clone->state != CLONE_RUNNING)
+        return cancels && m->clone->state == CLONE_DONE ? ERR_CONFLICT : 0;
     if (cancels)
-        m->copy->state = COPY_CANCELED;
-    else if (command->change_case == FLOTILLA__CHANGE_COPY__CHANGE_FAIL)
+        m->clone->state = CLONE_CANCELED;
+    else if (command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_FAIL)
         fail(m, command->fail);
     else
         note_report(m, command->report);

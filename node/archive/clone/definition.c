@@ -1,6 +1,6 @@
-/* Derives the definition of a copy from that of the archived topic or queue. It omits the settings that would
- * delete the restored data, or connect the copy to anything that is in use. */
-#include "node/archive/copy/internal.h"
+/* Derives the definition of a clone from that of the archived topic or queue. It omits the settings that would
+ * delete the restored data, or connect the clone to anything that is in use. */
+#include "node/archive/clone/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
@@ -14,9 +14,9 @@
 struct definition {
     const struct metadata *archived, *current;
     const struct catalog *catalog;
-    const struct copy_query *query;
+    const struct clone_query *query;
     struct arena *arena;
-    Flotilla__CopyJob *job;
+    Flotilla__CloneJob *job;
     bool has_archive; /* Of the current cluster. */
 };
 
@@ -63,7 +63,7 @@ static Flotilla__Management *define_management(struct definition *d, const char 
                                                const struct management *source)
 {
     const struct management copy =
-        strcmp(d->query->name, former_name) == 0 ? *source : management_of_copy(source);
+        strcmp(d->query->name, former_name) == 0 ? *source : management_of_clone(source);
     struct settings attributes = {0};
     if (management_is_empty(&copy))
         return NULL;
@@ -213,7 +213,7 @@ static Flotilla__TopicRecord *define_partitions(struct definition *d, const stru
 
 static int define_topic(struct definition *d, const struct topic_meta *source)
 {
-    Flotilla__CopyJob *job = d->job;
+    Flotilla__CloneJob *job = d->job;
     const struct topic_meta *coordinators = metadata_topic(d->archived, TRANSACTIONS_TOPIC);
     job->source_groups = allocate(d, (source->partition_count + 1) * sizeof *job->source_groups);
     job->topic = define_partitions(d, source);
@@ -243,7 +243,7 @@ static int define_queue(struct definition *d, const struct queue_meta *source, i
     return define_queue_settings(d, source);
 }
 
-bool definition_exists(const struct metadata *archived, const struct copy_query *query)
+bool definition_exists(const struct metadata *archived, const struct clone_query *query)
 {
     return query->vhost != NULL ? metadata_queue(archived, query->vhost, query->source) != NULL
                                 : metadata_topic(archived, query->source) != NULL;
@@ -267,9 +267,9 @@ static const char *obstacle(const struct topic_meta *topic, const struct queue_m
     return NULL;
 }
 
-int definition_fill(const struct copy_options *o, const struct metadata *archived,
-                    const struct catalog *catalog, const struct copy_query *query, struct arena *arena,
-                    Flotilla__CopyJob *job, char message[COPY_MESSAGE_SIZE])
+int definition_fill(const struct clone_options *o, const struct metadata *archived,
+                    const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
+                    Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
 {
     struct definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
                            o->bucket != NULL};
@@ -281,7 +281,7 @@ int definition_fill(const struct copy_options *o, const struct metadata *archive
     if (reason == NULL && !d.has_archive && uses_remote_storage(&d, topic))
         reason = "it uses remote storage, so this cluster needs the setting archive; add that, or restore "
                  "the whole cluster";
-    flotilla__copy_job__init(job);
+    flotilla__clone_job__init(job);
     job->url = copy_text(&d, query->url);
     job->source = copy_text(&d, query->source);
     job->cut = catalog->header->number;
@@ -291,6 +291,6 @@ int definition_fill(const struct copy_options *o, const struct metadata *archive
                            (queue != NULL && define_queue(&d, queue, cluster_time_ms(o->cluster)) != 0)))
         reason = "its settings exceed a limit";
     if (reason != NULL)
-        snprintf(message, COPY_MESSAGE_SIZE, "cannot restore %s: %s", query->source, reason);
+        snprintf(message, CLONE_MESSAGE_SIZE, "cannot restore %s: %s", query->source, reason);
     return reason != NULL ? ERR_INVALID_ARGUMENT : 0;
 }
