@@ -1,7 +1,7 @@
 /* Measures a coordinator's limited spaces; see space.h. */
-#include "node/coordinator/space.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/coordinator/coordinator_internal.h"
+#include "node/coordinator/space.h"
 
 struct space_usage coordinator_space(const struct coordinator *c, enum group_space space)
 {
@@ -30,7 +30,7 @@ size_t coordinator_group_bytes(const struct coordinator *c, enum group_space spa
     const struct consumer_group *g = group_table_find(&c->state->groups, group);
     size_t bytes = 0;
     for (const struct consumer_member *m = g != NULL ? g->members : NULL; m != NULL; m = m->hh.next)
-        bytes += member_value_bytes(m->value) + member_share_bytes(&m->share);
+        bytes += member_value_bytes(m->value) + member_assignment_bytes(&m->share);
     return bytes;
 }
 

@@ -180,7 +180,7 @@
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \
     X(TAIL_SKIPS, "a queue's tail skips a message between two polls")                                        \
     X(CLASSIC_GROUPS_UNLISTED, "a coordinator omits the classic groups from its groups")                     \
-    X(SHARES_UNCOUNTED, "a point of a history is reported although a partition's share is missing")          \
+    X(CONTRIBUTIONS_UNCOUNTED, "a point of a history is reported although a partition's share is missing")          \
     X(LAGGARD_COUNTED, "the stop check counts a live voter that lacks committed entries")                    \
     X(RETURN_UNDELAYED, "a returned node gets its leaderships before leader-return-delay has passed")        \
     X(STREAM_READ_UNCONFIRMED, "a stream's leader responds before its state is confirmed and committed")     \

@@ -2,7 +2,7 @@
 #include "node/coordinator/coordinator.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/partition/removal/removal.h"
-#include "node/queue/host_figures.h"
+#include "node/queue/manager_figures.h"
 #include "node/rpc/rpc.h"
 #include "node/service/data/fetch_origins.h"
 #include "node/service/groups/group_op.h"
@@ -91,7 +91,7 @@ static bool measure_range(const struct service *s, struct range_key key, int64_t
         *end = partition_high_watermark(p);
         return true;
     }
-    const struct queue_figures *f = queue_host_find_figures(s->queue_host, key.queue_id, key.raft_group_id);
+    const struct queue_figures *f = queue_manager_find_figures(s->queue_manager, key.queue_id, key.raft_group_id);
     if (f == NULL)
         return false;
     *start = f->first_unsettled_offset;

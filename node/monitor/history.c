@@ -21,19 +21,19 @@ bool sample_is_complete(const struct sample *sample, enum sample_value value)
                                                         : SAMPLE_COVERED_NODES] == 0;
 }
 
-void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *share,
+void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *contribution,
                       const uint64_t *buckets, size_t bucket_count)
 {
-    if (!is_open(share->time_ms, now_ms))
+    if (!is_open(contribution->time_ms, now_ms))
         return;
-    struct sample *sum = &h->samples[index_of(share->time_ms, HISTORY_SAMPLES)];
-    struct histogram *latency = &h->latencies[index_of(share->time_ms, HISTORY_OPEN_SAMPLES)];
-    if (sum->time_ms != share->time_ms) {
-        *sum = (struct sample){.time_ms = share->time_ms};
+    struct sample *sum = &h->samples[index_of(contribution->time_ms, HISTORY_SAMPLES)];
+    struct histogram *latency = &h->latencies[index_of(contribution->time_ms, HISTORY_OPEN_SAMPLES)];
+    if (sum->time_ms != contribution->time_ms) {
+        *sum = (struct sample){.time_ms = contribution->time_ms};
         *latency = (struct histogram){.max_ns = 64 * NS_PER_S}; /* The value of the last bucket. */
     }
     for (size_t i = 0; i < SAMPLE_VALUES; i++)
-        sum->values[i] += share->values[i];
+        sum->values[i] += contribution->values[i];
     for (size_t i = 0; i < bucket_count && i < HISTOGRAM_BUCKETS; i++) {
         latency->counts[i] += buckets[i];
         latency->count += buckets[i];

@@ -1,5 +1,5 @@
 /* An hour of the cluster's traffic: a ring with one sample per interval of the cluster's clock. A sample is
- * the sum of the nodes' shares. Quantiles cannot be summed, so the newest samples also keep a histogram. */
+ * the sum of the nodes' contributions. Quantiles cannot be summed, so the newest samples also keep a histogram. */
 #ifndef MONITOR_HISTORY_H
 #define MONITOR_HISTORY_H
 
@@ -8,8 +8,8 @@
 enum {
     HISTORY_INTERVAL_MS = 5000,
     HISTORY_SAMPLES = 720,
-    HISTORY_SETTLE_MS = 1000, /* A sample is hidden for this long, while its shares arrive. */
-    HISTORY_OPEN_SAMPLES = 3, /* The previous, the current and the next one accept shares. */
+    HISTORY_SETTLE_MS = 1000, /* A sample is hidden for this long, while its contributions arrive. */
+    HISTORY_OPEN_SAMPLES = 3, /* The previous, the current and the next one accept contributions. */
 };
 
 /* The order is part of the wire format. */
@@ -22,9 +22,9 @@ enum sample_value {
     SAMPLE_QUEUE_READY,
     SAMPLE_PRODUCE_P50_US, /* These two are 0 if nothing was produced. */
     SAMPLE_PRODUCE_P99_US,
-    /* These three show whether the sums are complete. A share counts the nodes, the partitions of
+    /* These three show whether the sums are complete. A contribution counts the nodes, the partitions of
      * __consumer_offsets and the queue partitions that it covers. The node that keeps the history subtracts the
-     * cluster's totals from its own share, so each sum is 0 if no part is missing or counted twice. */
+     * cluster's totals from its own contribution, so each sum is 0 if no part is missing or counted twice. */
     SAMPLE_COVERED_NODES,
     SAMPLE_COVERED_COORDINATORS,
     SAMPLE_COVERED_QUEUE_PARTITIONS,
@@ -54,9 +54,9 @@ static inline int64_t sample_time_at(int64_t time_ms)
 /* Returns false if the value of a sample in the ring lacks a part, so that it must be shown as unknown. */
 bool sample_is_complete(const struct sample *sample, enum sample_value value);
 
-/* Adds a node's share, with the first `bucket_count` buckets of its latencies. Ignores it unless the sample
+/* Adds a node's contribution, with the first `bucket_count` buckets of its latencies. Ignores it unless the sample
  * is open. */
-void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *share,
+void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *contribution,
                       const uint64_t *buckets, size_t bucket_count);
 /* Stores a complete sample from another node's history, unless a newer one has its place. */
 void history_ring_restore(struct history_ring *h, const struct sample *sample);

@@ -203,20 +203,20 @@ static void count_queue_partitions(void *data, const struct queue_meta *q)
             queue_partition_count(census->metadata, q) + (q->inbox != NULL ? q->inbox->partition_count : 0);
 }
 
-/* Subtracts all that the shares must cover from this node's share; see SAMPLE_COVERED_NODES. */
-static void subtract_totals(const struct service *s, struct sample *share)
+/* Subtracts all that the contributions must cover from this node's contribution; see SAMPLE_COVERED_NODES. */
+static void subtract_totals(const struct service *s, struct sample *contribution)
 {
     struct queue_census census = {view_metadata(s), 0};
     const struct topic_meta *offsets = metadata_topic(census.metadata, OFFSETS_TOPIC);
     /* A node that was down during the whole interval had no traffic. */
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
-        share->values[SAMPLE_COVERED_NODES] -=
+        contribution->values[SAMPLE_COVERED_NODES] -=
             !view_node_is_down(s, cluster_peer_at(s->cluster, i).id, HISTORY_INTERVAL_MS * NS_PER_MS);
     metadata_each_queue(census.metadata, count_queue_partitions, &census);
     uint64_t coordinators = offsets != NULL ? offsets->partition_count : 0;
     /* Without the metadata, the totals are unknown, and no sum may match them. */
-    share->values[SAMPLE_COVERED_COORDINATORS] -= view_is_loaded(s) ? coordinators : UINT32_MAX;
-    share->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -= view_is_loaded(s) ? census.partitions : UINT32_MAX;
+    contribution->values[SAMPLE_COVERED_COORDINATORS] -= view_is_loaded(s) ? coordinators : UINT32_MAX;
+    contribution->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -= view_is_loaded(s) ? census.partitions : UINT32_MAX;
 }
 
 static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)
@@ -228,18 +228,18 @@ static int accept_report(struct monitor *m, uint32_t node_id, const void *packed
         return ERR_PROTOCOL;
     }
     struct member *member = member_of(m, node_id);
-    struct sample share = unpack_sample(report->sample);
+    struct sample contribution = unpack_sample(report->sample);
     flotilla__monitor__report__free_unpacked(member->report, NULL);
     member->report = report;
     member->received_ms = env_now_ms(m->service->env);
-    if (share.time_ms != member->sample_time_ms && !precedes_start(m, share.time_ms)) {
+    if (contribution.time_ms != member->sample_time_ms && !precedes_start(m, contribution.time_ms)) {
         if (node_id == m->service->config->node_id)
-            subtract_totals(m->service, &share);
-        history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &share, report->latency_counts,
+            subtract_totals(m->service, &contribution);
+        history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &contribution, report->latency_counts,
                          report->n_latency_counts);
-        objects_add_shares(&m->series, share.time_ms, report->objects.data, report->objects.len);
+        objects_add_contributions(&m->series, contribution.time_ms, report->objects.data, report->objects.len);
     }
-    member->sample_time_ms = share.time_ms;
+    member->sample_time_ms = contribution.time_ms;
     return 0;
 }
 
@@ -650,7 +650,7 @@ const struct series_table *monitor_series(const struct monitor *m)
 
 uint32_t monitor_node_with_older_series(const struct monitor *m, int64_t since_ms)
 {
-    /* A node needs a few intervals until it has all shares, and then a rate. */
+    /* A node needs a few intervals until it has all contributions, and then a rate. */
     enum { WARM_UP_MS = 4 * HISTORY_INTERVAL_MS };
     const struct member *oldest = oldest_peer(m);
     bool is_complete = uptime_ms(m) > HISTORY_SAMPLES * HISTORY_INTERVAL_MS + WARM_UP_MS ||

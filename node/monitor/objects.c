@@ -5,7 +5,7 @@
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/objects.h"
-#include "node/queue/host_figures.h"
+#include "node/queue/manager_figures.h"
 #include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
 #include "proto/schema/monitor_peer.pb-c.h"
@@ -48,10 +48,10 @@ static struct series_key group_key(const char *group, const uint8_t *topic_id)
     return key;
 }
 
-/* ---- this node's shares ---- */
+/* ---- this node's contributions ---- */
 
 struct entry {
-    Flotilla__Monitor__ObjectShare message;
+    Flotilla__Monitor__ObjectContribution message;
     uint64_t values[SERIES_VALUES];
     bool is_unknown;
     UT_hash_handle hh;
@@ -71,7 +71,7 @@ static struct entry *entry_of(struct entry **table, const struct series_key *key
         return e;
     e = memory_zalloc(sizeof(*e) + key->size);
     memcpy(e->key, key->bytes, key->size);
-    flotilla__monitor__object_share__init(&e->message);
+    flotilla__monitor__object_contribution__init(&e->message);
     e->message.key = (ProtobufCBinaryData){key->size, e->key};
     e->message.values = e->values;
     e->message.n_values = SERIES_VALUES;
@@ -83,18 +83,18 @@ static struct entry *entry_of(struct entry **table, const struct series_key *key
 static void count_topic(void *data, const struct topic_meta *topic)
 {
     struct census *c = data;
-    struct topic_share share = view_topic_share(c->service, topic);
-    if (share.partitions == 0)
+    struct topic_contribution contribution = view_topic_contribution(c->service, topic);
+    if (contribution.partitions == 0)
         return;
     const struct series_key key = topic_key(topic);
     struct entry *e = entry_of(&c->entries, &key);
-    e->message.partitions = (uint32_t)share.partitions;
+    e->message.partitions = (uint32_t)contribution.partitions;
     e->message.all_partitions = topic->partition_count;
-    if (env_sabotaged(c->service->env, SABOTAGE_SHARES_UNCOUNTED)) /* One share then completes the point. */
+    if (env_sabotaged(c->service->env, SABOTAGE_CONTRIBUTIONS_UNCOUNTED)) /* One contribution then completes the point. */
         e->message.partitions = c->service->config->node_id == 1 ? topic->partition_count : 0;
-    e->values[TOPIC_SERIES_APPENDED] = (uint64_t)share.end_offsets;
-    e->values[TOPIC_SERIES_RECORDS] = (uint64_t)share.records;
-    e->values[TOPIC_SERIES_SIZE_BYTES] = (uint64_t)share.size_bytes;
+    e->values[TOPIC_SERIES_APPENDED] = (uint64_t)contribution.end_offsets;
+    e->values[TOPIC_SERIES_RECORDS] = (uint64_t)contribution.records;
+    e->values[TOPIC_SERIES_SIZE_BYTES] = (uint64_t)contribution.size_bytes;
 }
 
 static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
@@ -115,7 +115,7 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
     e->values[QUEUE_SERIES_DELAYED] += f->delayed;
 }
 
-/* The coordinator covers a group entirely, so its share counts as the only partition. */
+/* The coordinator covers a group entirely, so its contribution counts as the only partition. */
 static void count_group(void *data, const struct partition_lag *p)
 {
     struct census *c = data;
@@ -152,27 +152,27 @@ static void count_siblings(struct census *c)
     }
 }
 
-void *objects_pack_shares(const struct service *s, const struct consumer_lag *lag, size_t *size)
+void *objects_pack_contributions(const struct service *s, const struct consumer_lag *lag, size_t *size)
 {
     enum { FIELD_OVERHEAD_BYTES = 3 };
-    Flotilla__Monitor__ObjectShares all = FLOTILLA__MONITOR__OBJECT_SHARES__INIT;
+    Flotilla__Monitor__ObjectContributions all = FLOTILLA__MONITOR__OBJECT_CONTRIBUTIONS__INIT;
     struct census c = {s, NULL};
     struct entry *e, *next;
     consumer_lag_each_partition(lag, count_group, &c);
     count_siblings(&c);
     metadata_each_topic(view_metadata(s), count_topic, &c);
-    queue_host_each_figures(s->queue_host, count_queue, &c);
+    queue_manager_each_figures(s->queue_manager, count_queue, &c);
 
-    all.shares = memory_alloc((HASH_COUNT(c.entries) + 1) * sizeof(*all.shares));
+    all.contributions = memory_alloc((HASH_COUNT(c.entries) + 1) * sizeof(*all.contributions));
     size_t bytes = 0;
-    for (e = c.entries; e != NULL && all.n_shares < SERIES_MAX; e = e->hh.next) {
-        bytes += flotilla__monitor__object_share__get_packed_size(&e->message) + FIELD_OVERHEAD_BYTES;
-        if (!e->is_unknown && bytes <= OBJECT_SHARES_BYTES_MAX)
-            all.shares[all.n_shares++] = &e->message;
+    for (e = c.entries; e != NULL && all.n_contributions < SERIES_MAX; e = e->hh.next) {
+        bytes += flotilla__monitor__object_contribution__get_packed_size(&e->message) + FIELD_OVERHEAD_BYTES;
+        if (!e->is_unknown && bytes <= OBJECT_CONTRIBUTIONS_BYTES_MAX)
+            all.contributions[all.n_contributions++] = &e->message;
     }
-    void *packed = memory_alloc(flotilla__monitor__object_shares__get_packed_size(&all) + 1);
-    *size = flotilla__monitor__object_shares__pack(&all, packed);
-    free(all.shares);
+    void *packed = memory_alloc(flotilla__monitor__object_contributions__get_packed_size(&all) + 1);
+    *size = flotilla__monitor__object_contributions__pack(&all, packed);
+    free(all.contributions);
     HASH_ITER (hh, c.entries, e, next) {
         HASH_DEL(c.entries, e);
         free(e);
@@ -189,20 +189,20 @@ static bool is_valid_key(ProtobufCBinaryData key)
            (end_of_name != NULL && key.data + key.len - end_of_name == 1 + TOPIC_ID_SIZE);
 }
 
-void objects_add_shares(struct series_table *t, int64_t time_ms, const void *packed, size_t size)
+void objects_add_contributions(struct series_table *t, int64_t time_ms, const void *packed, size_t size)
 {
-    Flotilla__Monitor__ObjectShares *all = flotilla__monitor__object_shares__unpack(NULL, size, packed);
-    for (size_t i = 0; all != NULL && i < all->n_shares; i++) {
-        const Flotilla__Monitor__ObjectShare *m = all->shares[i];
-        struct series_share share = {m->partitions, m->all_partitions, m->siblings, m->basis, {0}};
+    Flotilla__Monitor__ObjectContributions *all = flotilla__monitor__object_contributions__unpack(NULL, size, packed);
+    for (size_t i = 0; all != NULL && i < all->n_contributions; i++) {
+        const Flotilla__Monitor__ObjectContribution *m = all->contributions[i];
+        struct series_contribution contribution = {m->partitions, m->all_partitions, m->siblings, m->basis, {0}};
         struct series_key key = {0};
         if (!is_valid_key(m->key) || m->n_values < SERIES_VALUES)
             continue;
         extend_key(&key, m->key.data, m->key.len);
-        memcpy(share.values, m->values, sizeof(share.values));
-        series_table_add(t, time_ms, &key, &share);
+        memcpy(contribution.values, m->values, sizeof(contribution.values));
+        series_table_add(t, time_ms, &key, &contribution);
     }
-    flotilla__monitor__object_shares__free_unpacked(all, NULL);
+    flotilla__monitor__object_contributions__free_unpacked(all, NULL);
 }
 
 /* ---- queries ---- */

@@ -1,5 +1,5 @@
 /* The history of each topic, queue and consumer group: what its series (series.h) hold, how a node measures
- * its shares, and who may read them. Exclusive queues have none. All functions run on the event loop. */
+ * its contributions, and who may read them. Exclusive queues have none. All functions run on the event loop. */
 #ifndef MONITOR_OBJECTS_H
 #define MONITOR_OBJECTS_H
 
@@ -20,13 +20,13 @@ enum { GROUP_SERIES_COMMITTED, GROUP_SERIES_LAG = SERIES_COUNTERS };
 
 /* ---- for the monitor ---- */
 
-enum { OBJECT_SHARES_BYTES_MAX = 512 * 1024 };
+enum { OBJECT_CONTRIBUTIONS_BYTES_MAX = 512 * 1024 };
 
 struct consumer_lag;
-/* Returns this node's packed ObjectShares (monitor_peer.proto), which the caller must free. */
-void *objects_pack_shares(const struct service *s, const struct consumer_lag *lag, size_t *size);
-/* Adds a node's packed shares to the table. Ignores those that are malformed. */
-void objects_add_shares(struct series_table *t, int64_t time_ms, const void *packed, size_t size);
+/* Returns this node's packed ObjectContributions (monitor_peer.proto), which the caller must free. */
+void *objects_pack_contributions(const struct service *s, const struct consumer_lag *lag, size_t *size);
+/* Adds a node's packed contributions to the table. Ignores those that are malformed. */
+void objects_add_contributions(struct series_table *t, int64_t time_ms, const void *packed, size_t size);
 
 /* ---- queries. Each visits the samples like series_table_read. ---- */
 

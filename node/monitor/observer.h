@@ -10,7 +10,7 @@
 #include "node/monitor/objects.h"
 #include "node/monitor/trend.h"
 
-enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 + OBJECT_SHARES_BYTES_MAX };
+enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 + OBJECT_CONTRIBUTIONS_BYTES_MAX };
 
 struct observer {
     /* Read-only: the result of the last health check. Of `nodes`, which are hosts, only the ids and the
@@ -32,7 +32,7 @@ struct observer {
     struct sample sample;
     uint64_t sampled_ms;
     uint64_t busy_ns; /* The total at the last sample. */
-    void *objects;    /* The result of objects_pack_shares at the last sample, or NULL. */
+    void *objects;    /* The result of objects_pack_contributions at the last sample, or NULL. */
     size_t objects_size;
     uint64_t latencies[HISTOGRAM_BUCKETS];
     uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */

@@ -23,7 +23,7 @@ struct point {
 };
 
 struct series {
-    struct series_share open; /* The sum of the shares for the next point. */
+    struct series_contribution open; /* The sum of the contributions for the next point. */
     struct point *points;     /* Oldest first. */
     size_t count;             /* At most HISTORY_SAMPLES + 1. */
     UT_hash_handle hh;
@@ -43,7 +43,7 @@ bool series_table_is_full(const struct series_table *t)
 }
 
 void series_table_add(struct series_table *t, int64_t time_ms, const struct series_key *key,
-                      const struct series_share *share)
+                      const struct series_contribution *contribution)
 {
     struct series *s;
     if (time_ms != t->newest_ms + HISTORY_INTERVAL_MS)
@@ -56,13 +56,13 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
         memcpy(s->key, key->bytes, key->size);
         HASH_ADD_KEYPTR(hh, t->series, s->key, key->size, s);
     }
-    s->open.partitions += share->partitions;
-    if (s->open.all_partitions < share->all_partitions) /* A node may not know of new partitions yet. */
-        s->open.all_partitions = share->all_partitions;
-    s->open.siblings = share->siblings;
-    s->open.basis += share->basis;
+    s->open.partitions += contribution->partitions;
+    if (s->open.all_partitions < contribution->all_partitions) /* A node may not know of new partitions yet. */
+        s->open.all_partitions = contribution->all_partitions;
+    s->open.siblings = contribution->siblings;
+    s->open.basis += contribution->basis;
     for (size_t i = 0; i < SERIES_VALUES; i++)
-        s->open.values[i] += share->values[i];
+        s->open.values[i] += contribution->values[i];
 }
 
 static void remove_series(struct series_table *t, struct series *s)
@@ -92,7 +92,7 @@ static void append_point(struct series_table *t, struct series *s, int64_t time_
         p.basis = s->open.basis;
         memcpy(p.values, s->open.values, sizeof(p.values));
     }
-    s->open = (struct series_share){0};
+    s->open = (struct series_contribution){0};
     const struct point *last = s->count > 0 ? &s->points[s->count - 1] : NULL;
     if (last != NULL && last->siblings == p.siblings && last->basis == p.basis &&
         memcmp(last->values, p.values, sizeof(p.values)) == 0)

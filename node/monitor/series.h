@@ -1,7 +1,7 @@
 /* An hour of figures for each topic, queue and consumer group. A series is a list of points, and a point is
  * stored only if it differs from the previous one, so an idle object needs one.
  *
- * Each node contributes a share for the partitions that it leads. A point is the sum of the shares, and is
+ * Each node makes a contribution for the partitions that it leads. A point is the sum of the contributions, and is
  * unknown unless they cover every partition exactly once.
  *
  * The table holds at most SERIES_MAX series and SERIES_POINTS_MAX points, which take less than 16 MiB. Beyond
@@ -17,7 +17,7 @@ enum {
     SERIES_KEY_MAX = 280,
     SERIES_COUNTERS = 3, /* The first values are counters, which are read as rates. The others are levels. */
     SERIES_VALUES = 6,
-    SERIES_SETTLE_MS = 2500, /* The time for which a point waits for its shares. */
+    SERIES_SETTLE_MS = 2500, /* The time for which a point waits for its contributions. */
     SERIES_NEWEST = -1,      /* As since_ms, it selects only the newest sample. */
 };
 
@@ -26,8 +26,8 @@ struct series_key {
     unsigned char bytes[SERIES_KEY_MAX];
 };
 
-struct series_share {
-    uint32_t partitions, all_partitions; /* Those that the share covers, and those that exist. */
+struct series_contribution {
+    uint32_t partitions, all_partitions; /* Those that the contribution covers, and those that exist. */
     /* The number of series that together describe the object, at least 1. Their keys have a common prefix. */
     uint32_t siblings;
     uint32_t basis; /* Counters are comparable only while this sum stays the same. */
@@ -37,14 +37,14 @@ struct series_share {
 /* A zeroed table is empty. */
 struct series_table {
     struct series *series; /* Hash table. */
-    int64_t newest_ms;     /* The time of the newest points. Shares are accepted for the following one. */
+    int64_t newest_ms;     /* The time of the newest points. Contributions are accepted for the following one. */
     size_t points;
 };
 
-/* Adds a node's share. Ignores it if it is late or early. */
+/* Adds a node's contribution. Ignores it if it is late or early. */
 void series_table_add(struct series_table *t, int64_t time_ms, const struct series_key *key,
-                      const struct series_share *share);
-/* Turns the shares into points when they are due. The caller must call it several times per interval. */
+                      const struct series_contribution *contribution);
+/* Turns the contributions into points when they are due. The caller must call it several times per interval. */
 void series_table_advance(struct series_table *t, int64_t now_ms);
 bool series_table_is_full(const struct series_table *t);
 void series_table_close(struct series_table *t);

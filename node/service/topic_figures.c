@@ -1,8 +1,8 @@
 /* Sums over partitions; see topic_figures.h. */
-#include "node/service/topic_figures.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/tiering.h"
 #include "node/service/router.h"
+#include "node/service/topic_figures.h"
 
 unsigned view_expected_in_sync(const struct partition_meta *partition)
 {
@@ -44,9 +44,9 @@ bool view_remote_log(const struct service *s, const struct topic_meta *topic, ui
     return true;
 }
 
-struct topic_share view_topic_share(const struct service *s, const struct topic_meta *topic)
+struct topic_contribution view_topic_contribution(const struct service *s, const struct topic_meta *topic)
 {
-    struct topic_share share = {0};
+    struct topic_contribution share = {0};
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         struct replica_view replica;
         if (!view_led_replica(s, &topic->partitions[i], &replica))

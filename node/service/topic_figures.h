@@ -27,12 +27,12 @@ bool view_remote_log(const struct service *s, const struct topic_meta *topic, ui
                      struct remote_view *view);
 
 /* The sums over the partitions that this node leads. */
-struct topic_share {
+struct topic_contribution {
     uint32_t partitions;
     int64_t records, end_offsets;
     uint64_t size_bytes, remote_bytes;
 };
-struct topic_share view_topic_share(const struct service *s, const struct topic_meta *topic);
+struct topic_contribution view_topic_contribution(const struct service *s, const struct topic_meta *topic);
 
 /* Returns true if this node can reach the leader of each of the queue's partitions, and sets their number. */
 bool view_queue_has_leaders(const struct service *s, const struct queue_meta *q, uint32_t *partitions);

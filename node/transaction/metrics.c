@@ -24,14 +24,14 @@ static void summarize_id(struct summary *s, const struct active_id *a, uint64_t 
     s->overdue_s = overdue_s > s->overdue_s ? overdue_s : s->overdue_s;
 }
 
-static struct summary summarize(const struct transaction_host *host)
+static struct summary summarize(const struct transaction_manager *manager)
 {
     struct summary s = {0};
-    LIST_FOR_EACH (node, &host->coordinators) {
+    LIST_FOR_EACH (node, &manager->coordinators) {
         const struct transaction_coordinator *c = LIST_ITEM(node, struct transaction_coordinator, node);
         s.ids += c->replica->table.usage.ids;
         for (const struct active_id *a = c->active; a != NULL; a = a->hh.next)
-            summarize_id(&s, a, env_now_ns(host->options.env));
+            summarize_id(&s, a, env_now_ns(manager->options.env));
     }
     return s;
 }
@@ -58,10 +58,10 @@ static double read_overdue(void *data)
 
 static double read_pending_markers(void *data)
 {
-    return (double)((const struct transaction_host *)data)->markers.pending;
+    return (double)((const struct transaction_manager *)data)->markers.pending;
 }
 
-void transaction_metrics_add(struct transaction_host *host)
+void transaction_metrics_add(struct transaction_manager *manager)
 {
     static const char *const causes[TRANSACTION_OUTCOMES] = {
         [OUTCOME_ABORTED_BY_PRODUCER] = "cause=\"producer\"",
@@ -69,8 +69,8 @@ void transaction_metrics_add(struct transaction_host *host)
         [OUTCOME_ABORTED_BY_TIMEOUT] = "cause=\"timeout\"",
         [OUTCOME_ABORTED_BY_OPERATOR] = "cause=\"operator\"",
     };
-    struct metrics *m = host->options.metrics;
-    struct transaction_stats *s = &host->stats;
+    struct metrics *m = manager->options.metrics;
+    struct transaction_stats *s = &manager->stats;
     struct metric *next = s->metrics;
     metrics_add_counter(m, next++, "flotilla_transactions_committed_total",
                         "Transactions that this node committed as coordinator.", "",
@@ -83,21 +83,21 @@ void transaction_metrics_add(struct transaction_host *host)
                         "Idle transactional ids that were deleted.", "", &s->expired_ids);
     metrics_add_counter(m, next++, "flotilla_transaction_markers_resent_total",
                         "Markers that were sent again after an error or a leader change.", "",
-                        &host->markers.resent);
+                        &manager->markers.resent);
     metrics_add_gauge(m, next++, "flotilla_transactional_ids",
-                      "Transactional ids that this node coordinates.", "", read_ids, host);
+                      "Transactional ids that this node coordinates.", "", read_ids, manager);
     metrics_add_gauge(m, next++, "flotilla_transactions_open",
-                      "Undecided transactions that this node coordinates.", "", read_open, host);
+                      "Undecided transactions that this node coordinates.", "", read_open, manager);
     metrics_add_gauge(m, next++, "flotilla_transaction_oldest_open_seconds",
                       "Age of the oldest undecided transaction that this node coordinates.", "", read_oldest,
-                      host);
+                      manager);
     metrics_add_gauge(
         m, next++, "flotilla_transaction_overdue_seconds",
         "Longest time for which a transaction has been unfinished after its decision or timeout.", "",
-        read_overdue, host);
+        read_overdue, manager);
     metrics_add_gauge(m, next++, "flotilla_transaction_markers_pending",
                       "Markers of decided transactions that are not committed yet.", "", read_pending_markers,
-                      host);
+                      manager);
     metrics_add_histogram(m, next++, "flotilla_transaction_duration_seconds",
                           "Time from the start of a transaction to its decision.", "", &s->open_ns);
     metrics_add_histogram(m, next++, "flotilla_transaction_markers_seconds",
@@ -105,8 +105,8 @@ void transaction_metrics_add(struct transaction_host *host)
     ASSERT(next == s->metrics + TRANSACTION_METRICS);
 }
 
-void transaction_metrics_remove(struct transaction_host *host)
+void transaction_metrics_remove(struct transaction_manager *manager)
 {
     for (unsigned i = 0; i < TRANSACTION_METRICS; i++)
-        metrics_remove(&host->stats.metrics[i]);
+        metrics_remove(&manager->stats.metrics[i]);
 }

@@ -37,12 +37,12 @@ static struct transaction_event event_of(const struct transaction_claim *claim, 
 }
 
 /* Submits the request to this node's coordinator of the id. Returns false if there is none. */
-static bool submit(struct transaction_host *host, const struct transaction_claim *claim,
+static bool submit(struct transaction_manager *manager, const struct transaction_claim *claim,
                    struct coordinator_req *req, void (*cb)(struct coordinator_req *req, int status))
 {
-    const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
+    const struct partition_meta *meta = transaction_manager_partition(manager, claim->transactional_id);
     struct transaction_coordinator *c =
-        meta != NULL ? transaction_coordinator_of(broker_partition(host->options.broker, meta->raft_group_id))
+        meta != NULL ? transaction_coordinator_of(broker_partition(manager->options.broker, meta->raft_group_id))
                      : NULL;
     if (c == NULL)
         return false;
@@ -54,7 +54,7 @@ static bool submit(struct transaction_host *host, const struct transaction_claim
 
 /* It outlives its question if an attempt is in flight when the question ends. */
 struct verification {
-    struct transaction_host *host;
+    struct transaction_manager *manager;
     struct transaction_question *question; /* NULL once it has its result. */
     struct own_call *call;                 /* Contains the question, or is NULL. */
     struct list node;
@@ -73,8 +73,8 @@ static void detach(struct verification *v)
     v->question = NULL;
     v->call = NULL;
     list_remove(&v->node);
-    env_timer_stop(v->host->options.env, &v->retry);
-    env_timer_stop(v->host->options.env, &v->limit);
+    env_timer_stop(v->manager->options.env, &v->retry);
+    env_timer_stop(v->manager->options.env, &v->limit);
     if (!v->in_flight || coordinator_req_try_stop(&v->local))
         free(v);
 }
@@ -99,7 +99,7 @@ static void on_result(struct verification *v, int status)
     else if (status == ERR_TOO_MANY_TRANSACTIONS)
         finish(v, ERR_TRANSACTION_UNVERIFIED); /* The producer backs off. */
     else
-        env_timer_start(v->host->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
+        env_timer_start(v->manager->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
 }
 
 static void note_identity(struct verification *v, int status, int64_t producer_id, int16_t epoch)
@@ -143,23 +143,23 @@ static bool send_question(struct verification *v, uint32_t node_id)
     request.adds_partition = claim->adds_partition;
     request.own_call = v->own_call;
     request.timeout_ms = v->timeout_ms;
-    return rpc_request_send(v->host->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
+    return rpc_request_send(v->manager->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
                             &(struct rpc_body){.header = &request.base}, VERIFICATION_LIMIT_MS,
                             on_remote_result) == 0;
 }
 
 static void attempt(struct verification *v)
 {
-    struct transaction_host *host = v->host;
+    struct transaction_manager *manager = v->manager;
     const struct transaction_claim *claim = &v->question->claim;
     if (v->call != NULL)
-        (void)transaction_host_require_topic(host);
-    const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
+        (void)transaction_manager_require_topic(manager);
+    const struct partition_meta *meta = transaction_manager_partition(manager, claim->transactional_id);
     v->local.event = event_of(claim, &v->raft_group_id, v->own_call, v->timeout_ms);
     v->coordinator_group_id = meta != NULL ? meta->raft_group_id : 0;
-    uint32_t leader = meta != NULL ? cluster_leader(host->cluster, meta->raft_group_id, NULL) : 0;
-    if (leader == cluster_self(host->cluster))
-        v->in_flight = submit(host, claim, &v->local, on_local_result);
+    uint32_t leader = meta != NULL ? cluster_leader(manager->cluster, meta->raft_group_id, NULL) : 0;
+    if (leader == cluster_self(manager->cluster))
+        v->in_flight = submit(manager, claim, &v->local, on_local_result);
     else
         v->in_flight = leader != 0 && send_question(v, leader);
     if (v->call != NULL)
@@ -180,7 +180,7 @@ static void on_limit(struct env_timer *timer)
                                                                              : ERR_UNKNOWN_PRODUCER);
 }
 
-static void start(struct transaction_host *host, struct transaction_question *question, struct own_call *call)
+static void start(struct transaction_manager *manager, struct transaction_question *question, struct own_call *call)
 {
     struct verification *v = memory_zalloc(sizeof(*v));
     bool is_valid = transactional_id_is_valid(question->claim.transactional_id);
@@ -188,24 +188,24 @@ static void start(struct transaction_host *host, struct transaction_question *qu
         *v = (struct verification){.call = call, .own_call = call->kind, .timeout_ms = call->timeout_ms};
         call->private_ = v;
     }
-    v->host = host;
+    v->manager = manager;
     v->question = question;
     v->raft_group_id = question->raft_group_id;
-    list_push(&v->host->verifications, &v->node);
-    env_timer_start(v->host->options.env, &v->limit, is_valid ? VERIFICATION_LIMIT_MS * NS_PER_MS : 0,
+    list_push(&v->manager->verifications, &v->node);
+    env_timer_start(v->manager->options.env, &v->limit, is_valid ? VERIFICATION_LIMIT_MS * NS_PER_MS : 0,
                     on_limit);
     if (is_valid)
         attempt(v);
 }
 
-static void verify(void *host, struct transaction_question *question)
+static void verify(void *manager, struct transaction_question *question)
 {
-    start(host, question, NULL);
+    start(manager, question, NULL);
 }
 
-void own_call_start(struct transaction_host *host, struct own_call *call)
+void own_call_start(struct transaction_manager *manager, struct own_call *call)
 {
-    start(host, &call->question, call);
+    start(manager, &call->question, call);
 }
 
 void own_call_stop(struct own_call *call)
@@ -213,17 +213,17 @@ void own_call_stop(struct own_call *call)
     detach(call->private_);
 }
 
-bool transaction_host_is_stopped(const struct transaction_host *host)
+bool transaction_manager_is_stopped(const struct transaction_manager *manager)
 {
-    return host->cluster == NULL;
+    return manager->cluster == NULL;
 }
 
-void verifier_leader_changed(struct transaction_host *host, uint64_t raft_group_id)
+void verifier_leader_changed(struct transaction_manager *manager, uint64_t raft_group_id)
 {
-    LIST_FOR_EACH (node, &host->verifications) {
+    LIST_FOR_EACH (node, &manager->verifications) {
         struct verification *v = LIST_ITEM(node, struct verification, node);
         if (v->coordinator_group_id == raft_group_id && env_timer_running(&v->retry))
-            env_timer_start(host->options.env, &v->retry, 0, on_retry);
+            env_timer_start(manager->options.env, &v->retry, 0, on_retry);
     }
 }
 
@@ -245,7 +245,7 @@ static void respond(struct coordinator_req *req, int status)
     free(q);
 }
 
-static void serve(struct transaction_host *host, struct rpc_call *call, const Flotilla__VerifyRequest *m)
+static void serve(struct transaction_manager *manager, struct rpc_call *call, const Flotilla__VerifyRequest *m)
 {
     const struct transaction_claim claim = {.transactional_id = m->transactional_id,
                                             .producer_id = m->producer_id,
@@ -255,7 +255,7 @@ static void serve(struct transaction_host *host, struct rpc_call *call, const Fl
     q->call = call;
     q->raft_group_id = m->raft_group_id;
     q->req.event = event_of(&claim, &q->raft_group_id, m->own_call, m->timeout_ms);
-    if (!submit(host, &claim, &q->req, respond))
+    if (!submit(manager, &claim, &q->req, respond))
         respond(&q->req, ERR_NOT_LEADER);
 }
 
@@ -283,17 +283,17 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 
 /* ---- start, stop ---- */
 
-void verifier_start(struct transaction_host *host)
+void verifier_start(struct transaction_manager *manager)
 {
-    broker_set_verifier(host->options.broker, verify, host);
-    rpc_set_request_handler(host->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, on_request, host);
+    broker_set_verifier(manager->options.broker, verify, manager);
+    rpc_set_request_handler(manager->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, on_request, manager);
 }
 
-void verifier_stop(struct transaction_host *host)
+void verifier_stop(struct transaction_manager *manager)
 {
-    broker_set_verifier(host->options.broker, NULL, NULL);
-    rpc_set_request_handler(host->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, NULL, NULL);
-    while (!list_empty(&host->verifications))
-        finish(LIST_ITEM(list_first(&host->verifications), struct verification, node),
+    broker_set_verifier(manager->options.broker, NULL, NULL);
+    rpc_set_request_handler(manager->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, NULL, NULL);
+    while (!list_empty(&manager->verifications))
+        finish(LIST_ITEM(list_first(&manager->verifications), struct verification, node),
                ERR_TRANSACTION_UNVERIFIED);
 }

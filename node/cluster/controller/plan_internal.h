@@ -31,7 +31,7 @@ uint32_t plan_topic_factor(const struct topic_meta *topic);
 void plan_fill_reply(struct controller_request *r, const uint8_t id[TOPIC_ID_SIZE], uint32_t partitions,
                      uint32_t replicas);
 
-/* ---- plan_shares.c ---- */
+/* ---- plan_fair_share.c ---- */
 
 /* What the topics and queues of one user take. */
 struct holdings {

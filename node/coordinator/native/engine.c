@@ -222,7 +222,7 @@ const struct consumer_member *engine_find_member(const struct engine *e, const c
 }
 
 /* Records which revoked partitions the member still holds. Ignores a report that predates the latest
- * revocation (see struct member_share). */
+ * revocation (see struct member_assignment). */
 static void record_owned(struct session *s, const struct consumer_member *m, int64_t epoch,
                          struct partition_set *owned, uint64_t now_ms)
 {

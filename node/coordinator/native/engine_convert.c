@@ -13,7 +13,7 @@ struct conversion {
     size_t count;
     struct converted_member {
         Flotilla__MemberValue *value;
-        struct member_share share; /* Only `assigned` is set. */
+        struct member_assignment share; /* Only `assigned` is set. */
     } members[];
 };
 
@@ -24,7 +24,7 @@ void conversion_free(struct conversion *c)
     for (size_t i = 0; i < c->count; i++) {
         if (c->members[i].value != NULL)
             flotilla__member_value__free_unpacked(c->members[i].value, NULL);
-        member_share_close(&c->members[i].share);
+        member_assignment_close(&c->members[i].share);
     }
     flotilla__classic_value__free_unpacked(c->group, NULL);
     free(c);

@@ -19,7 +19,7 @@ struct draft_member *draft_add(struct draft *d, const char *id, const Flotilla__
     return m;
 }
 
-static void share_copy(struct member_share *to, const struct member_share *from)
+static void share_copy(struct member_assignment *to, const struct member_assignment *from)
 {
     *to = *from;
     to->owned_since = NULL;
@@ -61,7 +61,7 @@ void draft_begin(struct draft *d, struct engine_group *g, const struct engine_to
 void draft_end(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++)
-        member_share_close(&d->members[i].share);
+        member_assignment_close(&d->members[i].share);
     free(d->members);
     conversion_free(d->conversion);
 }
@@ -84,7 +84,7 @@ static struct draft_member *draft_find_instance(struct draft *d, const char *ins
 
 void draft_remove(struct draft *d, struct draft_member *m)
 {
-    member_share_close(&m->share);
+    member_assignment_close(&m->share);
     size_t after = (size_t)(&d->members[d->count] - (m + 1));
     memmove(m, m + 1, after * sizeof(*m));
     d->count--;

@@ -137,11 +137,11 @@ struct event *engine_add_event(struct engine *e, const char *group, enum event_k
 /* ---- engine_poll.c ---- */
 
 /* Initializes the state of a member that an earlier coordinator served. */
-void poller_load(struct poller *p, const struct member_share *share);
+void poller_load(struct poller *p, const struct member_assignment *share);
 void poller_close(struct poller *p);
 /* Returns true if `epoch` belongs to the current membership. The member's epoch advances without its
  * knowledge, and responses get lost, so every epoch since the join is valid. */
-bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_share *share, int64_t epoch);
+bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share, int64_t epoch);
 /* Completes a poll whose transition has committed. */
 void poll_complete(struct engine_group *g, const struct event *event, uint64_t now_ms);
 
@@ -192,9 +192,9 @@ struct draft_member {
     /* The only partitions that the member can be reading, or NULL if there is no such knowledge. Others need
      * no revocation. It is set for a restarted static member and for members that poll. */
     const struct partition_set *held;
-    struct member_share share;
+    struct member_assignment share;
     /* The partitions that the member owned in the classic group that this transition converts, or NULL. */
-    const struct member_share *converted;
+    const struct member_assignment *converted;
 };
 struct conversion;
 struct draft {

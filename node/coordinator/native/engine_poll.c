@@ -24,7 +24,7 @@ enum {
 
 /* ---- the partitions that a member may hold ---- */
 
-void poller_load(struct poller *p, const struct member_share *share)
+void poller_load(struct poller *p, const struct member_assignment *share)
 {
     p->lacks_report = true;
     p->sent_epoch = share->epoch;
@@ -41,13 +41,13 @@ void poller_close(struct poller *p)
     *p = (struct poller){0};
 }
 
-bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_share *share, int64_t epoch)
+bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share, int64_t epoch)
 {
     return !value->is_away && epoch >= value->joined_epoch && epoch <= share->epoch;
 }
 
 /* Keeps only the partitions of the report that the member owns, which limits its size. */
-static void store_report(struct poller *p, const struct member_share *share,
+static void store_report(struct poller *p, const struct member_assignment *share,
                          const struct partition_set *owned)
 {
     struct partition_set revoking = {0};
@@ -94,7 +94,7 @@ static void record_heartbeat(struct session *s, const struct consumer_member *m,
         accept_report(p, poll->epoch);
 }
 
-static bool has_released(const struct poller *p, const struct member_share *share)
+static bool has_released(const struct poller *p, const struct member_assignment *share)
 {
     for (size_t i = 0; i < share->revoking.count; i++)
         if (!partition_set_has(&p->may_hold, &share->revoking.items[i]))
@@ -110,7 +110,7 @@ static bool is_full(const struct engine_poll *poll)
     return poll->revocation_timeout_ms != 0 && (poll->has_topics || poll->regex != NULL) && poll->has_owned;
 }
 
-static void send_assignment(struct poller *p, const struct member_share *share, struct engine_poll *poll)
+static void send_assignment(struct poller *p, const struct member_assignment *share, struct engine_poll *poll)
 {
     poll->has_assignment = true;
     partition_set_copy(&poll->assigned, &share->assigned);
@@ -131,7 +131,7 @@ static uint32_t interval_ms(const struct engine_settings *settings, const struct
     uint64_t ms = settings->poll_interval_ms;
     if (ms == 0)
         ms = poll->interval_is_timeout ? KAFKA_INTERVAL_MS : DEFAULT_INTERVAL_MS;
-    if (!poll->interval_is_timeout && !member_share_is_settled(&m->share))
+    if (!poll->interval_is_timeout && !member_assignment_is_settled(&m->share))
         ms = min_u64(ms, RECONCILING_INTERVAL_MS);
     return (uint32_t)min_u64(ms, m->value->session_timeout_ms / 3);
 }

@@ -7,7 +7,7 @@ static int check_owner(const struct consumer_member *m, int64_t epoch,
                        const struct topic_partition *partitions, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        int64_t since = member_share_owned_since(&m->share, &partitions[i]);
+        int64_t since = member_assignment_owned_since(&m->share, &partitions[i]);
         if (since < 0 || since > epoch)
             return ERR_FENCED_MEMBER;
     }

@@ -90,7 +90,7 @@ static void apply_reports(struct draft *d)
  * again. */
 static void revoke(struct draft *d, struct draft_member *m)
 {
-    struct member_share *s = &m->share;
+    struct member_assignment *s = &m->share;
     struct partition_set kept = {0}, back = {0}, gone = {0}, revoking = {0};
     partition_set_common(&s->assigned, &s->target, &kept);
     partition_set_minus(&s->assigned, &s->target, &gone);
@@ -121,7 +121,7 @@ static bool must_release_first(const struct draft *d, const struct draft_member 
 /* Takes back the partitions that the member's next response would add. */
 static void withhold_unsent(struct draft_member *m)
 {
-    struct member_share *s = &m->share;
+    struct member_assignment *s = &m->share;
     struct partition_set sent = {0}, unsent = {0}, held = {0};
     partition_set_common(&s->assigned, &m->session->poller.sent, &sent);
     partition_set_minus(&s->assigned, &sent, &unsent);
@@ -135,7 +135,7 @@ static void withhold_unsent(struct draft_member *m)
 static void collect_owned(const struct draft *d, struct partition_set *owned)
 {
     for (size_t i = 0; i < d->count; i++) {
-        const struct member_share *s = &d->members[i].share;
+        const struct member_assignment *s = &d->members[i].share;
         for (size_t j = 0; j < s->assigned.count; j++)
             partition_set_append(owned, s->assigned.items[j].topic_id, s->assigned.items[j].partition);
         for (size_t j = 0; j < s->revoking.count; j++)
@@ -150,7 +150,7 @@ static void assign_unowned(struct draft *d)
     struct partition_set owned = {0};
     collect_owned(d, &owned);
     for (size_t i = 0; i < d->count; i++) {
-        struct member_share *s = &d->members[i].share;
+        struct member_assignment *s = &d->members[i].share;
         struct partition_set missing = {0}, gained = {0};
         if (must_release_first(d, &d->members[i]))
             continue;
@@ -248,16 +248,16 @@ static void write_member(struct draft *d, struct draft_member *m, struct group_r
         return;
     if (moved)
         m->share.epoch = d->epoch;
-    member_share_set_owned_since(&m->share, m->previous != NULL ? &m->previous->share : m->converted);
+    member_assignment_set_owned_since(&m->share, m->previous != NULL ? &m->previous->share : m->converted);
     if (m->value->classic != NULL && m->held != NULL)
         restart_ownership(m);
     Flotilla__GroupKey key = key_of(d, FLOTILLA__GROUP_RECORD__GROUP_RECORD_ASSIGNMENT, m->id);
-    struct packed_share packed;
-    member_share_pack(&m->share, &packed);
+    struct packed_assignment packed;
+    member_assignment_pack(&m->share, &packed);
     group_records_add(records, &key, &packed.value.base);
-    packed_share_close(&packed);
-    d->added_bytes += growth(m->previous != NULL ? member_share_bytes(&m->previous->share) : 0,
-                             member_share_bytes(&m->share));
+    packed_assignment_close(&packed);
+    d->added_bytes += growth(m->previous != NULL ? member_assignment_bytes(&m->previous->share) : 0,
+                             member_assignment_bytes(&m->share));
 }
 
 static void write_records(struct draft *d, int64_t wall_ms, struct group_records *records)

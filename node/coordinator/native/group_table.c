@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-void member_share_close(struct member_share *s)
+void member_assignment_close(struct member_assignment *s)
 {
     partition_set_close(&s->assigned);
     partition_set_close(&s->revoking);
@@ -15,12 +15,12 @@ void member_share_close(struct member_share *s)
     s->owned_since = NULL;
 }
 
-static size_t owned_count(const struct member_share *s)
+static size_t owned_count(const struct member_assignment *s)
 {
     return s->assigned.count + s->revoking.count;
 }
 
-int64_t member_share_owned_since(const struct member_share *s, const struct topic_partition *p)
+int64_t member_assignment_owned_since(const struct member_assignment *s, const struct topic_partition *p)
 {
     const struct topic_partition *found;
     size_t index;
@@ -33,18 +33,18 @@ int64_t member_share_owned_since(const struct member_share *s, const struct topi
     return s->owned_since != NULL ? s->owned_since[index] : 0;
 }
 
-void member_share_set_owned_since(struct member_share *s, const struct member_share *previous)
+void member_assignment_set_owned_since(struct member_assignment *s, const struct member_assignment *previous)
 {
     s->owned_since = memory_realloc(s->owned_since, (owned_count(s) + 1) * sizeof(s->owned_since[0]));
     for (size_t i = 0; i < owned_count(s); i++) {
         const struct topic_partition *p =
             i < s->assigned.count ? &s->assigned.items[i] : &s->revoking.items[i - s->assigned.count];
-        int64_t since = previous != NULL ? member_share_owned_since(previous, p) : -1;
+        int64_t since = previous != NULL ? member_assignment_owned_since(previous, p) : -1;
         s->owned_since[i] = since >= 0 ? since : s->epoch;
     }
 }
 
-bool member_share_is_settled(const struct member_share *s)
+bool member_assignment_is_settled(const struct member_assignment *s)
 {
     return s->revoking.count == 0 && partition_set_equal(&s->assigned, &s->target);
 }
@@ -101,9 +101,9 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
     return bytes + GROUP_CLASSIC_ID_MAX;
 }
 
-size_t member_share_bytes(const struct member_share *s)
+size_t member_assignment_bytes(const struct member_assignment *s)
 {
-    /* No entry of `owned_since` exceeds the share's epoch. Each is a zigzag varint. */
+    /* No entry of `owned_since` exceeds the assignment's epoch. Each is a zigzag varint. */
     size_t epoch_bytes = 1;
     for (uint64_t rest = (uint64_t)s->epoch >> 6; rest > 0; rest >>= 7)
         epoch_bytes++;
@@ -115,11 +115,11 @@ size_t member_share_bytes(const struct member_share *s)
 
 static void member_free(struct group_table *t, struct consumer_group *g, struct consumer_member *m)
 {
-    t->bytes -= member_value_bytes(m->value) + member_share_bytes(&m->share);
+    t->bytes -= member_value_bytes(m->value) + member_assignment_bytes(&m->share);
     HASH_DEL(g->members, m);
     if (m->value != NULL)
         flotilla__member_value__free_unpacked(m->value, NULL);
-    member_share_close(&m->share);
+    member_assignment_close(&m->share);
     free(m->id);
     free(m);
 }
@@ -203,7 +203,7 @@ size_t consumer_group_size(const struct consumer_group *g)
 bool consumer_group_is_stable(const struct consumer_group *g)
 {
     for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next)
-        if (!member_share_is_settled(&m->share))
+        if (!member_assignment_is_settled(&m->share))
             return false;
     return true;
 }
@@ -221,13 +221,13 @@ static void group_set(struct consumer_group *g, const Flotilla__GroupValue *valu
     g->empty_since_ms = value->empty_since_ms;
 }
 
-static int share_unpack(const Flotilla__AssignmentValue *value, struct member_share *out)
+static int share_unpack(const Flotilla__AssignmentValue *value, struct member_assignment *out)
 {
-    *out = (struct member_share){.epoch = value->epoch, .revoked_epoch = value->revoked_epoch};
+    *out = (struct member_assignment){.epoch = value->epoch, .revoked_epoch = value->revoked_epoch};
     if (partition_set_unpack(value->assigned, value->n_assigned, &out->assigned) != 0 ||
         partition_set_unpack(value->revoking, value->n_revoking, &out->revoking) != 0 ||
         partition_set_unpack(value->target, value->n_target, &out->target) != 0) {
-        member_share_close(out);
+        member_assignment_close(out);
         return ERR_CORRUPT;
     }
     if (value->n_owned_since > 0 && value->n_owned_since == owned_count(out))
@@ -244,15 +244,15 @@ static void member_set_value(struct group_table *t, struct consumer_member *m, F
     m->value = value;
 }
 
-static int member_set_share(struct group_table *t, struct consumer_member *m,
+static int member_set_assignment(struct group_table *t, struct consumer_member *m,
                             const Flotilla__AssignmentValue *value)
 {
-    struct member_share share;
+    struct member_assignment share;
     int status = share_unpack(value, &share);
     if (status != 0)
         return status;
-    t->bytes = t->bytes - member_share_bytes(&m->share) + member_share_bytes(&share);
-    member_share_close(&m->share);
+    t->bytes = t->bytes - member_assignment_bytes(&m->share) + member_assignment_bytes(&share);
+    member_assignment_close(&m->share);
     m->share = share;
     return 0;
 }
@@ -295,7 +295,7 @@ static int apply_assignment(struct group_table *t, const Flotilla__GroupKey *key
     Flotilla__AssignmentValue *value = flotilla__assignment_value__unpack(NULL, size, data);
     if (value == NULL)
         return ERR_CORRUPT;
-    int status = member_set_share(t, m, value);
+    int status = member_set_assignment(t, m, value);
     flotilla__assignment_value__free_unpacked(value, NULL);
     return status;
 }
@@ -332,7 +332,7 @@ int group_table_apply(struct group_table *t, const Flotilla__GroupKey *key, cons
 
 /* ---- snapshot ---- */
 
-void member_share_pack(const struct member_share *s, struct packed_share *out)
+void member_assignment_pack(const struct member_assignment *s, struct packed_assignment *out)
 {
     flotilla__assignment_value__init(&out->value);
     partition_set_pack(&s->assigned, &out->assigned);
@@ -350,7 +350,7 @@ void member_share_pack(const struct member_share *s, struct packed_share *out)
     out->value.n_owned_since = s->owned_since != NULL ? owned_count(s) : 0;
 }
 
-void packed_share_close(struct packed_share *p)
+void packed_assignment_close(struct packed_assignment *p)
 {
     packed_partitions_close(&p->assigned);
     packed_partitions_close(&p->revoking);
@@ -359,7 +359,7 @@ void packed_share_close(struct packed_share *p)
 
 struct packed_member {
     Flotilla__MemberEntry entry;
-    struct packed_share share;
+    struct packed_assignment share;
 };
 
 struct packed_group {
@@ -376,7 +376,7 @@ static void pack_members(const struct consumer_group *g, struct packed_group *p)
     p->pointers = memory_alloc((size + 1) * sizeof(p->pointers[0]));
     for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next) {
         struct packed_member *to = &p->members[p->entry.n_members];
-        member_share_pack(&m->share, &to->share);
+        member_assignment_pack(&m->share, &to->share);
         flotilla__member_entry__init(&to->entry);
         to->entry.member_id = m->id;
         to->entry.value = m->value;
@@ -418,7 +418,7 @@ void packed_groups_close(struct packed_groups *p)
     for (size_t i = 0; i < p->count; i++) {
         struct packed_group *group = &p->backing[i];
         for (size_t j = 0; j < group->entry.n_members; j++)
-            packed_share_close(&group->members[j].share);
+            packed_assignment_close(&group->members[j].share);
         free(group->members);
         free(group->pointers);
     }
@@ -436,7 +436,7 @@ static int unpack_member(struct group_table *t, struct consumer_group *g, Flotil
         return ERR_CORRUPT; /* The member id is a duplicate. */
     member_set_value(t, m, entry->value);
     entry->value = NULL;
-    return entry->assignment != NULL ? member_set_share(t, m, entry->assignment) : 0;
+    return entry->assignment != NULL ? member_set_assignment(t, m, entry->assignment) : 0;
 }
 
 static int unpack_group(struct group_table *t, const Flotilla__GroupEntry *entry)

@@ -23,8 +23,8 @@ enum {
     GROUP_CLASSIC_ID_MAX = 319,
 };
 
-/* A member's share of the partitions: those it may read, those it must release, and its target. */
-struct member_share {
+/* A member's partitions: those it may read, those it must release, and its target. */
+struct member_assignment {
     int64_t epoch;         /* Group epoch of the last change to `assigned` or `revoking`. */
     int64_t revoked_epoch; /* Group epoch of the last addition to `revoking`. */
     struct partition_set assigned;
@@ -34,14 +34,14 @@ struct member_share {
      * it. NULL in a draft, and if the stored share lacks it. Owned. */
     int64_t *owned_since;
 };
-void member_share_close(struct member_share *s);
+void member_assignment_close(struct member_assignment *s);
 /* Returns the group epoch since which the member has owned the partition, 0 if that is unknown, or -1 if the
  * member does not own it. */
-int64_t member_share_owned_since(const struct member_share *s, const struct topic_partition *p);
-/* Sets `owned_since` from `previous`, which may be NULL, and to the share's epoch for other partitions. */
-void member_share_set_owned_since(struct member_share *s, const struct member_share *previous);
+int64_t member_assignment_owned_since(const struct member_assignment *s, const struct topic_partition *p);
+/* Sets `owned_since` from `previous`, which may be NULL, and to the assignment's epoch for other partitions. */
+void member_assignment_set_owned_since(struct member_assignment *s, const struct member_assignment *previous);
 /* Returns true if the member owns exactly its target assignment. */
-bool member_share_is_settled(const struct member_share *s);
+bool member_assignment_is_settled(const struct member_assignment *s);
 
 /* Returns a heap copy. Returns NULL if the encoded value fails to decode, because it would then be unreadable
  * in the log. */
@@ -51,7 +51,7 @@ bool member_value_equal(const Flotilla__MemberValue *a, const Flotilla__MemberVa
 struct consumer_member {
     char *id;
     Flotilla__MemberValue *value; /* Never NULL once a record has been applied completely. */
-    struct member_share share;
+    struct member_assignment share;
     UT_hash_handle hh;
 };
 
@@ -74,7 +74,7 @@ struct group_table {
 size_t group_name_bytes(const char *name);
 /* The result does not depend on the length of the client's id or host. */
 size_t member_value_bytes(const Flotilla__MemberValue *value);
-size_t member_share_bytes(const struct member_share *s);
+size_t member_assignment_bytes(const struct member_assignment *s);
 
 void group_table_clear(struct group_table *t);
 /* Makes every group that has members empty as of `time_ms`. */
@@ -100,12 +100,12 @@ void packed_groups_close(struct packed_groups *p);
 /* Restores a snapshot into an empty table. Returns 0, or ERR_CORRUPT with the table empty. */
 int group_table_unpack(struct group_table *t, Flotilla__GroupEntry *const *entries, size_t count);
 
-/* An AssignmentValue that points into a member_share. Close it after encoding. */
-struct packed_share {
+/* An AssignmentValue that points into a member_assignment. Close it after encoding. */
+struct packed_assignment {
     Flotilla__AssignmentValue value;
     struct packed_partitions assigned, revoking, target;
 };
-void member_share_pack(const struct member_share *s, struct packed_share *out);
-void packed_share_close(struct packed_share *p);
+void member_assignment_pack(const struct member_assignment *s, struct packed_assignment *out);
+void packed_assignment_close(struct packed_assignment *p);
 
 #endif

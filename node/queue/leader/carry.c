@@ -26,7 +26,7 @@ enum {
 
 static const struct carry_limits *limits_of(const struct served_queue *q)
 {
-    return &q->leader->replica->host->carry;
+    return &q->leader->replica->manager->carry;
 }
 
 static void pause_for(struct served_queue *q, uint64_t duration_ms)

@@ -236,10 +236,10 @@ static bool only_reads(const struct request *r)
 
 static struct output *reject_change(const struct served_queue *q, const struct request *r)
 {
-    const struct queue_engine_host *host = q->leader->replica->host;
+    const struct queue_engine_manager *manager = q->leader->replica->manager;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = ERR_NOT_PRIMARY;
-    o->message = memory_strdup(role_rejection(metadata_archive(host->metadata(host->data))->role));
+    o->message = memory_strdup(role_rejection(metadata_archive(manager->metadata(manager->data))->role));
     return o;
 }
 

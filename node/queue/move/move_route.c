@@ -150,7 +150,7 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
         !topic_config_compacts(&metadata_topic_by_id(mover_metadata(m), q->topic_id)->config))
         return false;
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     return true;
@@ -171,7 +171,7 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     if (size < topic->config.retention_bytes)
         return false;
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
             "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
     return true;
@@ -197,7 +197,7 @@ static bool is_kept_by_source(struct mover *m, const struct routed *r)
     if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
         return false;
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
             "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset);
     return true;
@@ -221,7 +221,7 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
         (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
         return false;
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
             "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
     return true;
@@ -239,11 +239,11 @@ static bool lacks_subject_for(struct mover *m, const struct routed *r, const str
         return false;
     bool must_wait = topic->config.retention_subject_messages > 0;
     if (must_wait && mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     if (!must_wait && mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter enters a stream without its subject",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter enters a stream without its subject",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     return must_wait;
@@ -268,7 +268,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
         return postpone(m, r, OBSTACLE_TARGET_NEEDS_SUBJECT, q->id);
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0) {
-        m->host->create_inbox(m->host->data, q->id);
+        m->manager->create_inbox(m->manager->data, q->id);
         leave_behind(m, r, OBSTACLE_TARGET_MISSING, q->id);
         return VISIT_WAIT;
     }
@@ -282,7 +282,7 @@ static enum visit pass_over_costly(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
     return postpone(m, r, OBSTACLE_ROUTE_TOO_COSTLY, 0);
@@ -293,7 +293,7 @@ static enum visit pass_over_topic(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
     if (mover_may_warn(m))
-        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
+        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
     return postpone(m, r, OBSTACLE_ROUTE_TO_SUBSCRIPTION, 0);
@@ -357,7 +357,7 @@ static void assign(struct mover *m, const struct routed *r, struct move_key key)
     struct leg_assignment *legs = chosen_legs(m);
     size_t count = chosen_count(m);
     if (count > MOVE_LEGS_MAX) {
-        LOG(m->host->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
+        LOG(m->manager->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
             "log=%s offset=%lld queues=%zu limit=%d", m->log->name, (long long)key.offset, count,
             MOVE_LEGS_MAX);
         count = MOVE_LEGS_MAX;
@@ -427,7 +427,7 @@ static enum visit route_redrive(struct mover *m, const struct routed *r)
         return route(m, r, target);
     /* Unless the queue was deleted, this node's metadata is behind that of the previous leader or the client.
      */
-    return m->host->queue_was_deleted(m->host->data, id) ? finish(m, r->departure, MOVE_RETURNED)
+    return m->manager->queue_was_deleted(m->manager->data, id) ? finish(m, r->departure, MOVE_RETURNED)
                                                          : VISIT_WAIT;
 }
 
@@ -466,7 +466,7 @@ static enum visit route_dead_letter(struct mover *m, struct routed r)
     if (target != NULL)
         return route(m, &r, target);
     if (!r.sweep->awaits_dead_letter_queue)
-        m->host->create_dead_letter_queue(m->host->data, r.source->id);
+        m->manager->create_dead_letter_queue(m->manager->data, r.source->id);
     r.sweep->awaits_dead_letter_queue = true;
     leave_behind(m, &r, OBSTACLE_TARGET_MISSING, 0);
     return VISIT_PASSED_OVER;
@@ -588,7 +588,7 @@ static void readmit_targets(struct mover *m)
 void move_route_plan(struct mover *m)
 {
     add_sweeps(m);
-    if (m->sweeps == NULL || !m->host->may_route(m->host->data))
+    if (m->sweeps == NULL || !m->manager->may_route(m->manager->data))
         return;
     readmit_targets(m);
 

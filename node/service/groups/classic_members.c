@@ -1,7 +1,7 @@
 /* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
 #include "node/cluster/role.h"
 #include "node/service/groups/classic_members.h"
-#include "node/service/groups/group_share.h"
+#include "node/service/groups/group_fair_share.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"

@@ -2,7 +2,7 @@
  * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/partition/transactions/transactions.h"
 #include "node/service/groups/committed.h"
-#include "node/service/groups/group_share.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/share_groups.h"
 #include "node/service/groups/share_offsets.h"
 #include "node/service/metadata_view.h"

@@ -1,10 +1,10 @@
 /* Validates the join, heartbeat and leave calls of native groups and runs them on the coordinator. */
-#include "node/service/groups/native_members.h"
 #include "node/config/config.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/service/groups/coordinators.h"
-#include "node/service/groups/group_share.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/member_rules.h"
+#include "node/service/groups/native_members.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* Validates the polls of members and runs them on the coordinator. */
-#include "node/service/groups/polling_members.h"
 #include "node/coordinator/native/topic_regex.h"
-#include "node/service/groups/group_share.h"
+#include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/member_rules.h"
+#include "node/service/groups/polling_members.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,11 +1,11 @@
 /* Inspects the transaction state of the replicas; see replicas.h. */
-#include "tests/sim/transactions/replicas.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_aborts.h"
 #include "node/transaction/internal.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "tests/sim/transactions/replicas.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -40,7 +40,7 @@ static void check_decision(void *data, const struct producer_record *producer)
     struct txn_replicas *r = data;
     CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         const struct topic_meta *topic =
-            cluster_node_is_up(n) ? transaction_host_topic(n->node->service.transaction_host) : NULL;
+            cluster_node_is_up(n) ? transaction_manager_topic(n->node->service.transaction_manager) : NULL;
         struct partition *p =
             topic != NULL ? broker_partition(n->node->broker, topic->partitions[0].raft_group_id) : NULL;
         if (p != NULL && raft_group_is_ready_leader(partition_group(p)) &&
@@ -88,7 +88,7 @@ void txn_replicas_step(struct txn_replicas *r)
 struct sim_node *txn_replicas_marker_sender(struct sim_cluster *cluster)
 {
     CLUSTER_FOR_EACH_NODE (n, cluster)
-        if (cluster_node_is_up(n) && n->node->service.transaction_host->markers.pending > 0)
+        if (cluster_node_is_up(n) && n->node->service.transaction_manager->markers.pending > 0)
             return n;
     return NULL;
 }

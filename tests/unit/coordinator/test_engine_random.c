@@ -123,7 +123,7 @@ static void commit_at_random(struct world *w, struct prng *random)
     bool owns =
         m != NULL && (partition_set_has(&m->share.assigned, &p) || partition_set_has(&m->share.revoking, &p));
     bool is_current_membership = m != NULL && c->epoch >= m->value->joined_epoch;
-    bool is_current_ownership = owns && c->epoch >= member_share_owned_since(&m->share, &p);
+    bool is_current_ownership = owns && c->epoch >= member_assignment_owned_since(&m->share, &p);
     assert_true(!owns || c->epoch < m->share.epoch || is_current_ownership);
     int expected = is_current_ownership && is_current_membership ? 0
                    : m != NULL                                   ? ERR_FENCED_MEMBER

@@ -48,17 +48,17 @@ static void add_member(struct group_records *r, const char *group, const char *i
 static void add_share(struct group_records *r, const char *group, const char *id, uint32_t partitions)
 {
     Flotilla__GroupKey key = key_of(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_ASSIGNMENT, id);
-    struct member_share share = {.epoch = 3, .revoked_epoch = 2};
+    struct member_assignment share = {.epoch = 3, .revoked_epoch = 2};
     uint8_t topic_id[TOPIC_ID_SIZE] = {7};
     for (uint32_t i = 0; i < partitions; i++) {
         partition_set_append(&share.assigned, topic_id, i);
         partition_set_append(&share.target, topic_id, i);
     }
-    struct packed_share packed;
-    member_share_pack(&share, &packed);
+    struct packed_assignment packed;
+    member_assignment_pack(&share, &packed);
     group_records_add(r, &key, &packed.value.base);
-    packed_share_close(&packed);
-    member_share_close(&share);
+    packed_assignment_close(&packed);
+    member_assignment_close(&share);
 }
 
 static int apply_bytes(struct group_table *t, const unsigned char *key_bytes, size_t key_size,

@@ -29,16 +29,16 @@ static struct series_key key_of(const char *name)
     return key;
 }
 
-static void add(const char *name, struct series_share share)
+static void add(const char *name, struct series_contribution share)
 {
     const struct series_key key = key_of(name);
     series_table_add(&table, table.newest_ms + HISTORY_INTERVAL_MS, &key, &share);
 }
 
 /* Returns the share of one of `all` partitions, whose counter and level are both `value`. */
-static struct series_share one_of(uint32_t all, uint64_t value)
+static struct series_contribution one_of(uint32_t all, uint64_t value)
 {
-    return (struct series_share){1, all, 1, 0, {[COUNTER] = value, [LEVEL] = value}};
+    return (struct series_contribution){1, all, 1, 0, {[COUNTER] = value, [LEVEL] = value}};
 }
 
 static void add_numbered(size_t number, uint64_t value)
@@ -96,7 +96,7 @@ static void test_rate_after_a_reset_a_new_basis_or_a_pause_is_unknown(void **sta
     static const uint64_t values[] = {100, 110, 0, 10, 9000, 9010};
     (void)state;
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
-        struct series_share share = one_of(1, values[i]);
+        struct series_contribution share = one_of(1, values[i]);
         share.basis = values[i] > 1000;
         add("g", share);
         advance(1);
@@ -115,7 +115,7 @@ static bool is_not_secret(const void *context, const unsigned char *suffix)
 
 static void test_sum_omits_excluded_series_and_needs_all_siblings(void **state)
 {
-    struct series_share share = one_of(1, 7);
+    struct series_contribution share = one_of(1, 7);
     (void)state;
     share.siblings = 3;
     for (int i = 0; i < 2; i++) {

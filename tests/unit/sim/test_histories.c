@@ -145,7 +145,7 @@ static void test_history_without_a_share_is_unknown(void **state)
 {
     (void)state;
     assert_int_equal(count_wrong_after_faults(1, 1, SABOTAGE_NONE), 0);
-    assert_int_not_equal(count_wrong_after_faults(1, 1, SABOTAGE_SHARES_UNCOUNTED), 0);
+    assert_int_not_equal(count_wrong_after_faults(1, 1, SABOTAGE_CONTRIBUTIONS_UNCOUNTED), 0);
 }
 
 int main(void)

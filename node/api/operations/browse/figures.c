@@ -23,8 +23,8 @@ static void measure_topics(struct api_call *call)
     json_t *names = json_object_get(call->arguments, "topics"), *shares = json_array();
     for (size_t i = 0; i < json_array_size(names); i++) {
         const struct topic_meta *topic = find_topic(call, json_array_get(names, i));
-        struct topic_share s =
-            topic != NULL ? view_topic_share(call->service, topic) : (struct topic_share){0};
+        struct topic_contribution s =
+            topic != NULL ? view_topic_contribution(call->service, topic) : (struct topic_contribution){0};
         json_array_append_new(shares, json_pack("[IIIII]", (json_int_t)s.partitions, (json_int_t)s.records,
                                                 (json_int_t)s.end_offsets, (json_int_t)s.size_bytes,
                                                 (json_int_t)s.remote_bytes));

@@ -8,9 +8,9 @@
  * members. Sticky keys use it too once half of their entries are taken. The entries before that are pinned,
  * and the later ones are a cache, which keeps the recent keys in place when the members change.
  */
-#include "node/queue/leader/delivery/affinity.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/queue/leader/delivery/affinity.h"
 #include "node/queue/leader/delivery/search.h"
 #include <inttypes.h>
 
@@ -174,7 +174,7 @@ static void evict(struct served_queue *q, const struct range *entry)
     if (has_overflowed(q) &&
         hashed_owner(q, (uint64_t)entry->first, entry->sequence_base) != holders_find(q, &entry->holder)) {
         if (!q->holders->has_moved_keys)
-            LOG(q->leader->replica->host->logger, LOG_WARN,
+            LOG(q->leader->replica->manager->logger, LOG_WARN,
                 "idle keys change their consumer, because a queue with too many keys has got new consumers",
                 "partition=%s queue_id=%" PRIu64 " keys=%" PRIu64, q->leader->log->name, q->id,
                 q->state->assignments.count - 1);

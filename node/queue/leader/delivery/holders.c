@@ -241,8 +241,8 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 
 static bool has_ended(const struct served_queue *q, const struct holder *h)
 {
-    const struct queue_engine_host *host = q->leader->replica->host;
-    return host->has_ended(host->data, (struct queue_peer){h->id.node_id, h->id.boot});
+    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    return manager->has_ended(manager->data, (struct queue_peer){h->id.node_id, h->id.boot});
 }
 
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
@@ -428,10 +428,10 @@ static bool breaker_is_armed(const struct served_queue *q)
 
 static void trip(struct served_queue *q)
 {
-    const struct queue_engine_host *host = q->leader->replica->host;
+    const struct queue_engine_manager *manager = q->leader->replica->manager;
     breaker_reset(&q->holders->breaker);
     served_queue_set_flag(q, QUEUE_TRIPPED, true);
-    host->trip_breaker(host->data, q->id);
+    manager->trip_breaker(manager->data, q->id);
 }
 
 static void feed_breaker(struct served_queue *q, uint64_t count, bool is_dead)

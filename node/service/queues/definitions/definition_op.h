@@ -190,7 +190,7 @@ const struct queue_meta *op_queue(const struct definition_op *op, const char *na
 /* Returns 0, or ERR_QUEUE_LOCKED with a message. */
 int op_check_owner(struct definition_op *op, const struct queue_meta *q);
 
-/* ---- definition_share.c ---- */
+/* ---- definition_fair_share.c ---- */
 
 #define COSTLY_BINDINGS_ADVICE                                                                               \
     "remove bindings that have headers, selectors, many wildcards or an exchange as their destination"

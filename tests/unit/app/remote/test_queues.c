@@ -1,6 +1,6 @@
 /* Tests queues, stream consumers and deduplication on records that are in the bucket. */
 #include "node/queue/engine_probe.h"
-#include "node/queue/host_internal.h"
+#include "node/queue/manager_internal.h"
 #include "node/queue/records/side_internal.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "proto/queue/message.h"
@@ -93,7 +93,7 @@ static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitio
 
 static int64_t index_start(unsigned node)
 {
-    const struct hosted_engine *hosted = host_find_engine(cluster.nodes[node]->service.queue_host, group_id);
+    const struct managed_engine *hosted = manager_find_engine(cluster.nodes[node]->service.queue_manager, group_id);
     return queue_engine_probe(hosted->engine).index->start_offset;
 }
 

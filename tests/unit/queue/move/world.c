@@ -81,7 +81,7 @@ static struct world *world_of(void *rig)
     return ((struct world_log *)((struct rig *)rig)->data)->world;
 }
 
-static void host_send(void *rig, struct queue_peer to, const Flotilla__QueueFrame *frame,
+static void manager_send(void *rig, struct queue_peer to, const Flotilla__QueueFrame *frame,
                       const struct slice *payload, unsigned payload_count)
 {
     struct world *w = world_of(rig);
@@ -98,7 +98,7 @@ static void host_send(void *rig, struct queue_peer to, const Flotilla__QueueFram
         enqueue(w, frame, is_move ? payload : NULL);
 }
 
-static void host_each_queue(void *rig, uint64_t log_id,
+static void manager_each_queue(void *rig, uint64_t log_id,
                             void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
                             void *each_data)
 {
@@ -114,24 +114,24 @@ static void host_each_queue(void *rig, uint64_t log_id,
     }
 }
 
-static bool host_queue_was_deleted(void *rig, uint64_t queue_id)
+static bool manager_queue_was_deleted(void *rig, uint64_t queue_id)
 {
     return metadata_queue_was_deleted(world_of(rig)->metadata, queue_id);
 }
 
-static struct queue_log_leader host_leader(void *rig, uint64_t log_id)
+static struct queue_log_leader manager_leader(void *rig, uint64_t log_id)
 {
     const struct world_log *log = find_log(world_of(rig), log_id);
     return (struct queue_log_leader){log->has_no_leader ? 0 : NODE, log->rig->term};
 }
 
-static void host_create_dead_letter_queue(void *rig, uint64_t queue_id)
+static void manager_create_dead_letter_queue(void *rig, uint64_t queue_id)
 {
     (void)queue_id;
     world_of(rig)->dead_letter_queue_requests++;
 }
 
-static void host_create_inbox(void *rig, uint64_t queue_id)
+static void manager_create_inbox(void *rig, uint64_t queue_id)
 {
     world_of(rig)->requested_inbox = queue_id;
 }
@@ -143,12 +143,12 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     struct world_log *log = r->data = &w->logs[w->log_count++];
     *log = (struct world_log){.world = w, .rig = r, .own_metadata = r->metadata};
     r->metadata = w->metadata;
-    r->host.send = host_send;
-    r->host.each_queue = host_each_queue;
-    r->host.queue_was_deleted = host_queue_was_deleted;
-    r->host.leader = host_leader;
-    r->host.create_dead_letter_queue = host_create_dead_letter_queue;
-    r->host.create_inbox = host_create_inbox;
+    r->manager.send = manager_send;
+    r->manager.each_queue = manager_each_queue;
+    r->manager.queue_was_deleted = manager_queue_was_deleted;
+    r->manager.leader = manager_leader;
+    r->manager.create_dead_letter_queue = manager_create_dead_letter_queue;
+    r->manager.create_inbox = manager_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
         r->replicas[i].log.id = id;
         r->replicas[i].log.partition = partition;

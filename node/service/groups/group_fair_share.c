@@ -1,5 +1,5 @@
-/* Applies a user's share to the size of its groups; see group_share.h. */
-#include "node/service/groups/group_share.h"
+/* Applies a user's share to the size of its groups; see group_fair_share.h. */
+#include "node/service/groups/group_fair_share.h"
 #include "node/session/creators.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Divides a coordinator's space for members and offsets among users (session/creators.h). A group counts for
  * each user who has made it grow. */
-#ifndef SERVICE_GROUPS_GROUP_SHARE_H
-#define SERVICE_GROUPS_GROUP_SHARE_H
+#ifndef SERVICE_GROUPS_GROUP_FAIR_SHARE_H
+#define SERVICE_GROUPS_GROUP_FAIR_SHARE_H
 
 #include "node/coordinator/space.h"
 #include "node/service/groups/group_op.h"

@@ -1,28 +1,28 @@
-/* The state that the files of the queue host share:
+/* The state that the files of the queue manager share:
  *
- *   host.c           the engines, and the events that reach them
- *   host_requests.c  the changes of definitions that engines request
- *   host_metrics.c   the metrics of each queue
- *   host_reports.c   removed messages, and the use of the disk */
-#ifndef QUEUE_HOST_INTERNAL_H
-#define QUEUE_HOST_INTERNAL_H
+ *   manager.c           the engines, and the events that reach them
+ *   manager_requests.c  the changes of definitions that engines request
+ *   manager_metrics.c   the metrics of each queue
+ *   manager_reports.c   removed messages, and the use of the disk */
+#ifndef QUEUE_MANAGER_INTERNAL_H
+#define QUEUE_MANAGER_INTERNAL_H
 
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
-#include "node/queue/host.h"
 #include "node/queue/log/memory_log.h"
 #include "node/queue/log/partition_log.h"
+#include "node/queue/manager.h"
 #include <limits.h>
 
-struct hosted_engine {
+struct managed_engine {
     uint64_t log_id;
     struct queue_log *log;
     struct queue_engine *engine;
-    uint64_t read_generation;  /* The generation of the host in which it last read all definitions. */
+    uint64_t read_generation;  /* The generation of the manager in which it last read all definitions. */
     uint64_t stats_generation; /* The generation of the metrics that last included it. */
-    bool takes_messages;       /* See queue_host_takes_messages. It stays true. */
+    bool takes_messages;       /* See queue_manager_takes_messages. It stays true. */
     UT_hash_handle hh;
 };
 
@@ -37,7 +37,7 @@ struct known_queue {
     bool is_ending;           /* This process has asked for its deletion. */
     uint64_t session_id;      /* Not 0 if it is exclusive to a session of this process. */
     bool expects_deletion;    /* This process has submitted a deletion, which may fail. */
-    uint64_t found_in_use_ns; /* See struct queue_engine_host. */
+    uint64_t found_in_use_ns; /* See struct queue_engine_manager. */
     UT_hash_handle hh;
 };
 
@@ -48,7 +48,7 @@ struct recent_drop {
     char vhost[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1]; /* The report outlasts the queue. */
 };
 
-enum host_request_kind {
+enum manager_request_kind {
     REQUEST_DEAD_LETTER_QUEUE,
     REQUEST_INBOX,
     REQUEST_LOG_COMPLETION,
@@ -57,33 +57,33 @@ enum host_request_kind {
     REQUEST_TOPIC_FENCE
 };
 
-struct host_metrics {
+struct manager_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */
     size_t replicated_series, transient_series;
     uint64_t generation;
-    uint64_t marked_generation; /* The host's generation for which holds_dead_letters was computed. */
+    uint64_t marked_generation; /* The manager's generation for which holds_dead_letters was computed. */
     uint64_t omitted, moved_keys;
     struct env_timer refresh;
     struct metric node_metrics[5];
 };
 
-struct queue_host {
-    struct queue_host_options options;
-    struct cluster *cluster; /* NULL before queue_host_set_cluster and after queue_host_stop. */
+struct queue_manager {
+    struct queue_manager_options options;
+    struct cluster *cluster; /* NULL before queue_manager_set_cluster and after queue_manager_stop. */
     struct queue_link *link;
     struct queue_link_receiver receiver;
     struct rpc_observer observer;
     struct partition_log_owner log_owner;
-    struct queue_engine_host services;
+    struct queue_engine_manager services;
     struct memory_log_budget transient_budget;
     char transient_directory[PATH_MAX];
     struct metadata *no_metadata; /* Stands in for the cluster's metadata while replicas close. */
 
-    struct hosted_engine *engines; /* Hash table, keyed by log id. */
+    struct managed_engine *engines; /* Hash table, keyed by log id. */
     struct known_queue *queues;    /* Hash table, keyed by queue id. */
     uint64_t generation;
-    struct host_request *requests; /* Hash table, keyed by queue id and kind. */
-    struct host_metrics metrics;
+    struct manager_request *requests; /* Hash table, keyed by queue id and kind. */
+    struct manager_metrics metrics;
     struct recent_drop drops[RECENT_DROPS];
     struct report_budget {
         uint64_t until_ms;
@@ -94,39 +94,39 @@ struct queue_host {
     /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
     struct {
         void *data;
-        void (*engine_added)(void *data, struct hosted_engine *engine);
+        void (*engine_added)(void *data, struct managed_engine *engine);
     } probe;
     enum cluster_role role; /* This field and the next are as the engines have last seen them. */
     bool is_paused;
 };
 
-/* ---- host.c ---- */
+/* ---- manager.c ---- */
 
-const struct metadata *host_metadata(const struct queue_host *host);
+const struct metadata *manager_metadata(const struct queue_manager *manager);
 /* These two return NULL if there is no match. */
-struct hosted_engine *host_find_engine(const struct queue_host *host, uint64_t log_id);
-struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queue_id);
+struct managed_engine *manager_find_engine(const struct queue_manager *manager, uint64_t log_id);
+struct known_queue *manager_find_queue(const struct queue_manager *manager, uint64_t queue_id);
 
-/* ---- host_requests.c ---- */
+/* ---- manager_requests.c ---- */
 
 /* Starts the request in the next loop iteration, unless the same one is pending. */
-void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id);
-/* Implements `lift_fence` of struct queue_engine_host. */
-void host_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
+void manager_request(struct queue_manager *manager, enum manager_request_kind kind, uint64_t queue_id);
+/* Implements `lift_fence` of struct queue_engine_manager. */
+void manager_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
-void host_requests_stop(struct queue_host *host);
+void manager_requests_stop(struct queue_manager *manager);
 
-/* ---- host_reports.c ---- */
+/* ---- manager_reports.c ---- */
 
-/* Implements `removed` of struct queue_engine_host. */
-bool host_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+/* Implements `removed` of struct queue_engine_manager. */
+bool manager_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
                          uint64_t count, uint64_t total);
 
-/* ---- host_metrics.c ---- */
+/* ---- manager_metrics.c ---- */
 
-void host_metrics_start(struct queue_host *host);
+void manager_metrics_start(struct queue_manager *manager);
 /* Starts the periodic refresh, which runs only while the cluster has queues. */
-void host_metrics_wake(struct queue_host *host);
-void host_metrics_stop(struct queue_host *host);
+void manager_metrics_wake(struct queue_manager *manager);
+void manager_metrics_stop(struct queue_manager *manager);
 
 #endif
