@@ -49,7 +49,7 @@ const struct reserved_header reserved_headers[] = {
     {UNSTORED("flotilla-sns-protocol", SET_BY_BROKER)},
     {STORED("flotilla-edit", SET_BY_IMPORT)},
     {STORED("flotilla-was-", SET_BY_IMPORT)},
-    {STORED("flotilla-carried", SET_BY_BROKER)},
+    {STORED("flotilla-relocated", SET_BY_BROKER)},
 
     /* Dead letters. Retry libraries publish the history again to continue its counts, so the broker trusts
      * only the entries that the chain covers. */

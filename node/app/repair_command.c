@@ -1,6 +1,6 @@
 /* The offline repair commands; see repair_command.h. */
-#include "node/app/repair_command.h"
 #include "node/app/join.h"
+#include "node/app/repair_command.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/cores.h"
 #include "node/config/identify.h"
@@ -188,7 +188,7 @@ static int discard_stopped_replicas(struct repair *r)
     return r->status;
 }
 
-/* Peers compare generations only within a lineage, and the node chooses a new one if it has none. */
+/* Peers compare generations only within a directory id, and the node chooses a new one if it has none. */
 static int accept_restored_copy(struct repair *r)
 {
     const char *directory = r->config->data_dir;

@@ -262,7 +262,7 @@ struct id_range {
 };
 
 /* The secrets in one version of the metadata. */
-struct secret_census {
+struct secret_tally {
     uint64_t version, taken_ms;
     size_t clear;
     size_t outdated; /* Encrypted with another of this node's keys than the cluster's. */
@@ -274,7 +274,7 @@ struct secret_census {
 
 struct cluster_secrets {
     struct secret_keys keys;
-    struct secret_census census;
+    struct secret_tally tally;
     bool is_proposing, is_rolling;
     struct proposal roll;
     int64_t erased_below; /* See struct secrets_meta. */

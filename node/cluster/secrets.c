@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 enum {
-    CENSUS_INTERVAL_MS = 500, /* A census visits every queue and user. */
+    TALLY_INTERVAL_MS = 500, /* A tally visits every queue and user. */
     SECRETS_PER_COMMAND = 256,
 };
 
@@ -66,40 +66,40 @@ const char *cluster_queue_setting(const struct cluster *c, const struct queue_me
     return cluster_decrypt_secret(c, (struct secret_owner){name, q->vhost, q->name}, value, out);
 }
 
-/* ---- the census ---- */
+/* ---- the tally ---- */
 
 static void count_secret(void *data, const struct stored_secret *secret)
 {
     struct cluster *c = data;
-    struct secret_census *census = &c->secrets.census;
+    struct secret_tally *tally = &c->secrets.tally;
     uint32_t key_id = encrypted_text_key_id(secret->text);
     if (key_id == 0) {
-        census->clear++;
+        tally->clear++;
     } else if (has_key(c, key_id)) {
-        census->outdated += key_id != metadata_secrets(c->metadata_log.metadata)->key_id;
-    } else if (census->unreadable++ == 0) {
-        census->missing_key_id = key_id;
-        snprintf(census->example, sizeof census->example, "%s of %.100s", secret->owner.kind,
+        tally->outdated += key_id != metadata_secrets(c->metadata_log.metadata)->key_id;
+    } else if (tally->unreadable++ == 0) {
+        tally->missing_key_id = key_id;
+        snprintf(tally->example, sizeof tally->example, "%s of %.100s", secret->owner.kind,
                  secret->queue_id != 0 ? secret->owner.name : secret->owner.scope);
     }
 }
 
-/* Returns true if the census is current. */
-static bool take_census(struct cluster *c, bool is_urgent)
+/* Returns true if the tally is current. */
+static bool take_tally(struct cluster *c, bool is_urgent)
 {
     struct cluster_secrets *s = &c->secrets;
     const struct metadata *m = c->metadata_log.metadata;
     uint64_t now_ms = env_now_ms(c->env);
-    if (s->census.version == metadata_version(m))
+    if (s->tally.version == metadata_version(m))
         return true;
-    if (!is_urgent && now_ms - s->census.taken_ms < CENSUS_INTERVAL_MS)
+    if (!is_urgent && now_ms - s->tally.taken_ms < TALLY_INTERVAL_MS)
         return false;
-    bool had_unreadable = s->census.unreadable > 0;
-    s->census = (struct secret_census){.version = metadata_version(m), .taken_ms = now_ms};
+    bool had_unreadable = s->tally.unreadable > 0;
+    s->tally = (struct secret_tally){.version = metadata_version(m), .taken_ms = now_ms};
     metadata_each_secret(m, count_secret, c);
-    if (s->census.unreadable > 0 && !had_unreadable)
+    if (s->tally.unreadable > 0 && !had_unreadable)
         LOG(c->logger, LOG_ERROR, "secrets cannot be decrypted: restore secrets-key-file, or set them again",
-            "secrets=%zu key_id=%08" PRIx32, s->census.unreadable, s->census.missing_key_id);
+            "secrets=%zu key_id=%08" PRIx32, s->tally.unreadable, s->tally.missing_key_id);
     return true;
 }
 
@@ -148,7 +148,7 @@ static void encrypt_stored(struct cluster *c, uint32_t key_id)
             key_id, r.body.n_replacements);
         propose(c, &r.body);
     } else {
-        c->secrets.census.outdated = 0; /* The remaining ones are corrupt. */
+        c->secrets.tally.outdated = 0; /* The remaining ones are corrupt. */
     }
     for (size_t i = 0; i < r.body.n_replacements; i++)
         free(r.items[i].text);
@@ -226,11 +226,11 @@ void secrets_step(struct cluster *c)
         c->metadata_log.is_ready && !s->is_proposing && !env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR);
     uint32_t key_id = leads ? best_key(c) : 0;
     bool can_encrypt = has_key(c, key_id);
-    if (!take_census(c,
-                     can_encrypt && (key_id != meta->key_id || s->census.clear + s->census.outdated > 0)) ||
+    if (!take_tally(c,
+                     can_encrypt && (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)) ||
         !can_encrypt)
         return;
-    if (key_id != meta->key_id || s->census.clear + s->census.outdated > 0)
+    if (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)
         encrypt_stored(c, key_id);
     else if (meta->needs_erasure)
         order_erasure(c);
@@ -243,12 +243,12 @@ void secrets_check(struct cluster *c, struct problem_list *list)
     const char *cause = s->keys.failure != NULL  ? s->keys.failure
                         : s->keys.ids.count == 0 ? "it is not set"
                                                  : "it has other keys";
-    (void)take_census(c, false);
-    if (s->census.unreadable > 0)
+    (void)take_tally(c, false);
+    if (s->tally.unreadable > 0)
         problem_add(list, PROBLEM_SECRETS_UNREADABLE,
                     "%zu secrets cannot be used, such as the %s; they need the key %08" PRIx32
                     " in secrets-key-file, but %s",
-                    s->census.unreadable, s->census.example, s->census.missing_key_id, cause);
+                    s->tally.unreadable, s->tally.example, s->tally.missing_key_id, cause);
     else if (meta->key_id != 0 && !has_key(c, best_key(c)))
         problem_add(list, PROBLEM_SECRETS_KEY_MISSING,
                     "the node needs the cluster's key %08" PRIx32 " in secrets-key-file, but %s",
@@ -256,10 +256,10 @@ void secrets_check(struct cluster *c, struct problem_list *list)
     else if (s->keys.failure != NULL)
         problem_add(list, PROBLEM_SECRETS_KEY_MISSING, "cannot use secrets-key-file: %s", cause);
 
-    if (s->census.clear > 0)
+    if (s->tally.clear > 0)
         problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
                     "%zu secrets are stored in clear text, until all nodes have the same key",
-                    s->census.clear);
+                    s->tally.clear);
     else if (has_key(c, meta->key_id) && s->keys.ids.items[0] != meta->key_id)
         problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
                     "keep the key %08" PRIx32 ": the cluster uses it until all nodes have the key %08" PRIx32

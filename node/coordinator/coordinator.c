@@ -144,10 +144,10 @@ static void polled(void *data, struct engine_poll *poll, int status, const char 
     o->polled(o->data, poll, status, message);
 }
 
-static void note(void *data, const struct engine_note *n)
+static void log_event(void *data, const struct engine_log_event *n)
 {
     struct coordinator *c = data;
-    groups_note(c->service, n);
+    groups_log_event(c->service, n);
     if (n->change == MEMBER_JOINED)
         coordinator_convert_classic(c, n->group);
 }
@@ -192,7 +192,7 @@ static void synced(void *data, void *request, const struct classic_synced *respo
 static const struct engine_effects effects = {.replicate = replicate,
                                               .respond = respond,
                                               .push = push,
-                                              .note = note,
+                                              .log_event = log_event,
                                               .should_yield = should_yield,
                                               .polled = polled,
                                               .copy_classic = copy_classic,

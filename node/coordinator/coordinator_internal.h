@@ -51,7 +51,7 @@ bool coordinator_is_subscribed(const struct coordinator *c, const struct subscri
 void coordinator_detach_deletions(struct coordinator *c);
 
 /* Counts and logs a membership change. */
-void groups_note(struct groups *g, const struct engine_note *n);
+void groups_log_event(struct groups *g, const struct engine_log_event *n);
 /* Logs an event of a classic group. `member_id` is empty if the event concerns the entire group. */
 void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *message,
                          int32_t generation, size_t members);

@@ -143,7 +143,7 @@ static const char *const changes[] = {
     [MEMBER_DIED] = "a member timed out",
 };
 
-static void count_note(struct groups_stats *s, enum engine_change change)
+static void count_log_event(struct groups_stats *s, enum engine_change change)
 {
     uint64_t *counters[] = {
         [MEMBER_JOINED] = &s->joined, [MEMBER_RETURNED] = &s->returned, [MEMBER_REPLACED] = &s->replaced,
@@ -170,12 +170,12 @@ static bool may_log(struct groups *g)
     return true;
 }
 
-void groups_note(struct groups *g, const struct engine_note *n)
+void groups_log_event(struct groups *g, const struct engine_log_event *n)
 {
     char group[GROUP_NAME_MAX * 4 + 3], member[GROUP_CLASSIC_ID_MAX * 4 + 3],
         instance[GROUP_NAME_MAX * 4 + 3];
     char reason[96];
-    count_note(&g->stats, n->change);
+    count_log_event(&g->stats, n->change);
     if (!may_log(g))
         return;
     LOG(g->options.logger, LOG_INFO, changes[n->change],

@@ -65,8 +65,8 @@
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(CYCLE_UNBROKEN, "full queues that dead-letter into each other wait forever")                           \
-    X(SCAN_POSTPONES_CARRY, "every scan postpones the carry, so a monitor keeps a log from shrinking")       \
-    X(CARRY_RENUMBERS, "a carry gives every delayed message a new offset, which browsers then miss")         \
+    X(SCAN_POSTPONES_RELOCATION, "every scan postpones the relocation, so a monitor keeps a log from shrinking")       \
+    X(RELOCATION_RENUMBERS, "a relocation gives every delayed message a new offset, which browsers then miss")         \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
@@ -74,7 +74,7 @@
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
     X(TAKEN_STILL_COUNTED, "count-backlog includes messages that have left the backlog")                     \
     X(OFFSETS_COUNT_AS_MESSAGES, "a queue's totals include markers, aborted and filtered records")           \
-    X(COPIES_COUNT_AS_MESSAGES, "a carried message counts as published again")                               \
+    X(COPIES_COUNT_AS_MESSAGES, "a relocated message counts as published again")                               \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(HEADERS_TRUSTED, "a client may set the headers that the broker vouches for")                           \

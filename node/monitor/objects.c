@@ -58,7 +58,7 @@ struct entry {
     unsigned char key[];
 };
 
-struct census {
+struct tally {
     const struct service *service;
     struct entry *entries; /* Hash table. */
 };
@@ -82,7 +82,7 @@ static struct entry *entry_of(struct entry **table, const struct series_key *key
 
 static void count_topic(void *data, const struct topic_meta *topic)
 {
-    struct census *c = data;
+    struct tally *c = data;
     struct topic_contribution contribution = view_topic_contribution(c->service, topic);
     if (contribution.partitions == 0)
         return;
@@ -99,7 +99,7 @@ static void count_topic(void *data, const struct topic_meta *topic)
 
 static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
 {
-    struct census *c = data;
+    struct tally *c = data;
     if (q->owner.session_id != 0)
         return;
     const struct series_key key = queue_key(q->id);
@@ -118,7 +118,7 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
 /* The coordinator covers a group entirely, so its contribution counts as the only partition. */
 static void count_group(void *data, const struct partition_lag *p)
 {
-    struct census *c = data;
+    struct tally *c = data;
     if (strlen(p->group) > GROUP_NAME_BYTES_MAX)
         return;
     const struct series_key key = group_key(p->group, p->topic_id);
@@ -139,7 +139,7 @@ static int compare_keys(const struct entry *a, const struct entry *b)
 }
 
 /* Sorts the entries, which must be those of groups, and sets their numbers of siblings. */
-static void count_siblings(struct census *c)
+static void count_siblings(struct tally *c)
 {
     HASH_SORT(c->entries, compare_keys);
     for (struct entry *first = c->entries, *end; first != NULL; first = end) {
@@ -156,7 +156,7 @@ void *objects_pack_contributions(const struct service *s, const struct consumer_
 {
     enum { FIELD_OVERHEAD_BYTES = 3 };
     Flotilla__Monitor__ObjectContributions all = FLOTILLA__MONITOR__OBJECT_CONTRIBUTIONS__INIT;
-    struct census c = {s, NULL};
+    struct tally c = {s, NULL};
     struct entry *e, *next;
     consumer_lag_each_partition(lag, count_group, &c);
     count_siblings(&c);

@@ -34,18 +34,18 @@ struct queue_log_leader {
 };
 
 /* The thresholds for appending waiting messages again, which frees the start of a private log. */
-struct carry_limits {
-    uint64_t min_bytes; /* A carry frees at least this much. */
+struct relocation_limits {
+    uint64_t min_bytes; /* A relocation frees at least this much. */
     int64_t wait_ms;    /* A message that is due sooner stays in place. Also the time between two attempts. */
 };
-#define CARRY_LIMITS_DEFAULT ((struct carry_limits){.min_bytes = 1024 * 1024, .wait_ms = 10000})
+#define RELOCATION_LIMITS_DEFAULT ((struct relocation_limits){.min_bytes = 1024 * 1024, .wait_ms = 10000})
 
 /* The services of the node, shared by its engines. No function calls back into an engine. */
 struct queue_engine_manager {
     void *data;
     struct logger *logger;
     struct record_budget *records;
-    struct carry_limits carry;
+    struct relocation_limits relocation;
     uint64_t transaction_max_timeout_ms;
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */

@@ -459,7 +459,7 @@ struct queue_manager *queue_manager_create(const struct queue_manager_options *o
         (struct queue_engine_manager){.data = manager,
                                    .logger = options->logger,
                                    .records = record_budget_create(options->cache_bytes),
-                                   .carry = CARRY_LIMITS_DEFAULT,
+                                   .relocation = RELOCATION_LIMITS_DEFAULT,
                                    .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
                                    .metadata = get_metadata,
                                    .may_route = may_route,

@@ -423,7 +423,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     }
     expect_next_ping(in);
     response.is_stopping = rpc->is_stopping;
-    response.lineage = rpc->generation.lineage;
+    response.directory_id = rpc->generation.directory_id;
     response.generation = rpc->generation.count;
     respond(in, frame, &response.base);
 }

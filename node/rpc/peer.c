@@ -240,7 +240,7 @@ static void send_hello(struct rpc_peer *p)
         hello.port = rpc->address.port;
         hello.address_version = rpc->address_version;
     }
-    hello.lineage = rpc->generation.lineage;
+    hello.directory_id = rpc->generation.directory_id;
     hello.generation = rpc->generation.count;
     hello.restore_id = rpc->restore.id;
     hello.restore_version = rpc->restore.version;
@@ -474,7 +474,7 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
         postpone_ping(p);
     if (r == NULL)
         return;
-    peer_learn_generation(p, (struct generation){r->lineage, r->generation});
+    peer_learn_generation(p, (struct generation){r->directory_id, r->generation});
 }
 
 /* ---- the stream ---- */

@@ -133,7 +133,7 @@ void rpc_set_generation(struct rpc *rpc, struct generation generation)
 
 void peer_learn_generation(struct rpc_peer *p, struct generation reported)
 {
-    if (reported.lineage == 0 || generation_precedes(reported, p->generation))
+    if (reported.directory_id == 0 || generation_precedes(reported, p->generation))
         return;
     p->generation = reported;
     p->generation_session = p->session;
@@ -144,7 +144,7 @@ bool peer_is_outdated(const struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
     const struct rpc_peer *p = peer_find(rpc, hello->node_id);
     return p != NULL && hello->session != p->generation_session &&
-           generation_precedes((struct generation){hello->lineage, hello->generation}, p->generation) &&
+           generation_precedes((struct generation){hello->directory_id, hello->generation}, p->generation) &&
            !env_sabotaged(rpc->options.env, SABOTAGE_OUTDATED_ACCEPTED);
 }
 
@@ -363,7 +363,7 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
  * found in the metadata. That excludes an empty node whose list of founders is wrong. */
 bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
-    return (hello->address_version != 0 || hello->lineage != 0 || core_of_node(hello->node_id) != 0) &&
+    return (hello->address_version != 0 || hello->directory_id != 0 || core_of_node(hello->node_id) != 0) &&
            address_is_valid(hello->host, hello->port) && has_space_for_guest(rpc);
 }
 

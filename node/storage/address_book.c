@@ -47,8 +47,8 @@ static bool decode_line(const char *line, struct address_book *book)
 {
     struct address_entry e;
     struct generation *g = &book->generation;
-    if (sscanf(line, "lineage=%" SCNx64 " generation=%" SCNu64, &g->lineage, &g->count) == 2)
-        return g->lineage != 0;
+    if (sscanf(line, "directory_id=%" SCNx64 " generation=%" SCNu64, &g->directory_id, &g->count) == 2)
+        return g->directory_id != 0;
     struct saved_time *t = &book->time;
     if (sscanf(line, "time=%" SCNd64 " wall=%" SCNd64 " clock=%" SCNd64 " uptime=%" SCNd64, &t->time_ms,
                &t->wall_ms, &t->clock_ms, &t->uptime_ms) == 4)
@@ -111,8 +111,8 @@ __attribute__((format(printf, 2, 3))) static void append_line(struct bytes *out,
 static void encode(const struct address_book *book, struct bytes *out)
 {
     append_line(out, FIRST_LINE);
-    if (book->generation.lineage != 0)
-        append_line(out, "lineage=%016" PRIx64 " generation=%" PRIu64 "\n", book->generation.lineage,
+    if (book->generation.directory_id != 0)
+        append_line(out, "directory_id=%016" PRIx64 " generation=%" PRIu64 "\n", book->generation.directory_id,
                     book->generation.count);
     if (book->time.time_ms != 0)
         append_line(out, "time=%" PRId64 " wall=%" PRId64 " clock=%" PRId64 " uptime=%" PRId64 "\n",

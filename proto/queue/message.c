@@ -180,9 +180,9 @@ static int64_t run_timestamp_ms(const struct record_run *run, const struct recor
     return (int64_t)((uint64_t)run->base_timestamp_ms + delta);
 }
 
-static inline bool read_carried(const struct record_header *last, int64_t *timestamp_ms)
+static inline bool read_relocated(const struct record_header *last, int64_t *timestamp_ms)
 {
-    return has_name(last, HEADER_CARRIED) && message_header_number(last, timestamp_ms);
+    return has_name(last, HEADER_RELOCATED) && message_header_number(last, timestamp_ms);
 }
 
 /* A header_filter_fn that moves HEADER_BCC to `bcc`. It also works in place. */
@@ -209,7 +209,7 @@ int run_reader_next(struct run_reader *r, struct record *record)
     record->offset = (int64_t)((uint64_t)r->run.first_offset + r->index - 1);
     record->timestamp_ms = run_timestamp_ms(&r->run, &f);
     if (record->header_count > 0 &&
-        read_carried(&record->headers[record->header_count - 1], &record->timestamp_ms))
+        read_relocated(&record->headers[record->header_count - 1], &record->timestamp_ms))
         record->header_count--;
     r->bcc = (struct record_header){0};
     record->header_count = take_bcc(&r->bcc, record, r->headers);
@@ -230,7 +230,7 @@ int run_reader_next_facts(struct run_reader *r, struct message_facts *facts)
             return run_reader_fail(r);
         facts_add_header(facts, &header, &scan);
         if (i + 1 == f.header_count)
-            read_carried(&header, &facts->timestamp_ms);
+            read_relocated(&header, &facts->timestamp_ms);
     }
     facts_finish(facts, &scan);
     return reader_left(&f.headers) == 0 ? 1 : run_reader_fail(r);

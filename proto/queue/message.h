@@ -34,7 +34,7 @@
 #define HEADER_BODY_FORM "flotilla-amqp1"
 /* The original timestamp of a message that its queue has appended again. It is the last header. A run reader
  * removes it and restores the timestamp. */
-#define HEADER_CARRIED "flotilla-carried"
+#define HEADER_RELOCATED "flotilla-relocated"
 /* The routing keys that consumers must not see, each followed by a zero. They route the dead letter. Only a
  * queue's own log has the header, because a topic's is served as it is. A run reader removes it. */
 #define HEADER_BCC "flotilla-bcc"

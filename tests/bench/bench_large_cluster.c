@@ -207,7 +207,7 @@ static void create_topics(struct large_cluster *c, unsigned partitions)
 
 /* ---- the state of the partitions ---- */
 
-struct census {
+struct tally {
     const struct large_cluster *cluster;
     unsigned leaderless;
     unsigned incomplete; /* Partitions that move, or have a replica on a lost node. */
@@ -215,34 +215,34 @@ struct census {
 
 static void count_topic(void *data, const struct topic_meta *topic)
 {
-    struct census *census = data;
-    const struct large_cluster *c = census->cluster;
+    struct tally *tally = data;
+    const struct large_cluster *c = tally->cluster;
     for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
          p++) {
         uint32_t leader = cluster_leader(observer(c), p->raft_group_id, NULL);
         bool is_incomplete = p->move != NULL;
         for (unsigned i = 0; i < p->replica_count; i++)
             is_incomplete = is_incomplete || node_of(c, p->replicas[i]) == NULL;
-        census->leaderless += leader == 0 || node_of(c, leader) == NULL;
-        census->incomplete += is_incomplete;
+        tally->leaderless += leader == 0 || node_of(c, leader) == NULL;
+        tally->incomplete += is_incomplete;
     }
 }
 
-static struct census take_census(const struct large_cluster *c)
+static struct tally take_tally(const struct large_cluster *c)
 {
-    struct census census = {.cluster = c};
-    metadata_each_stored_topic(cluster_metadata(observer(c)), count_topic, &census);
-    return census;
+    struct tally tally = {.cluster = c};
+    metadata_each_stored_topic(cluster_metadata(observer(c)), count_topic, &tally);
+    return tally;
 }
 
 static bool have_leaders(struct large_cluster *c)
 {
-    return take_census(c).leaderless == 0;
+    return take_tally(c).leaderless == 0;
 }
 
 static bool are_complete(struct large_cluster *c)
 {
-    return metadata_move_count(cluster_metadata(observer(c))) == 0 && take_census(c).incomplete == 0;
+    return metadata_move_count(cluster_metadata(observer(c))) == 0 && take_tally(c).incomplete == 0;
 }
 
 /* ---- clients ---- */

@@ -98,7 +98,7 @@ all_know 3 4 || fail "the copy has changed the address of node 3"
 works
 
 # The copy cannot take over after the original has stopped either.
-generation() { sed -n 's/^lineage=.* generation=//p' "$1/addresses"; }
+generation() { sed -n 's/^directory_id=.* generation=//p' "$1/addresses"; }
 has_advanced() { echo record | flotilla produce filler && [ "$(generation 3)" -gt $(($(generation 4) + 1)) ]; }
 flotilla topic create filler >out
 wait_for has_advanced

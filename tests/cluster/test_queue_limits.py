@@ -106,7 +106,7 @@ def test_delayed_message_does_not_keep_settled_ones_on_disk():
         # The active segment stays, with its preallocated space.
         wait_until(lambda: c.largest_log_bytes() < empty_bytes + 36 * MIB, "the settled 100 MB are deleted")
         delivery = consumer.receive()
-        assert delivery.body == b"soon" and b"flotilla-carried" not in delivery.properties
+        assert delivery.body == b"soon" and b"flotilla-relocated" not in delivery.properties
 
 
 def test_consumers_that_never_acknowledge_stay_within_the_limit():

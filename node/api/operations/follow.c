@@ -299,7 +299,7 @@ static void follow(struct api_call *call)
     struct following *f = call->state = api_allocate(call, sizeof(*f));
     f->call = call;
     f->events = api_keep(call, json_array());
-    f->position.topic_tag = load_be32(topic->id) ^ (uint32_t)backup_state_lineage(call->service);
+    f->position.topic_tag = load_be32(topic->id) ^ (uint32_t)backup_state_recovery_epoch(call->service);
     f->position.first = partition >= 0 ? (uint32_t)partition : 0;
     f->position.count = partition >= 0 ? 1 : topic->partition_count;
     for (uint32_t i = 0; i < f->position.count; i++)

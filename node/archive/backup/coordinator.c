@@ -397,7 +397,7 @@ void coordinator_destroy(struct coordinator *c)
         c->change->coordinator = NULL;
     history_close(&c->history);
     bucket_req_stop(&c->request);
-    coordinator_stop_census(c, 0);
+    coordinator_stop_inventory(c, 0);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     adopter_stop(c->backup->adopter);

@@ -64,8 +64,8 @@ struct coordinator {
     struct remote_sweep *remote_sweep; /* NULL unless one is running. */
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
-    struct census *census;              /* NULL unless one is running. */
-    uint64_t census_ms, next_census_ms; /* The env_now_ms at which the last one began, and the next is due. */
+    struct inventory *inventory;              /* NULL unless one is running. */
+    uint64_t inventory_ms, next_inventory_ms; /* The env_now_ms at which the last one began, and the next is due. */
     char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
 };
 
@@ -131,7 +131,7 @@ bool coordinator_can_read_location(struct coordinator *c);
  * ends with the next restart, and once the new archive has a cut. */
 bool coordinator_would_lose_records(const struct coordinator *c);
 /* The next one is due at the env_now_ms `next_ms`. */
-void coordinator_stop_census(struct coordinator *c, uint64_t next_ms);
+void coordinator_stop_inventory(struct coordinator *c, uint64_t next_ms);
 void coordinator_look_for_lost_records(struct coordinator *c);
 
 #endif

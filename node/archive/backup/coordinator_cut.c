@@ -166,7 +166,7 @@ void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Head
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
     cut.header = &h;
-    coordinator_stop_census(c, 0);
+    coordinator_stop_inventory(c, 0);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     sweeper_init(&c->sweeper, c->backup);

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20, LINEAGE_STEP_BITS = 44 };
+enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20, RECOVERY_EPOCH_STEP_BITS = 44 };
 
 struct planning {
     struct fill_plan *plan;
@@ -57,14 +57,14 @@ static int prepare_seal(struct planning *p, const cluster_job *job, char *messag
         return status;
     struct slice packed = archive_pack(&result.base);
     /* The step is random, so that two restores of one archive differ. */
-    uint64_t lineage_step = job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << LINEAGE_STEP_BITS);
+    uint64_t recovery_epoch_step = job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
     const struct archive_meta meta = {.revision = metadata_archive(p->host)->revision,
                                       .owner = job->owner,
                                       .role = ROLE_PRIMARY,
                                       .is_paused = !job->is_standby,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
-                                      .lineage = metadata_archive(p->archived)->lineage + lineage_step,
+                                      .recovery_epoch = metadata_archive(p->archived)->recovery_epoch + recovery_epoch_step,
                                       .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},
                                       .remote = {location.size, (uint8_t *)(uintptr_t)location.data}};
     metadata_each_node(p->host, add_voter, p);

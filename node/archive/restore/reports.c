@@ -108,7 +108,7 @@ const node_report *reports_current(const struct restore *r, const cluster_job *j
     return report != NULL && report->step == job->step ? report : NULL;
 }
 
-struct census {
+struct tally {
     const struct restore *restore;
     const cluster_job *job;
     uint64_t version;
@@ -117,7 +117,7 @@ struct census {
 
 static void count_complete(void *data, const Flotilla__NodeRecord *node)
 {
-    struct census *c = data;
+    struct tally *c = data;
     const node_report *report = reports_current(c->restore, c->job, node->id);
     c->complete += report != NULL && cluster_node_alive(c->restore->options.cluster, node->id) &&
                    (c->version != 0 ? report->sealed_version == c->version : report->has_caught_up);
@@ -125,9 +125,9 @@ static void count_complete(void *data, const Flotilla__NodeRecord *node)
 
 bool reports_are_complete(const struct restore *r, const cluster_job *job, uint64_t version)
 {
-    struct census census = {r, job, version, 0};
-    metadata_each_node(restore_metadata(r), count_complete, &census);
-    return census.complete == metadata_node_count(restore_metadata(r));
+    struct tally tally = {r, job, version, 0};
+    metadata_each_node(restore_metadata(r), count_complete, &tally);
+    return tally.complete == metadata_node_count(restore_metadata(r));
 }
 
 /* ---- the status ---- */

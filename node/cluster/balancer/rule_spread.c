@@ -197,7 +197,7 @@ static bool even_out_partition(struct layout *l, struct layout_partition *p, con
 }
 
 /* Updates the sweep's totals. Returns true if a host could give up a replica. */
-static bool take_census(const struct layout *l, struct sweep *sweep)
+static bool take_tally(const struct layout *l, struct sweep *sweep)
 {
     sweep->total = 0;
     sweep->lowest_cost = UINT64_MAX;
@@ -214,7 +214,7 @@ static bool take_census(const struct layout *l, struct sweep *sweep)
 
 static void repeat_sweep(struct layout *l, struct sweep sweep)
 {
-    while (take_census(l, &sweep) && layout_each_partition(l, even_out_partition, &sweep) > 0) {
+    while (take_tally(l, &sweep) && layout_each_partition(l, even_out_partition, &sweep) > 0) {
     }
 }
 

@@ -74,11 +74,11 @@ static enum space_demand demand_of_put_policy(const struct metadata *m,
     return command->put_policy->is_deleted ? SPACE_EXEMPT : SPACE_ADJUSTMENT;
 }
 
-static enum space_demand demand_of_put_bookmark(const struct metadata *m,
+static enum space_demand demand_of_put_saved_cursor(const struct metadata *m,
                                                 const Flotilla__MetadataCommand *command)
 {
     (void)m;
-    return command->put_bookmark->expected_version != 0 ? SPACE_EXEMPT : SPACE_ADDITION;
+    return command->put_saved_cursor->expected_version != 0 ? SPACE_EXEMPT : SPACE_ADDITION;
 }
 
 static void describe_drain_node(const Flotilla__MetadataCommand *command, char *text, size_t text_size)
@@ -195,7 +195,7 @@ static const struct command_type command_types[] = {
     ROW(ALTER_GROUP) = {COMMAND_BATCHED, command_alter_group, .demand = SPACE_ADJUSTMENT},
     /* In every role, transient queues must end with their owners, and readers must be able to reconnect. */
     ROW(END_OWNER) = {COMMAND_BATCHED, command_end_owner, .demand = SPACE_EXEMPT, .in_any_role = true},
-    ROW(PUT_BOOKMARK) = {COMMAND_BATCHED, command_put_bookmark, .demand_of = demand_of_put_bookmark,
+    ROW(PUT_SAVED_CURSOR) = {COMMAND_BATCHED, command_put_saved_cursor, .demand_of = demand_of_put_saved_cursor,
                          .in_any_role = true},
 };
 

@@ -217,7 +217,7 @@ command_apply_fn command_encrypt_secrets;
 
 /* queues/queue_apply.c */
 command_apply_fn command_create_queue, command_alter_queue, command_put_move_task, command_delete_queue,
-    command_lift_fences, command_put_bookmark, command_end_owner, command_create_exchange,
+    command_lift_fences, command_put_saved_cursor, command_end_owner, command_create_exchange,
     command_alter_exchange, command_renew_exchange, command_delete_exchange, command_add_binding,
     command_alter_subscription, command_remove_binding, command_create_vhost, command_alter_vhost,
     command_delete_vhost, command_put_policy, command_alter_group;

@@ -1,6 +1,6 @@
 /* One token bucket for all that this node sends, and one for each receiving host. */
-#include "node/cluster/moves/move_rates.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/moves/move_rates.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -108,7 +108,7 @@ static double rate_of(const struct metadata *m, const struct topic_meta *topic, 
     return text != NULL ? (double)move_rate_parse_value(text) : 0;
 }
 
-struct census {
+struct tally {
     const struct cluster *cluster;
     enum side side;
     uint32_t host_id;
@@ -118,7 +118,7 @@ struct census {
 
 static void add_senders(void *data, const struct topic_meta *topic)
 {
-    struct census *c = data;
+    struct tally *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct partition_meta *p = &topic->partitions[i];
         if (p->move == NULL)
@@ -152,9 +152,9 @@ static struct share *receiver_of(struct move_rates *r, uint32_t host_id)
 static unsigned count_senders(struct share *s, const struct cluster *c, enum side side, uint64_t now_ms)
 {
     if (now_ms >= s->recount_ms) {
-        struct census census = {.cluster = c, .side = side, .host_id = s->host_id};
-        metadata_each_topic(cluster_metadata(c), add_senders, &census);
-        s->senders = census.count > 0 ? census.count : 1;
+        struct tally tally = {.cluster = c, .side = side, .host_id = s->host_id};
+        metadata_each_topic(cluster_metadata(c), add_senders, &tally);
+        s->senders = tally.count > 0 ? tally.count : 1;
         s->recount_ms = now_ms + RECOUNT_MS;
     }
     return s->senders;

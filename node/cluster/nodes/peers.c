@@ -470,8 +470,8 @@ static void advance_generation(struct cluster *c)
         t->next_generation_ns == 0 || (now_ns >= t->next_generation_ns && sequence != t->generation_sequence);
     if (!is_due || !t->is_ready || peers_host_count(c) == 1)
         return;
-    while (t->generation.lineage == 0)
-        env_random_bytes(c->env, &t->generation.lineage, sizeof t->generation.lineage);
+    while (t->generation.directory_id == 0)
+        env_random_bytes(c->env, &t->generation.directory_id, sizeof t->generation.directory_id);
     t->generation.count++;
     t->generation_sequence = sequence;
     t->next_generation_ns = now_ns + generation_interval_ns;

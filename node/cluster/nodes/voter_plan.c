@@ -5,7 +5,7 @@
 #include "node/cluster/nodes/voter_plan.h"
 #include <string.h>
 
-struct census {
+struct tally {
     unsigned hosts;
     unsigned active;
     unsigned voters;
@@ -31,19 +31,19 @@ static bool is_candidate(const struct member_view *n)
     return n->role == ROLE_LEARNER && is_active(n) && n->is_ready && !n->is_lost;
 }
 
-static struct census take_census(const struct members_view *v)
+static struct tally take_tally(const struct members_view *v)
 {
-    struct census census = {0};
+    struct tally tally = {0};
     for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++) {
-        census.hosts += !n->only_learns;
-        census.active += is_active(n);
-        census.voters += n->role == ROLE_VOTER;
-        census.active_voters += n->role == ROLE_VOTER && is_active(n);
-        census.ready_voters += n->role == ROLE_VOTER && n->is_ready;
-        census.lasting_voters += is_lasting_voter(n);
-        census.candidates += is_candidate(n);
+        tally.hosts += !n->only_learns;
+        tally.active += is_active(n);
+        tally.voters += n->role == ROLE_VOTER;
+        tally.active_voters += n->role == ROLE_VOTER && is_active(n);
+        tally.ready_voters += n->role == ROLE_VOTER && n->is_ready;
+        tally.lasting_voters += is_lasting_voter(n);
+        tally.candidates += is_candidate(n);
     }
-    return census;
+    return tally;
 }
 
 static unsigned voters_in_rack(const struct members_view *v, const char *rack)
@@ -80,18 +80,18 @@ static bool improves_spread(const struct members_view *v, const struct member_vi
     return false;
 }
 
-static const struct member_view *choose_promotion(const struct members_view *v, const struct census *census)
+static const struct member_view *choose_promotion(const struct members_view *v, const struct tally *tally)
 {
     const struct member_view *candidate = best_candidate(v);
-    unsigned wanted = voter_plan_wanted(census->active);
+    unsigned wanted = voter_plan_wanted(tally->active);
     if (candidate == NULL)
         return NULL;
     /* Two voters survive no failure, so a sole voter waits until the third one can follow immediately. */
-    if (census->voters == 1 && census->lasting_voters == 1 && census->candidates < 2)
+    if (tally->voters == 1 && tally->lasting_voters == 1 && tally->candidates < 2)
         return NULL;
-    if (census->lasting_voters < wanted)
+    if (tally->lasting_voters < wanted)
         return candidate;
-    bool is_calm = census->voters == wanted && census->ready_voters == wanted;
+    bool is_calm = tally->voters == wanted && tally->ready_voters == wanted;
     return is_calm && improves_spread(v, candidate) ? candidate : NULL;
 }
 
@@ -99,18 +99,18 @@ static const struct member_view *choose_promotion(const struct members_view *v, 
 
 /* Returns true if the voter is not needed. A cluster that shrinks to two nodes keeps both votes, so that each
  * change of the metadata is still on two disks. */
-static bool is_dispensable(const struct member_view *n, const struct census *census)
+static bool is_dispensable(const struct member_view *n, const struct tally *tally)
 {
-    unsigned wanted = voter_plan_wanted(census->active);
+    unsigned wanted = voter_plan_wanted(tally->active);
     if (is_lasting_voter(n))
-        return census->lasting_voters > (wanted > 2 ? wanted : 2);
+        return tally->lasting_voters > (wanted > 2 ? wanted : 2);
     /* A retired voter never returns, so it waits only for a successor that is ready now. */
-    return census->voters > wanted || (n->is_retired && census->candidates == 0);
+    return tally->voters > wanted || (n->is_retired && tally->candidates == 0);
 }
 
-static bool majority_survives(const struct member_view *n, const struct census *census)
+static bool majority_survives(const struct member_view *n, const struct tally *tally)
 {
-    return 2 * (census->ready_voters - n->is_ready) > census->voters - 1;
+    return 2 * (tally->ready_voters - n->is_ready) > tally->voters - 1;
 }
 
 /* Returns true if `a` should lose its vote before `b`. */
@@ -126,11 +126,11 @@ static bool goes_before(const struct members_view *v, const struct member_view *
     return b->id == v->leader || (a->id != v->leader && a->id > b->id);
 }
 
-static const struct member_view *choose_removal(const struct members_view *v, const struct census *census)
+static const struct member_view *choose_removal(const struct members_view *v, const struct tally *tally)
 {
     const struct member_view *worst = NULL;
     for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
-        if (n->role == ROLE_VOTER && is_dispensable(n, census) && majority_survives(n, census) &&
+        if (n->role == ROLE_VOTER && is_dispensable(n, tally) && majority_survives(n, tally) &&
             (worst == NULL || goes_before(v, n, worst)))
             worst = n;
     return worst;
@@ -163,16 +163,16 @@ static struct voter_step next_for_learners(const struct members_view *v)
 
 struct voter_step voter_plan_next(const struct members_view *v)
 {
-    struct census census = take_census(v);
+    struct tally tally = take_tally(v);
     struct voter_step step = next_for_learners(v);
     /* The operator chose the founders, so an upgrade does not take their votes away. */
     bool is_untouched =
-        v->is_as_founded && census.voters == census.hosts && census.active_voters == census.hosts;
+        v->is_as_founded && tally.voters == tally.hosts && tally.active_voters == tally.hosts;
     if (step.action != VOTER_WAIT || is_untouched)
         return step;
-    const struct member_view *voter = choose_removal(v, &census);
+    const struct member_view *voter = choose_removal(v, &tally);
     if (voter != NULL)
         step = remove_voter(v, voter);
-    const struct member_view *learner = step.action == VOTER_WAIT ? choose_promotion(v, &census) : NULL;
+    const struct member_view *learner = step.action == VOTER_WAIT ? choose_promotion(v, &tally) : NULL;
     return learner != NULL ? (struct voter_step){VOTER_PROMOTE, learner->id} : step;
 }

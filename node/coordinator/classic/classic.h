@@ -47,7 +47,7 @@ struct classic_effects {
     void (*joined)(void *data, void *request, const struct classic_joined *response);
     void (*synced)(void *data, void *request, const struct classic_synced *response);
     /* Logs a group event. */
-    void (*note)(void *data, const char *group, const char *member_id, const char *message,
+    void (*log_event)(void *data, const char *group, const char *member_id, const char *message,
                  int32_t generation, size_t members);
     /* Generates a unique member id of the form "<prefix>-<uuid>", at most 300 bytes long. */
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);

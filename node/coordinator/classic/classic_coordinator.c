@@ -119,7 +119,7 @@ static void synced(void *data, void *request, const struct classic_synced *respo
     o->classic.synced(o->data, request, response);
 }
 
-static void note(void *data, const char *group, const char *member_id, const char *message,
+static void log_event(void *data, const char *group, const char *member_id, const char *message,
                  int32_t generation, size_t members)
 {
     groups_note_classic(((struct classic_coordinator *)data)->service, group, member_id, message, generation,
@@ -152,7 +152,7 @@ static const struct engine_topics *topics(void *data)
 static const struct classic_effects effects = {.replicate = replicate,
                                                .joined = joined,
                                                .synced = synced,
-                                               .note = note,
+                                               .log_event = log_event,
                                                .new_id = new_id,
                                                .wall_ms = wall_ms,
                                                .topics = topics};

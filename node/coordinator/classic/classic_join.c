@@ -272,7 +272,7 @@ void classic_join(struct classic *c, const struct classic_join *join, uint64_t n
     struct joining j = {c, classic_group_find(c, join->group), join, now_ms};
     int16_t error = check(&j);
     if (error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
-        c->effects->note(
+        c->effects->log_event(
             c->data, join->group, join->member_id,
             "join rejected: the Kafka groups of this node or partition are at their memory limit",
             j.group != NULL ? j.group->generation : 0, j.group != NULL ? j.group->member_count : 0);

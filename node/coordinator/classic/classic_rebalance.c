@@ -62,10 +62,10 @@ void classic_respond_syncs(struct classic_group *g, int16_t error)
     }
 }
 
-static void note(const struct classic_group *g, const char *member_id, const char *message)
+static void log_event(const struct classic_group *g, const char *member_id, const char *message)
 {
     const struct classic *c = g->classic;
-    c->effects->note(c->data, g->name, member_id, message, g->generation, g->member_count);
+    c->effects->log_event(c->data, g->name, member_id, message, g->generation, g->member_count);
 }
 
 /* ---- starting a rebalance ---- */
@@ -108,7 +108,7 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
     g->sync_ms = 0;
     g->extends_until_ms = first ? now_ms + longest_rebalance_ms(g) : 0;
     g->rebalance_ms = now_ms + (first ? settings->initial_delay_ms : longest_rebalance_ms(g));
-    note(g, "", reason);
+    log_event(g, "", reason);
     classic_try_complete(g, now_ms);
 }
 
@@ -139,7 +139,7 @@ static void remove_unjoined_members(struct classic_group *g)
         next = node->next;
         if (m->joining || m->instance_id != NULL)
             continue;
-        note(g, m->id, "member removed: no JoinGroup before the rebalance timeout");
+        log_event(g, m->id, "member removed: no JoinGroup before the rebalance timeout");
         classic_group_remove(g, m);
     }
 }
@@ -161,7 +161,7 @@ static void become_empty(struct classic_group *g)
     g->rebalance_ms = g->extends_until_ms = 0;
     classic_text_set(&g->protocol, "");
     classic_text_set(&g->leader, "");
-    note(g, "", "the group is empty");
+    log_event(g, "", "the group is empty");
     classic_group_replicate(g, classic_transition_create(g));
 }
 
@@ -226,7 +226,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
     g->state = CLASSIC_COMPLETING;
     g->extends_until_ms = 0;
     g->sync_ms = now_ms + longest_rebalance_ms(g);
-    note(g, g->leader, "new group generation started");
+    log_event(g, g->leader, "new group generation started");
     send_generation(g, now_ms);
 }
 
@@ -235,7 +235,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
 void classic_member_evict(struct classic_group *g, struct classic_member *m, const char *reason,
                           uint64_t now_ms)
 {
-    note(g, m->id, reason);
+    log_event(g, m->id, reason);
     if (m->joining)
         classic_fail_join(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
     if (m->syncing)

@@ -386,12 +386,12 @@ const struct group_records *engine_transition_records(const struct engine_transi
     return &transition->records;
 }
 
-static void note(const struct engine_group *g, enum engine_change change, const char *member_id,
+static void log_event(const struct engine_group *g, enum engine_change change, const char *member_id,
                  const char *instance_id, const char *reason)
 {
     const struct engine *e = g->engine;
     const struct consumer_group *stored = group_table_find(e->table, g->name);
-    const struct engine_note n = {
+    const struct engine_log_event n = {
         .change = change,
         .group = g->name,
         .member_id = member_id,
@@ -400,15 +400,15 @@ static void note(const struct engine_group *g, enum engine_change change, const 
         .members = stored != NULL ? consumer_group_size(stored) : 0,
         .epoch = stored != NULL ? stored->epoch : 0,
     };
-    e->effects.note(e->data, &n);
+    e->effects.log_event(e->data, &n);
 }
 
 static void note_event(const struct engine_group *g, const struct event *event)
 {
     const char *instance_id = event->value != NULL ? event->value->instance_id : event->instance_id;
     if (event->replaced != NULL)
-        note(g, MEMBER_REPLACED, event->replaced, instance_id, "");
-    note(g, event->change, event->member_id, instance_id, "");
+        log_event(g, MEMBER_REPLACED, event->replaced, instance_id, "");
+    log_event(g, event->change, event->member_id, instance_id, "");
 }
 
 static int64_t admit(struct engine_group *g, struct event *event, struct engine_time time)
@@ -514,7 +514,7 @@ static void finish(struct engine_transition *transition, struct engine_time time
     if (transition->converts)
         admit_converted(g, time.now_ms);
     for (size_t i = 0; i < transition->dead_count; i++)
-        note(g, MEMBER_DIED, transition->dead[i], NULL, transition->reasons[i]);
+        log_event(g, MEMBER_DIED, transition->dead[i], NULL, transition->reasons[i]);
     while (!list_empty(&transition->events))
         complete_event(g, LIST_ITEM(list_first(&transition->events), struct event, node), time);
     notify_members(transition, time.now_ms);

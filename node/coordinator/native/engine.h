@@ -84,7 +84,7 @@ enum engine_change {
     MEMBER_LEFT,
     MEMBER_DIED,
 };
-struct engine_note {
+struct engine_log_event {
     enum engine_change change;
     const char *group;
     const char *member_id;
@@ -103,7 +103,7 @@ struct engine_effects {
     /* Pushes an assignment to a member. Returns false if the connection's buffer is full; the engine then
      * retries at the member's next heartbeat. */
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
-    void (*note)(void *data, const struct engine_note *note);
+    void (*log_event)(void *data, const struct engine_log_event *log_event);
     /* Returns true if the engine has used up its time slice. engine_run then defers the remaining work and
      * asks to be called again soon. */
     bool (*should_yield)(void *data);

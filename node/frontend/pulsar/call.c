@@ -95,7 +95,7 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
 uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic)
 {
     return PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id +
-           backup_state_lineage(c->base.session.service);
+           backup_state_recovery_epoch(c->base.session.service);
 }
 
 /* ---- the last step ---- */

@@ -39,12 +39,12 @@ void pulsar_finish(struct pulsar_connection *c)
     pulsar_consumers_close(c);
 }
 
-bool pulsar_check_lineage(struct pulsar_connection *c)
+bool pulsar_check_recovery_epoch(struct pulsar_connection *c)
 {
-    uint64_t lineage = backup_state_lineage(c->base.session.service);
+    uint64_t recovery_epoch = backup_state_recovery_epoch(c->base.session.service);
     if (c->producers == NULL && c->consumers == NULL)
-        c->lineage = lineage;
-    if (c->lineage == lineage)
+        c->recovery_epoch = recovery_epoch;
+    if (c->recovery_epoch == recovery_epoch)
         return true;
     pulsar_finish(c);
     return false;
@@ -234,7 +234,7 @@ static int next_frame(struct connection *base)
         pulsar_fail(c, "a command is malformed, too large or not supported");
     else if ((base->state == CONNECTION_NEW) != (command->type == PULSAR__COMMAND__TYPE__CONNECT))
         pulsar_fail(c, "CONNECT must be the first command, and only the first");
-    else if (pulsar_check_lineage(c))
+    else if (pulsar_check_recovery_epoch(c))
         execute(c, command, bytes, size, rest);
     arena_reset(arena);
     return 1;

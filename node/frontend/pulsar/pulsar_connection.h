@@ -45,7 +45,7 @@ struct pulsar_connection {
     unsigned silent_intervals;
     uint64_t pings, pongs; /* Sent and received by the node. */
     bool refreshes_login;
-    uint64_t lineage; /* The backup_state_lineage on which its producers and consumers rely. */
+    uint64_t recovery_epoch; /* The backup_state_recovery_epoch on which its producers and consumers rely. */
 };
 
 /* Why the node has closed a producer or a consumer. The command that does so has no reason, so the client's
@@ -76,7 +76,7 @@ void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait);
 void pulsar_finish(struct pulsar_connection *c);
 void pulsar_fail(struct pulsar_connection *c, const char *text);
 /* Finishes the connection and returns false if a recovery has changed the ledgers that it uses. */
-bool pulsar_check_lineage(struct pulsar_connection *c);
+bool pulsar_check_recovery_epoch(struct pulsar_connection *c);
 
 /* ---- handshake.c ---- */
 

@@ -44,18 +44,18 @@ static int compare_messages(const void *left, const void *right)
     return order != 0 ? order : COMPARE(a->offset, b->offset);
 }
 
-static bool was_carried_to(const Flotilla__Trace__Message *m, const Flotilla__Trace__Message *copy)
+static bool was_relocated_to(const Flotilla__Trace__Message *m, const Flotilla__Trace__Message *copy)
 {
-    return copy->is_carried && m->digest == copy->digest && m->timestamp_ms == copy->timestamp_ms &&
+    return copy->is_relocated && m->digest == copy->digest && m->timestamp_ms == copy->timestamp_ms &&
            compare_logs(m, copy) == 0 && m->n_queues == 1 && equals(m->queues[0]->state, TRACE_SETTLED);
 }
 
-static void replace_carried(Flotilla__Trace__PeerResponse *found)
+static void replace_relocated(Flotilla__Trace__PeerResponse *found)
 {
     size_t kept = 0;
     for (size_t i = 0; i < found->n_messages; i++) {
         size_t at = 0;
-        while (at < kept && !was_carried_to(found->messages[at], found->messages[i]))
+        while (at < kept && !was_relocated_to(found->messages[at], found->messages[i]))
             at++;
         found->messages[at] = found->messages[i];
         kept += at == kept;
@@ -102,7 +102,7 @@ void timeline_arrange(struct findings *f)
     if (found->n_messages == 0)
         return;
     qsort(found->messages, found->n_messages, sizeof(*found->messages), compare_messages);
-    replace_carried(found);
+    replace_relocated(found);
     for (size_t i = 0; i < found->n_messages; i++)
         if (found->messages[i]->n_deaths > 0 && !equals(found->messages[i]->event, TRACE_PUBLISHED))
             explain_origin(found, found->messages[i]);

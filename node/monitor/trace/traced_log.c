@@ -70,9 +70,9 @@ static void describe_content(struct findings *f, const struct record *record, Fl
     const struct record_header *last = &record->headers[count - 1]; /* At least the id is a header. */
     m->offset = record->offset;
     m->timestamp_ms = record->timestamp_ms;
-    m->is_carried = m->vhost[0] != '\0' && message_header_has_name(last, HEADER_CARRIED) &&
+    m->is_relocated = m->vhost[0] != '\0' && message_header_has_name(last, HEADER_RELOCATED) &&
                     message_header_number(last, &m->timestamp_ms);
-    count -= m->is_carried ? 1 : 0;
+    count -= m->is_relocated ? 1 : 0;
     m->has_key = record->key != NULL;
     m->key = shown_bytes(f, record->key, record->key_size);
     m->omitted_key_bytes = record->key_size - m->key.len;

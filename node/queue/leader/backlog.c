@@ -332,12 +332,12 @@ void backlog_note_losses(struct served_queue *q)
     const struct range *r;
     for (int64_t offset = 0;
          (r = range_set_from_record(&s->open, offset)) != NULL && range_first_record(r) < start;) {
-        offset = r->end + r->carried_by;
+        offset = r->end + r->relocated_by;
         if (r->state != MESSAGE_READY && r->state != MESSAGE_DELAYED)
             continue;
         if (!served_queue_spend(q))
             return;
-        totals_remove(q, r->first, min_i64(r->end, start - r->carried_by), QUEUE_RULE_RETENTION);
+        totals_remove(q, r->first, min_i64(r->end, start - r->relocated_by), QUEUE_RULE_RETENTION);
     }
 }
 
@@ -579,7 +579,7 @@ void backlog_start_run(struct served_queue *q, const struct range *open, struct 
     run->limit = offset + 1;
 }
 
-/* The other skipped ranges are for scans and carries. */
+/* The other skipped ranges are for scans and relocations. */
 bool backlog_may_skip(const struct served_queue *q)
 {
     return q->state->skipped.count < SKIPPED_RANGES_MAX / 4 * 3;

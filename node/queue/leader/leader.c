@@ -3,7 +3,6 @@
 #include "node/env/activity.h"
 #include "node/env/limits.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/prepared.h"
 #include "node/queue/leader/delivery/search.h"
@@ -12,6 +11,7 @@
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
@@ -215,7 +215,7 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
         is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
-        needed = min_i64(needed, carry_next_offset(q));
+        needed = min_i64(needed, relocation_next_offset(q));
         needed = min_i64(needed, requests_next_offset(q));
         if (oldest != NULL)
             needed = min_i64(needed, range_first_record(oldest));
@@ -568,7 +568,7 @@ int leader_admit(struct leader *l, const struct batch_header *header, const stru
                  struct screening *screening)
 {
     struct served_queue *q = private_queue(l);
-    if (q != NULL && carry_holds_back(q, header))
+    if (q != NULL && relocation_holds_back(q, header))
         return ERR_QUEUE_LOADING;
     return q != NULL ? limits_admit(q, header, batch, screening) : 0;
 }
@@ -578,7 +578,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
 {
     advance_end(l);
     if (private_queue(l) != NULL)
-        carry_batch_proposed(private_queue(l), header);
+        relocation_batch_proposed(private_queue(l), header);
     if (l->queues.count == 0 || batch_is_marker(header) || batch_is_thinned(header))
         return;
     if (!batch_is_transactional(header))

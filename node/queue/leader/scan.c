@@ -1,6 +1,6 @@
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/carry.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/relocation.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
@@ -105,7 +105,7 @@ static int64_t next_candidate(const struct served_queue *q, int64_t offset)
     int64_t next = queue_state_next_unsettled(q->state, offset),
             start = q->leader->log->ops->start_offset(q->leader->log);
     const struct range *open = next < start ? range_set_at(&q->state->open, next) : NULL;
-    if (open != NULL && next + open->carried_by >= start)
+    if (open != NULL && next + open->relocated_by >= start)
         return next;
     return queue_state_next_unsettled(q->state, max_i64(next, start));
 }
@@ -131,7 +131,7 @@ static void visit_settled(struct served_queue *q, const struct scan *scan, const
 {
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
-    bool is_copy = q->leader->log->is_private && message_header(&record, HEADER_CARRIED) != NULL;
+    bool is_copy = q->leader->log->is_private && message_header(&record, HEADER_RELOCATED) != NULL;
     if (is_copy || cached->run.first_offset < q->state->floor || !served_queue_matches(q, cached) ||
         !is_selected(q, scan, cached))
         return;
@@ -223,7 +223,7 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
     int64_t end = scan->end_offset > 0 ? min_i64(scan->end_offset, stable_end) : stable_end;
     const struct renumbering *renumbered = &q->state->renumbered;
     if (stable_end < renumbered->new_end) { /* The originals are void, and the copies are not committed. */
-        carry_note_scan(q, false);
+        relocation_note_scan(q, false);
         return NULL;
     }
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
@@ -262,7 +262,7 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
         o->result.error = status;
     }
     if (offset < end && !scan->includes_settled) /* A tail has no end, so it reaches the copies. */
-        carry_note_scan(q, !scan_only_reads(scan) && o->result.count > 0);
+        relocation_note_scan(q, !scan_only_reads(scan) && o->result.count > 0);
     o->result.oldest_offset = min_i64(next_candidate(q, 0), stable_end);
     o->result.end_offset = scan->end_offset > 0 ? scan->end_offset : end;
     o->result.next_offset = offset < end ? offset : o->result.end_offset;

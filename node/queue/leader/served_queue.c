@@ -1,7 +1,6 @@
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/latest.h"
@@ -14,6 +13,7 @@
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/marks.h"
+#include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/retention.h"
@@ -174,7 +174,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     holders_destroy(q, error);
     searches_destroy(q);
-    carry_close(q);
+    relocation_close(q);
     limits_destroy(q->limits);
     latest_reset(q);
     filter_destroy(q->filter);
@@ -258,7 +258,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         takes_reject_stalled(q);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
-    run_step(q, records, carry_plan); /* Before the scans, which could take all reads of the record cache. */
+    run_step(q, records, relocation_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);
     totals_report(q);
     replay_check_end(q);
@@ -295,8 +295,8 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     if (!served_queue_spend(q))
         return READ_LATER;
     const struct range *open = offset < q->state->floor ? range_set_at(&q->state->open, offset) : NULL;
-    int64_t carried_by = open != NULL ? open->carried_by : 0;
-    int status = record_cache_get(records_at(q, offset), offset + carried_by, record);
+    int64_t relocated_by = open != NULL ? open->relocated_by : 0;
+    int status = record_cache_get(records_at(q, offset), offset + relocated_by, record);
     if (status == 0 && l->log->index != NULL &&
         stream_index_may_expire(l->log->index, offset, l->now_ms - max_i64(record->facts.timestamp_ms, 0))) {
         enum { RECHECK_MS = 10 };
@@ -309,12 +309,12 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
         return READ_DONE;
     }
     if (status == ERR_NOT_FOUND) {
-        record->hole_end = carried_by != 0 ? offset + 1 : record->hole_end;
+        record->hole_end = relocated_by != 0 ? offset + 1 : record->hole_end;
         if (l->log->has_removals) /* Removed offsets can reach into an open transaction. */
             record->hole_end = min_i64(record->hole_end, max_i64(offset + 1, served_queue_end(q)));
         return READ_HOLE;
     }
-    if (status == ERR_OFFSET_OUT_OF_RANGE && offset + carried_by < l->log->ops->start_offset(l->log))
+    if (status == ERR_OFFSET_OUT_OF_RANGE && offset + relocated_by < l->log->ops->start_offset(l->log))
         return READ_DELETED;
     if (status != ERR_CORRUPT) {
         q->is_waiting = true;

@@ -39,9 +39,9 @@ struct unindexed {
     struct due_position earliest;
 };
 
-/* Private to carry.c. */
-struct carry {
-    enum { CARRY_IDLE, CARRY_WATCHING, CARRY_SURVEYING, CARRY_COPYING } phase;
+/* Private to relocation.c. */
+struct relocation {
+    enum { RELOCATION_IDLE, RELOCATION_WATCHING, RELOCATION_SURVEYING, RELOCATION_COPYING } phase;
     int64_t offset;
     int64_t end;  /* Of the survey, or of the watched prefix. */
     int64_t goal; /* The end of the longest prefix that is worth freeing, or 0. */
@@ -52,8 +52,8 @@ struct carry {
     uint64_t paused_until_ns;
 };
 
-/* Private to carry.c: the limited waits of a carry for clients. A time of 0 means none. */
-struct carry_waits {
+/* Private to relocation.c: the limited waits of a relocation for clients. A time of 0 means none. */
+struct relocation_waits {
     uint64_t scanned_until_ns; /* A scan may continue until then. */
     uint64_t removed_until_ns; /* Likewise for one that removes messages. */
     uint64_t scans_since_ns;   /* The start of the wait for scans. */
@@ -125,8 +125,8 @@ struct served_queue {
     } reports;                 /* Private to totals.c. */
     uint64_t fence_overdue_ns; /* Private to fence.c. */
     struct inactivity_state inactivity;
-    struct carry carry;
-    struct carry_waits carry_waits;
+    struct relocation relocation;
+    struct relocation_waits relocation_waits;
     struct holders *holders;
     struct searches *searches;
     struct limits *limits;
@@ -178,7 +178,7 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
                           .deliveries = r->deliveries,
                           .failures = r->failures,
                           .sequence_base = r->sequence_base,
-                          .carried_by = r->carried_by,
+                          .relocated_by = r->relocated_by,
                           .body_size = r->body_size,
                           .key_hash = r->key_hash,
                           .affinity_hash = r->affinity_hash};
@@ -201,7 +201,7 @@ void served_queue_begin_step(struct served_queue *q, unsigned records);
 /* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
 bool served_queue_spend(struct served_queue *q);
 /* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. After
- * READ_HOLE, only record->hole_end is set. A carried message is read from its copy, and has its own offset.
+ * READ_HOLE, only record->hole_end is set. A relocated message is read from its copy, and has its own offset.
  */
 enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE, READ_HOLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);

@@ -1,12 +1,12 @@
-#include "node/queue/leader/timer.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
 enum { READY_WINDOW = 1024 };
-/* The timer leaves the other skipped ranges to scans and carries. */
+/* The timer leaves the other skipped ranges to scans and relocations. */
 enum { SKIPPED_RANGES_SHARE = SKIPPED_RANGES_MAX / 2 };
 
 static const struct due_position LAST_POSITION = {INT64_MAX, INT64_MAX};
@@ -139,12 +139,12 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
     return true;
 }
 
-/* A length limit and priorities need to see all due messages. Carried ones become ready without the timer,
+/* A length limit and priorities need to see all due messages. Relocated ones become ready without the timer,
  * and must not overtake the others. */
 static bool needs_more(const struct served_queue *q)
 {
     bool needs_all =
-        limits_are_set(q) || q->state->levels > 1 || range_set_first(&q->state->open, RANGES_CARRIED) != NULL;
+        limits_are_set(q) || q->state->levels > 1 || range_set_first(&q->state->open, RANGES_RELOCATED) != NULL;
     uint64_t window = needs_all ? OPEN_RANGES_MAX / 2 : READY_WINDOW;
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }
@@ -230,7 +230,7 @@ uint64_t timer_count_delayed(struct served_queue *q)
     }
     if (side_index_end(index) < l->log->ops->stable_offset(l->log))
         q->is_waiting = true;
-    /* A carry can leave thousands of skipped records, of which few are due. */
+    /* A relocation can leave thousands of skipped records, of which few are due. */
     uint64_t skipped = s->skipped.messages_in[MESSAGE_DELAYED];
     for (const struct range *r = range_set_first(&s->skipped, RANGES_BY_TIME);
          r != NULL && r->time_ms <= l->now_ms; r = range_set_next(&s->skipped, RANGES_BY_TIME, r))

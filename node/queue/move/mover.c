@@ -173,7 +173,7 @@ int mover_compose(struct mover *m, struct letter_input input)
     enum { KEPT_HEADERS_MAX = 256 }; /* Each log has a mover, so none may keep a large array. */
     struct cached_record cached;
     struct record_cache *records = input.departure->records != NULL ? input.departure->records : m->records;
-    int status = record_cache_get(records, input.departure->offset + input.departure->carried_by, &cached);
+    int status = record_cache_get(records, input.departure->offset + input.departure->relocated_by, &cached);
     if (status != 0)
         return status;
     cached.run.first_offset = input.departure->offset;

@@ -19,7 +19,7 @@ enum operation_type {
     OPERATION_UNSKIP,   /* Removes that mark, because a cursor has passed the range. */
     OPERATION_COUNT,    /* Adds to a total. */
     OPERATION_PURGE,    /* Settles everything below an offset that is neither leased nor moving. */
-    OPERATION_CARRY,    /* Voids the records below an offset, including `count` deferred ones. */
+    OPERATION_RELOCATION,    /* Voids the records below an offset, including `count` deferred ones. */
     OPERATION_OWNER,    /* Names the exclusive or the single active consumer. */
     OPERATION_SEEK,     /* Restarts the queue at an offset, without open messages. */
     OPERATION_RETAIN,   /* Adds a range to the retained offsets, or takes it out. */
@@ -32,7 +32,7 @@ enum operation_type {
     OPERATION_TYPES,
 };
 
-/* The offsets after the original and after the copy of the last message that a carry gave a new offset. */
+/* The offsets after the original and after the copy of the last message that a relocation gave a new offset. */
 struct renumbering {
     int64_t old_end, new_end;
 };
@@ -86,7 +86,7 @@ struct operation {
         struct {
             int64_t end, count;
             struct renumbering renumbered; /* Zeroed if all messages keep their offsets. */
-        } carry;
+        } relocation;
         struct {
             int64_t offset, count; /* `count` is the number of messages that it removes from the backlog. */
         } restart;                 /* PURGE and SEEK, whose `offset` below is the same. */

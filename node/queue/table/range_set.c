@@ -1,7 +1,7 @@
 /* Each order is a treap (Seidel and Aragon, "Randomized Search Trees", 1996). A node's weight is a keyed
  * hash, so a client cannot unbalance a tree by choosing which messages to settle. */
-#include "node/queue/table/range_set.h"
 #include "node/base/hash.h"
+#include "node/queue/table/range_set.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -29,7 +29,7 @@ static int compare(enum range_order order, const struct range *a, const struct r
     int result = 0;
     if (order == RANGES_BY_KEY || order == RANGES_LEASED_BY_KEY)
         result = COMPARE(a->key_hash, b->key_hash);
-    else if (order == RANGES_CARRIED)
+    else if (order == RANGES_RELOCATED)
         result = COMPARE(range_first_record(a), range_first_record(b));
     else if (order == RANGES_BY_AFFINITY && a->affinity_hash != b->affinity_hash)
         result = COMPARE(a->affinity_hash, b->affinity_hash);
@@ -150,7 +150,7 @@ static const struct range *seek_record(const struct range_set *set, enum range_o
     struct range_node *found = NULL;
     for (struct range_node *node = set->roots[order]; node != NULL;) {
         const struct range *r = &node->range;
-        bool qualifies = r->end + r->carried_by > offset && (order == RANGES_CARRIED || r->carried_by == 0);
+        bool qualifies = r->end + r->relocated_by > offset && (order == RANGES_RELOCATED || r->relocated_by == 0);
         if (qualifies)
             found = node;
         node = *child(node, order, qualifies ? LEFT : RIGHT);
@@ -160,9 +160,9 @@ static const struct range *seek_record(const struct range_set *set, enum range_o
 
 const struct range *range_set_from_record(const struct range_set *set, int64_t record_offset)
 {
-    const struct range *carried = seek_record(set, RANGES_CARRIED, record_offset);
+    const struct range *relocated = seek_record(set, RANGES_RELOCATED, record_offset);
     const struct range *other = seek_record(set, RANGES_BY_OFFSET, record_offset);
-    return carried != NULL && (other == NULL || range_first_record(carried) < other->first) ? carried : other;
+    return relocated != NULL && (other == NULL || range_first_record(relocated) < other->first) ? relocated : other;
 }
 
 const struct range *range_set_at_record(const struct range_set *set, int64_t record_offset)
@@ -246,8 +246,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     case RANGES_BY_TIME:
         return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0) ||
                (r->state == MESSAGE_READY && r->is_visibility && r->duration_ms != 0);
-    case RANGES_CARRIED:
-        return r->carried_by != 0;
+    case RANGES_RELOCATED:
+        return r->relocated_by != 0;
     case RANGES_BY_AFFINITY:
         return r->affinity_hash != 0 && (r->state == MESSAGE_LEASED || r->state == MESSAGE_DELAYED);
     case RANGES_BY_HOLDER:
@@ -358,7 +358,7 @@ static bool can_merge(const struct range *a, const struct range *b)
            a->reason == b->reason && a->is_visibility == b->is_visibility &&
            a->is_acknowledged == b->is_acknowledged && a->deliveries == b->deliveries &&
            a->failures == b->failures && a->body_size == b->body_size &&
-           a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
+           a->sequence_base == b->sequence_base && a->relocated_by == b->relocated_by && a->key_hash == 0 &&
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
            a->prepared_by == b->prepared_by && a->prepared_epoch == b->prepared_epoch &&

@@ -301,7 +301,7 @@ static int purge(struct queue_state *q, int64_t end, uint64_t backlog)
     return 0;
 }
 
-static int carry(struct queue_state *q, int64_t end, uint64_t deferred, struct renumbering renumbered)
+static int relocate(struct queue_state *q, int64_t end, uint64_t deferred, struct renumbering renumbered)
 {
     if (end > queue_state_lowest_cursor(q) || deferred > q->deferred)
         return ERR_CORRUPT;
@@ -416,8 +416,8 @@ static int change(struct queue_state *q, const struct operation *op)
         q->totals[TOTAL_REPEATED] += (uint64_t)(q->passed - op->offset);
         q->next[0] = q->passed = op->offset;
         return 0;
-    case OPERATION_CARRY:
-        return carry(q, op->carry.end, (uint64_t)op->carry.count, op->carry.renumbered);
+    case OPERATION_RELOCATION:
+        return relocate(q, op->relocation.end, (uint64_t)op->relocation.count, op->relocation.renumbered);
     case OPERATION_CONSUMER:
         set_consumer(q, op);
         return 0;
@@ -481,7 +481,7 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
 #define ENCODE(type, ...) operation_encode(&(struct operation){type, q->id, __VA_ARGS__}, out)
     ENCODE(OPERATION_CREATE, .create = {q->levels, q->floor});
     if (q->renumbered.new_end > 0)
-        ENCODE(OPERATION_CARRY, .carry.renumbered = q->renumbered);
+        ENCODE(OPERATION_RELOCATION, .relocation.renumbered = q->renumbered);
     ENCODE(OPERATION_FLAGS, .flags = q->flags);
     for (unsigned level = 0; level < q->levels; level++)
         ENCODE(OPERATION_ADVANCE, .advance = {level, q->next[level], level == 0 ? q->passed - q->floor : 0});

@@ -118,11 +118,11 @@ const char *backup_cluster_mode(const struct service *s)
     return a->role != ROLE_PRIMARY ? role_name(a->role) : a->is_paused ? "paused" : NULL;
 }
 
-uint64_t backup_state_lineage(const struct service *s)
+uint64_t backup_state_recovery_epoch(const struct service *s)
 {
     const struct metadata *m = view_metadata(s);
     /* Callers add Raft group ids, so the step exceeds those that lost metadata may have assigned. */
     enum { FORCED_RECOVERY_STEP = 1000000 };
-    return metadata_archive(m)->lineage + (uint64_t)metadata_recovered_producer_id(m) +
+    return metadata_archive(m)->recovery_epoch + (uint64_t)metadata_recovered_producer_id(m) +
            FORCED_RECOVERY_STEP * metadata_forced_recoveries(m);
 }

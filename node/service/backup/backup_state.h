@@ -47,6 +47,6 @@ void backup_add_problems(const struct service *s, struct problem_list *list);
  * client may know it, because it explains why its requests are rejected. */
 const char *backup_cluster_mode(const struct service *s);
 /* Returns a number that rises whenever a restore or a recovery may give known offsets to other records. */
-uint64_t backup_state_lineage(const struct service *s);
+uint64_t backup_state_recovery_epoch(const struct service *s);
 
 #endif

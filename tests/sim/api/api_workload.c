@@ -105,7 +105,7 @@ static void check_followed(struct caller *c, unsigned status, json_t *body)
     struct api_workload *w = c->owner;
     json_t *event, *last = body;
     size_t i;
-    if (status == 404 && metadata_archive(cluster_newest_metadata(w->cluster))->lineage != 0) {
+    if (status == 404 && metadata_archive(cluster_newest_metadata(w->cluster))->recovery_epoch != 0) {
         json_decref(w->last_event_id); /* It is from before the restore, so the follower starts again. */
         w->last_event_id = NULL;
         memset(w->followed, 0, sizeof w->followed);

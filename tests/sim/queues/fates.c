@@ -138,7 +138,7 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
     for (int64_t earlier = q->unsettled_from; earlier < offset; earlier++) {
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
-            !r->is_carried && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
+            !r->is_relocated && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
             selects(terms, r) &&
             (r->facts.key_hash == 0 ||
              queue_table_find(&q->log->table, q->definition->id)->assignments.count == 0))
@@ -323,34 +323,34 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
     count(q, "queue_redrives_returned", c->fate == MESSAGE_MOVING);
 }
 
-/* Only the tied entry shows that a carried message of the backlog keeps its offset. */
+/* Only the tied entry shows that a relocated message of the backlog keeps its offset. */
 static void keep_offset(struct queue_model *q, int64_t offset)
 {
     struct copy *c = replay_copy(q, offset);
     c->fate = MESSAGE_DELAYED;
     c->time_ms = replay_record(q->log, offset)->facts.due_ms;
-    c->is_being_carried = true;
-    replay_copy(q, offset + c->carried_by)->fate = FATE_SETTLED;
+    c->is_being_relocated = true;
+    replay_copy(q, offset + c->relocated_by)->fate = FATE_SETTLED;
     count(q, "queue_delayed_offsets_kept", true);
 }
 
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range)
 {
     struct copy *c = replay_copy(q, offset);
-    if (c->fate == FATE_SETTLED && c->carried_at == q->log->index)
+    if (c->fate == FATE_SETTLED && c->relocated_at == q->log->index)
         keep_offset(q, offset);
     bool was_leased = c->fate == MESSAGE_LEASED;
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
     if (offset >= replay_stable_end(q->log))
         replay_fail(q, offset, "is opened, but is in an open transaction or behind one");
-    if (range->carried_by != c->carried_by)
+    if (range->relocated_by != c->relocated_by)
         replay_fail(q, offset, "refers to the record of another message");
-    if (c->is_being_carried) {
+    if (c->is_being_relocated) {
         if ((int)range->state != c->fate || range->deliveries != c->deliveries ||
             range->failures != c->failures || range->time_ms != c->time_ms)
-            replay_fail(q, offset, "changes its state in a carry");
-        c->is_being_carried = false;
+            replay_fail(q, offset, "changes its state in a relocation");
+        c->is_being_relocated = false;
         return;
     }
     if (range->failures < c->failures || range->failures > c->failures + was_leased)
@@ -378,22 +378,22 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     q->had_affinity |= range->affinity_hash != 0;
 }
 
-void fates_carry(struct queue_model *q, int64_t offset)
+void fates_relocation(struct queue_model *q, int64_t offset)
 {
     int64_t from = replay_oldest_record(q);
     if (from >= offset || replay_record(q->log, from)->message != replay_record(q->log, offset)->message) {
-        replay_fail(q, offset, "is a carried copy, but not of the oldest waiting message");
+        replay_fail(q, offset, "is a relocated copy, but not of the oldest waiting message");
         return;
     }
     struct copy *original = replay_copy(q, from);
-    count(q, "queue_messages_carried", true);
-    count(q, "queue_leases_carried", original->fate == MESSAGE_LEASED);
-    original->carried_by = offset - from;
+    count(q, "queue_messages_relocated", true);
+    count(q, "queue_leases_relocated", original->fate == MESSAGE_LEASED);
+    original->relocated_by = offset - from;
     if (original->fate == FATE_BACKLOG) {
         original->fate = FATE_SETTLED;
-        original->carried_at = q->log->index;
+        original->relocated_at = q->log->index;
     } else {
-        original->is_being_carried = true;
+        original->is_being_relocated = true;
         replay_copy(q, offset)->fate = FATE_SETTLED;
     }
 }

@@ -1,7 +1,7 @@
 /* Searches and follows queues, and lists their consumers; see observers.h. */
-#include "tests/sim/queues/observers.h"
 #include "proto/util/memory.h"
 #include "tests/sim/api/caller.h"
+#include "tests/sim/queues/observers.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <string.h>
@@ -282,7 +282,7 @@ static void check_event(struct observer *o, const json_t *message)
         if (must_be_shown(p->queue, p->next))
             replay_fail(p->queue, p->next, "is missed by a tail");
         const struct record_model *r = replay_record(p->queue->log, p->next);
-        if (shows_settled && !r->is_carried && !r->is_hole && --o->missed < 0)
+        if (shows_settled && !r->is_relocated && !r->is_hole && --o->missed < 0)
             replay_fail(p->queue, p->next, "is settled, and a tail neither shows it nor counts it as missed");
     }
     p->next = offset + 1;

@@ -100,9 +100,9 @@ int64_t replay_oldest_record(struct queue_model *q)
 {
     int64_t oldest = replay_end(q->log), oldest_record = oldest;
     for (int64_t offset = q->unsettled_from; offset < oldest_record; offset++) {
-        if (replay_is_unsettled(q, offset) && offset + replay_copy(q, offset)->carried_by < oldest_record) {
+        if (replay_is_unsettled(q, offset) && offset + replay_copy(q, offset)->relocated_by < oldest_record) {
             oldest = offset;
-            oldest_record = offset + replay_copy(q, offset)->carried_by;
+            oldest_record = offset + replay_copy(q, offset)->relocated_by;
         }
     }
     return oldest;
@@ -111,7 +111,7 @@ int64_t replay_oldest_record(struct queue_model *q)
 static bool needs_record_below(struct queue_model *q, int64_t end)
 {
     int64_t oldest = replay_oldest_record(q);
-    return oldest < replay_end(q->log) && oldest + replay_copy(q, oldest)->carried_by < end;
+    return oldest < replay_end(q->log) && oldest + replay_copy(q, oldest)->relocated_by < end;
 }
 
 void replay_fail(const struct queue_model *q, int64_t offset, const char *format, ...)
@@ -225,9 +225,9 @@ static void change_fates(struct queue_model *q, const struct operation *op)
     } else if (op->type == OPERATION_SETTLE && is_committed(q, op->settle.end)) {
         for (int64_t offset = op->settle.first; offset < op->settle.end; offset++)
             fates_settle(q, offset, (enum queue_total)op->settle.total);
-    } else if (op->type == OPERATION_CARRY && is_committed(q, op->carry.end)) {
-        if (needs_record_below(q, op->carry.end))
-            replay_fail(q, replay_oldest_record(q), "is voided by a carry without a copy");
+    } else if (op->type == OPERATION_RELOCATION && is_committed(q, op->relocation.end)) {
+        if (needs_record_below(q, op->relocation.end))
+            replay_fail(q, replay_oldest_record(q), "is voided by a relocation without a copy");
     } else if (op->type == OPERATION_SEEK && is_committed(q, op->offset)) {
         fates_seek(q, op->offset);
     } else if (op->type == OPERATION_PURGE && is_committed(q, op->offset)) {
@@ -338,7 +338,7 @@ static void add_record(struct log_model *log, const struct record *record)
     r.has_searched_key = record->key_size >= strlen(SEARCHED_KEY) &&
                          memcmp(record->key, SEARCHED_KEY, strlen(SEARCHED_KEY)) == 0;
     r.version = message_version(record);
-    r.is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
+    r.is_relocated = message_header_number(message_header(record, HEADER_RELOCATED), &r.facts.timestamp_ms);
     bytes_append(&log->records, &r, sizeof(r));
 }
 
@@ -354,9 +354,9 @@ static void accept_record(struct log_model *log, const struct record *record, st
         r.facts.due_ms == 0)
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " lacks the delay of its queue", log->name,
                       record->offset);
-    if (r.is_carried && log->queues.count > 0)
-        fates_carry(log->queues.items[0], record->offset);
-    else if (!r.is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))
+    if (r.is_relocated && log->queues.count > 0)
+        fates_relocation(log->queues.items[0], record->offset);
+    else if (!r.is_relocated && r.message != NULL && (arrival->owner != NULL || !log->is_private))
         messages_arrived(log->verifier, r.message, arrival);
 }
 

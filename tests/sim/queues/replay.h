@@ -9,7 +9,7 @@
  * - A holder gets only what its selector matches. With affinity, a key is with one holder at a time, in
  * order, and a sticky one stays until that holder leaves.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
- * - A carried message is live exactly once, and keeps its state. An open one also keeps its offset.
+ * - A relocated message is live exactly once, and keeps its state. An open one also keeps its offset.
  * - A seek skips no more than was requested, and the messages from its offset on are new again.
  * - No lease exceeds max-in-flight, and a queue with a delay stores no published message without a due time.
  * - The log never starts above an unsettled message, unless it has a size limit. */
@@ -28,7 +28,7 @@ struct record_model {
     struct message_facts facts;
     int color;
     bool is_dead_letter;
-    bool is_carried; /* True for the copy that a carry has appended. */
+    bool is_relocated; /* True for the copy that a relocation has appended. */
     bool is_hole;    /* A marker, or a record of an aborted transaction. */
     bool has_searched_key;
     uint64_t version; /* See message_version. */
@@ -42,9 +42,9 @@ struct copy {
     int fate;
     uint32_t deliveries, failures;
     struct holder_id holder;
-    int64_t time_ms, carried_by; /* As in struct range. */
-    bool is_being_carried;       /* Its copy is committed, and the tied entry is next. */
-    uint64_t carried_at;         /* The index at which it was carried out of the backlog, or 0. */
+    int64_t time_ms, relocated_by; /* As in struct range. */
+    bool is_being_relocated;       /* Its copy is committed, and the tied entry is next. */
+    uint64_t relocated_at;         /* The index at which it was carried out of the backlog, or 0. */
     struct move_facts move;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
@@ -139,7 +139,7 @@ const struct record_model *replay_any_dead_letter(struct queue_verifier *v, cons
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range);
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
 /* Follows a waiting message to its copy at `offset`. */
-void fates_carry(struct queue_model *q, int64_t offset);
+void fates_relocation(struct queue_model *q, int64_t offset);
 void fates_seek(struct queue_model *q, int64_t offset);
 /* Allows the queue with this name to purge and discard messages. */
 void fates_allow_purge(struct queue_verifier *v, const char *queue);

@@ -398,7 +398,7 @@ void taps_install(struct queue_verifier *v, struct sim_node *n)
     *h = (struct manager_tap){v, n, manager, manager->services, manager->receiver};
     manager->probe.data = h;
     manager->probe.engine_added = tap_engine;
-    manager->services.carry = (struct carry_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
+    manager->services.relocation = (struct relocation_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
     manager->services.send = send_frame;
     manager->receiver.frame = on_frame;
     manager->receiver.reset = on_reset;

@@ -43,7 +43,7 @@ void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *s
         return;
     uint64_t published = 0;
     for (int64_t offset = q->start_offset; offset < stats->end_offset; offset++)
-        published += replay_belongs(q, offset) && !replay_record(q->log, offset)->is_carried;
+        published += replay_belongs(q, offset) && !replay_record(q->log, offset)->is_relocated;
     expect(q, "published", stats->published, published);
     verifier_count(q->log->verifier, "queue_totals_compared", 1);
 }

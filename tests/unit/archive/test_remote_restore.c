@@ -239,21 +239,21 @@ static void lose_remote_objects(void)
         assert_true(sim_bucket_lose(store, o.names[i]));
 }
 
-struct census {
+struct inventory {
     const char *prefix;
     size_t count;
 };
 
 static void count_object(void *data, const char *name, const void *bytes, size_t size)
 {
-    struct census *c = data;
+    struct inventory *c = data;
     (void)bytes, (void)size;
     c->count += strncmp(name, c->prefix, strlen(c->prefix)) == 0;
 }
 
 static size_t count_objects(const char *prefix)
 {
-    struct census c = {prefix, 0};
+    struct inventory c = {prefix, 0};
     sim_bucket_each(store, count_object, &c);
     return c.count;
 }

@@ -1,8 +1,8 @@
 /* Implements the test fixture for the classic group state machine. */
-#include "tests/unit/coordinator/helper_classic.h"
 #include "node/coordinator/native/engine.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
+#include "tests/unit/coordinator/helper_classic.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -46,7 +46,7 @@ static void synced(void *data, void *request, const struct classic_synced *respo
              response->assignment.size > 0 ? (const char *)response->assignment.data : "");
 }
 
-static void note(void *data, const char *group, const char *member_id, const char *message,
+static void log_event(void *data, const char *group, const char *member_id, const char *message,
                  int32_t generation, size_t members)
 {
     (void)data, (void)group, (void)member_id, (void)message, (void)generation, (void)members;
@@ -71,7 +71,7 @@ static const struct engine_topics *topics(void *data)
     return &none;
 }
 
-static const struct classic_effects effects = {replicate, joined, synced, note, new_id, wall_ms, topics};
+static const struct classic_effects effects = {replicate, joined, synced, log_event, new_id, wall_ms, topics};
 
 /* ---- the fixture ---- */
 

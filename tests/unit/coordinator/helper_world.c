@@ -73,10 +73,10 @@ static bool on_push(void *data, struct engine_connection *connection, const stru
     return true;
 }
 
-static void on_note(void *data, const struct engine_note *note)
+static void on_log_event(void *data, const struct engine_log_event *log_event)
 {
     struct world *w = data;
-    w->deaths += note->change == MEMBER_DIED;
+    w->deaths += log_event->change == MEMBER_DIED;
 }
 
 static bool should_yield(void *data)
@@ -96,7 +96,7 @@ static void on_polled(void *data, struct engine_poll *poll, int status, const ch
 static const struct engine_effects effects = {.replicate = on_replicate,
                                               .respond = on_response,
                                               .push = on_push,
-                                              .note = on_note,
+                                              .log_event = on_log_event,
                                               .should_yield = should_yield,
                                               .polled = on_polled};
 

@@ -24,7 +24,7 @@ static Flotilla__Trace__Message *add(struct findings *f, const char *queue, int6
     return m;
 }
 
-static void test_carried_message_replaces_one_original(void **state)
+static void test_relocated_message_replaces_one_original(void **state)
 {
     struct findings f;
     (void)state;
@@ -32,7 +32,7 @@ static void test_carried_message_replaces_one_original(void **state)
     add(&f, "q", 1, TRACE_SETTLED);
     const Flotilla__Trace__Message *twin = add(&f, "q", 1, TRACE_SETTLED);
     Flotilla__Trace__Message *copy = add(&f, "q", 1, "delayed");
-    copy->is_carried = true;
+    copy->is_relocated = true;
     timeline_arrange(&f);
     assert_int_equal(f.found.n_messages, 2);
     assert_ptr_equal(f.found.messages[0], copy);
@@ -67,7 +67,7 @@ static void test_dead_letter_explains_only_its_origin_despite_clock_skew(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_carried_message_replaces_one_original),
+        cmocka_unit_test(test_relocated_message_replaces_one_original),
         cmocka_unit_test(test_dead_letter_explains_only_its_origin_despite_clock_skew),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

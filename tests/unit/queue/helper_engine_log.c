@@ -538,7 +538,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->metadata = metadata_create();
     r->manager = (struct queue_engine_manager){.data = r,
                                          .records = record_budget_create(CACHE_BYTES),
-                                         .carry = CARRY_LIMITS_DEFAULT,
+                                         .relocation = RELOCATION_LIMITS_DEFAULT,
                                          .metadata = manager_metadata,
                                          .each_queue = manager_each_queue,
                                          .queue_was_deleted = manager_queue_was_deleted,

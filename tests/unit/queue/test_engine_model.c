@@ -1,6 +1,6 @@
 /* Drives the engines with random publishes, settlements, elections, snapshots and failed proposals, and
  * compares what a router sees with a model of each message. The log is trimmed to the held offset after every
- * entry, and carries are frequent. A message's id is the offset at which it was published. Some logs
+ * entry, and relocations are frequent. A message's id is the offset at which it was published. Some logs
  * have transactions, and lose random records to a compaction that ignores the held offset. */
 #include "tests/unit/queue/helper_engine.h"
 
@@ -30,7 +30,7 @@ struct model {
     struct rig *rig;
     bool is_ordered, is_filtered, has_transactions, compacts;
     const char *violation;
-    uint64_t carried; /* Deliveries of copies. */
+    uint64_t relocated; /* Deliveries of copies. */
     struct message messages[MESSAGES_MAX];
 };
 
@@ -58,7 +58,7 @@ static struct model *create_model(const char *settings, uint64_t seed)
     m->rig = rig_start_seeded(settings, seed);
     m->rig->data = m;
     m->rig->trims = true;
-    m->rig->manager.carry = (struct carry_limits){.min_bytes = 1, .wait_ms = 2};
+    m->rig->manager.relocation = (struct relocation_limits){.min_bytes = 1, .wait_ms = 2};
     truncate_model(m);
     return m;
 }
@@ -90,7 +90,7 @@ static void on_delivery(struct rig *r, const struct rig_delivery *d)
     check(m, rig_fate_at(r, d->offset) == RIG_VISIBLE, "an aborted or undecided record is delivered");
     struct message *message = &m->messages[id];
     message->offset = d->offset;
-    m->carried += d->offset != id || d->offset < r->start_offset;
+    m->relocated += d->offset != id || d->offset < r->start_offset;
     check(m, !message->is_excluded, "the filter excludes the message");
     check(m, !message->is_ended, "a settled message is delivered");
     check(m, message->holder == 0, "a message has two leases");
@@ -142,7 +142,7 @@ static void publish(struct model *m)
         rig_produce_staged(r, (int64_t)draw(m, RIG_PRODUCERS));
     else
         rig_publish_staged(r);
-    truncate_model(m); /* A carry can take the offsets of a rejected batch. */
+    truncate_model(m); /* A relocation can take the offsets of a rejected batch. */
 }
 
 static void make_holes(struct model *m)
@@ -304,7 +304,7 @@ static void drain(struct model *m)
 }
 
 /* Returns the first violated invariant, or NULL. `sabotage` is SABOTAGES for none. */
-static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *carried)
+static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *relocated)
 {
     static const char *const variants[] = {"", ";order=key", ";priorities=4", ";topic=t;filter=color = 'red'",
                                            ";priorities=3;max-bytes=1000000000;rate=2000"};
@@ -334,7 +334,7 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *ca
     if (m->violation == NULL)
         drain(m);
     const char *violation = m->violation;
-    *carried += m->carried;
+    *relocated += m->relocated;
     rig_stop(r);
     free(m);
     return violation;
@@ -343,14 +343,14 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *ca
 static void test_model_with_random_faults_keeps_the_invariants(void **state)
 {
     (void)state;
-    uint64_t carried = 0;
+    uint64_t relocated = 0;
     for (uint64_t seed = 0; seed < SEEDS + SEEDS_WITH_HOLES; seed++) {
-        const char *violation = run_model(seed, SABOTAGES, &carried);
+        const char *violation = run_model(seed, SABOTAGES, &relocated);
         if (violation != NULL)
             fail_msg("seed %" PRIu64 ": %s", seed, violation);
     }
-    print_message("%" PRIu64 " deliveries of carried messages\n", carried);
-    assert_true(carried > 0);
+    print_message("%" PRIu64 " deliveries of relocated messages\n", relocated);
+    assert_true(relocated > 0);
 }
 
 static void test_model_with_a_sabotage_finds_a_violation(void **state)
@@ -360,8 +360,8 @@ static void test_model_with_a_sabotage_finds_a_violation(void **state)
                                        SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY,
                                        SABOTAGE_ABORTED_QUEUED};
     for (size_t i = 0; i < sizeof(sabotages) / sizeof(sabotages[0]); i++) {
-        uint64_t seed = 0, carried = 0;
-        while (seed < SEEDS + SEEDS_WITH_HOLES && run_model(seed, sabotages[i], &carried) == NULL)
+        uint64_t seed = 0, relocated = 0;
+        while (seed < SEEDS + SEEDS_WITH_HOLES && run_model(seed, sabotages[i], &relocated) == NULL)
             seed++;
         if (seed == SEEDS + SEEDS_WITH_HOLES)
             fail_msg("sabotage %zu was not detected", i);

@@ -47,7 +47,7 @@ static int set_up(void **state)
     nodes_set_up(state);
     struct nodes *s = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
-        rpc_set_generation(s->node[id].rpc, (struct generation){.lineage = id, .count = 1});
+        rpc_set_generation(s->node[id].rpc, (struct generation){.directory_id = id, .count = 1});
         rpc_set_peer(s->node[id].rpc, id, sim_host_name(s->node[id].host), PORT, 0);
     }
     return 0;

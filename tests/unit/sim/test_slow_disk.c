@@ -17,7 +17,7 @@ enum { MS = FIXTURE_MS, SLOW_MS = 500, HUNG_MS = 10000, MOVED_WITHIN_MS = 7000 }
 static struct cluster_fixture fixture;
 static struct sim_node *victim;
 
-struct census {
+struct tally {
     unsigned led;       /* The Raft groups with three voters that the node leads. */
     unsigned led_small; /* Those with fewer voters. */
     uint64_t terms;     /* The sum of the terms, which every election raises. */
@@ -26,16 +26,16 @@ struct census {
 static void count_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n, (void)p;
-    struct census *c = data;
+    struct tally *c = data;
     unsigned voters;
     raft_group_voters(g, &voters);
     *(voters == FIXTURE_NODES ? &c->led : &c->led_small) += raft_group_role(g) == RAFT_GROUP_LEADER;
     c->terms += raft_group_term(g);
 }
 
-static struct census census_of(struct sim_node *n)
+static struct tally tally_of(struct sim_node *n)
 {
-    struct census c = {0};
+    struct tally c = {0};
     cluster_each_group(n, count_group, &c);
     return c;
 }
@@ -48,7 +48,7 @@ static struct sim_node *other_node(unsigned distance)
 static bool victim_leads_nothing(struct cluster_fixture *g)
 {
     (void)g;
-    return census_of(victim).led == 0;
+    return tally_of(victim).led == 0;
 }
 
 static bool victim_leads(struct cluster_fixture *g)
@@ -77,7 +77,7 @@ static void begin(uint64_t seed, enum sabotage sabotage)
     fixture_start(&fixture, seed, sabotage, 0);
     fixture_run(&fixture, 4000);
     victim = fixture_controller(&fixture);
-    assert_true(census_of(victim).led > 1);
+    assert_true(tally_of(victim).led > 1);
 }
 
 static void start_producer(void)
@@ -101,9 +101,9 @@ static bool loses_leaderships(uint64_t sync_ms)
 
 static void assert_no_election_for(uint64_t ms)
 {
-    uint64_t terms = census_of(other_node(1)).terms;
+    uint64_t terms = tally_of(other_node(1)).terms;
     fixture_run(&fixture, ms);
-    assert_int_equal(census_of(other_node(1)).terms, terms);
+    assert_int_equal(tally_of(other_node(1)).terms, terms);
 }
 
 static bool is_done;
@@ -185,7 +185,7 @@ static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_re
 {
     (void)state;
     begin(5, SABOTAGE_NONE);
-    unsigned partitions = census_of(victim).led - 1;
+    unsigned partitions = tally_of(victim).led - 1;
     for (uint64_t recovery_ms = 10000; recovery_ms <= 20000; recovery_ms *= 2) {
         assert_true(loses_leaderships(SLOW_MS));
         fixture_run(&fixture, 3000);
@@ -193,7 +193,7 @@ static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_re
         assert_no_election_for(recovery_ms);
         assert_true(fixture_run_until(&fixture, 5000, victim_leads));
         fixture_run(&fixture, 2000);
-        assert_int_equal(census_of(victim).led, partitions);
+        assert_int_equal(tally_of(victim).led, partitions);
         assert_false(reports(victim, "disk_slow"));
     }
 }
@@ -238,11 +238,11 @@ static void test_slow_node_keeps_the_partitions_that_need_its_disk_anyway(void *
     cluster_create_topic(victim->node->cluster, &op, "pair", 0, 0, NULL, 0, on_done);
     assert_succeeds_within(&op, 1000);
     fixture_run(&fixture, 4000);
-    unsigned small = census_of(victim).led_small;
+    unsigned small = tally_of(victim).led_small;
     assert_true(small >= 3);
     assert_true(loses_leaderships(SLOW_MS));
     assert_no_election_for(3000);
-    assert_int_equal(census_of(victim).led_small, small);
+    assert_int_equal(tally_of(victim).led_small, small);
 }
 
 static void test_topic_is_created_through_a_hung_node_and_led_by_others(void **state)
@@ -461,7 +461,7 @@ static void test_election_completes_if_the_majority_needs_a_slow_disk(void **sta
         for (unsigned i = 0; i < slow; i++)
             set_sync_ms(other_node(i), 3 * SLOW_MS);
         fixture_run(&fixture, MOVED_WITHIN_MS);
-        assert_true(census_of(other_node(2)).led > 0);
+        assert_true(tally_of(other_node(2)).led > 0);
         cluster_kill(other_node(2), UINT64_C(100000) * MS);
         assert_true(fixture_run_until(&fixture, 20000, survivors_lead_everything));
     }

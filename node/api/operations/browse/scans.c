@@ -3,8 +3,8 @@
 #include "node/api/gather.h"
 #include "node/api/operations/browse/consumers.h"
 #include "node/api/operations/browse/dead_letters.h"
+#include "node/api/operations/browse/message_search.h"
 #include "node/api/operations/browse/selection.h"
-#include "node/api/operations/browse/sieve.h"
 #include "node/api/operations/browse/tail.h"
 #include "node/api/values.h"
 #include "node/env/sabotage.h"
@@ -27,7 +27,7 @@ struct scanning {
     void (*after_step)(struct scanning *s);
     struct scan scan; /* Its cursor is that of the current step. */
     struct inspect_req req;
-    struct sieve sieve;
+    struct message_search message_search;
     uint64_t queue_id;
     unsigned steps;
 
@@ -72,13 +72,13 @@ static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_mes
     if (after == after_range) /* The range of a partition includes the messages without the text. */
         queue_scan(s->call->session, &s->req, s->queue_id, &s->scan, on_step);
     else
-        sieve_scan(&s->sieve, s->call, &s->req, s->queue_id, &s->scan, on_step);
+        message_search_scan(&s->message_search, s->call, &s->req, s->queue_id, &s->scan, on_step);
 }
 
 static bool is_finished(const struct scanning *s)
 {
     return s->is_complete || s->is_cut || s->count >= s->limit || s->steps >= STEPS_MAX ||
-           s->bytes >= RESPONSE_BYTES || sieve_is_used_up(&s->sieve) || api_is_canceled(s->call);
+           s->bytes >= RESPONSE_BYTES || message_search_is_used_up(&s->message_search) || api_is_canceled(s->call);
 }
 
 static void respond(struct scanning *s)
@@ -90,8 +90,8 @@ static void respond(struct scanning *s)
         json_object_set_new(result, "cursor",
                             json_sprintf("%" PRIu32 "-%" PRId64 "-%" PRId64 "-%" PRId64, s->rest.partition,
                                          s->rest.offset, s->rest.end_offset, s->scan.horizon));
-    if (s->sieve.warning != NULL)
-        json_object_set_new(result, "warning", json_string(s->sieve.warning));
+    if (s->message_search.warning != NULL)
+        json_object_set_new(result, "warning", json_string(s->message_search.warning));
     consumers_respond_messages(s->call, s->queue_id, result);
 }
 

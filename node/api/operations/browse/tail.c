@@ -4,9 +4,9 @@
  * only state between calls is the event id, which holds the next offset of each log:
  * QUEUE_TAG,PARTITION:OFFSET,PARTITION:OFFSET... A step that reaches the end of a log names the next one, so
  * the stream also finds the partitions and the inbox that are added later. */
-#include "node/api/operations/browse/tail.h"
+#include "node/api/operations/browse/message_search.h"
 #include "node/api/operations/browse/selection.h"
-#include "node/api/operations/browse/sieve.h"
+#include "node/api/operations/browse/tail.h"
 #include "node/api/values.h"
 #include "node/env/sabotage.h"
 #include "node/service/backup/backup_state.h"
@@ -36,7 +36,7 @@ struct tail {
     bool is_behind;  /* True if a step has not reached the end of its log. */
     struct scan scan;
     struct inspect_req req;
-    struct sieve sieve;
+    struct message_search message_search;
     json_t *events;
     size_t bytes;
     uint64_t missed;
@@ -91,7 +91,7 @@ static void respond(struct api_call *call)
     struct tail *t = call->state;
     env_timer_stop(call->service->env, &t->pause);
     api_respond(call, json_pack("{sO so ss* so*}", "events", t->events, "id", format_id(t), "warning",
-                                t->sieve.warning, "missed",
+                                t->message_search.warning, "missed",
                                 t->missed > 0 ? json_integer((json_int_t)t->missed) : NULL));
 }
 
@@ -132,7 +132,7 @@ static void on_step(struct inspect_req *req, int status)
     }
     t->current = (t->current + 1) % t->count;
     bool has_enough = json_array_size(t->events) * t->count >= ID_OFFSETS_MAX || t->bytes >= RESPONSE_BYTES ||
-                      sieve_is_used_up(&t->sieve) || api_is_canceled(t->call);
+                      message_search_is_used_up(&t->message_search) || api_is_canceled(t->call);
     if (++t->steps < t->count && (t->finds_ends || !has_enough)) {
         step(t);
     } else if (t->finds_ends || t->is_behind || has_enough || json_array_size(t->events) > 0) {
@@ -150,7 +150,7 @@ static void step(struct tail *t)
         t->scan.cursor.offset += INBOX_FIRST_OFFSET / 2;
     t->scan.max_messages = (uint32_t)MIN(ID_OFFSETS_MAX / t->count, API_PAGE_MAX);
     t->req = (struct inspect_req){.data = t, .timeout_ms = t->call->timeout_ms};
-    sieve_scan(&t->sieve, t->call, &t->req, t->queue_id, &t->scan, on_step);
+    message_search_scan(&t->message_search, t->call, &t->req, t->queue_id, &t->scan, on_step);
 }
 
 static void on_queue_found(struct definition_req *req, int status)
@@ -161,7 +161,7 @@ static void on_queue_found(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     t->queue_id = req->queue_id;
-    t->tag = (uint32_t)(req->queue_id ^ (uint64_t)backup_state_lineage(call->service));
+    t->tag = (uint32_t)(req->queue_id ^ (uint64_t)backup_state_recovery_epoch(call->service));
     t->finds_ends = id[0] == '\0';
     if (t->finds_ends) {
         t->count = 1;

@@ -52,7 +52,7 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->is_frozen = a->is_frozen;
     record->restarted_ms = a->restarted_ms;
     record->location = a->location;
-    record->lineage = a->lineage;
+    record->recovery_epoch = a->recovery_epoch;
     record->job = a->job;
     record->remote = a->remote;
     return a->revision != 0 ? record : NULL;
@@ -78,7 +78,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .is_frozen = record->is_frozen,
                                .restarted_ms = record->restarted_ms,
                                .location = record->location,
-                               .lineage = record->lineage,
+                               .recovery_epoch = record->recovery_epoch,
                                .job = copy_bytes(record->job),
                                .remote = copy_bytes(record->remote)};
     return 0;

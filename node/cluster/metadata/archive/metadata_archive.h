@@ -32,7 +32,7 @@ struct archive_meta {
     uint64_t location;
     /* Changes with each restore that can have lost records, whose offsets are then used again. A planned
      * switchover keeps it. */
-    uint64_t lineage;
+    uint64_t recovery_epoch;
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
     /* A packed flotilla.remote.Location, which only node/archive interprets. It is empty while no partition

@@ -1,10 +1,10 @@
 /* Applies the commands for virtual hosts, queues, exchanges, bindings, policies and share groups. */
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/queues/bookmarks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/move_tasks.h"
 #include "node/cluster/metadata/queues/removals.h"
+#include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "proto/error.h"
 #include "proto/label.h"
@@ -245,9 +245,9 @@ int command_lift_fences(struct metadata *m, const Flotilla__MetadataCommand *com
     return removals_lift_fences(m, command->lift_fences);
 }
 
-int command_put_bookmark(struct metadata *m, const Flotilla__MetadataCommand *command)
+int command_put_saved_cursor(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return bookmarks_apply(&m->queues.bookmarks, command->put_bookmark);
+    return saved_cursors_apply(&m->queues.saved_cursors, command->put_saved_cursor);
 }
 
 int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *command)

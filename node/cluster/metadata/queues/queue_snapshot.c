@@ -1,7 +1,7 @@
 /* Encodes and decodes the definitions in a metadata snapshot. Decoding validates each record, but does not
  * apply the limits on the size of the tables, which only restrict changes. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/queues/bookmarks.h"
+#include "node/cluster/metadata/queues/saved_cursors.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -36,8 +36,8 @@ void queues_pack_init(Flotilla__QueuesSnapshot *s, const struct queue_tables *t)
         s->queues[s->n_queues++] = ((const struct queue_entry *)t->queues.items[i])->record;
     s->groups = (Flotilla__GroupSettingsRecord **)t->groups.items;
     s->n_groups = t->groups.count;
-    s->bookmarks = (Flotilla__Bookmark **)t->bookmarks.items;
-    s->n_bookmarks = t->bookmarks.count;
+    s->saved_cursors = (Flotilla__SavedCursor **)t->saved_cursors.items;
+    s->n_saved_cursors = t->saved_cursors.count;
     s->receipts = (Flotilla__QueueReceipt **)t->receipts;
     s->n_receipts = t->receipt_count;
 }
@@ -70,8 +70,8 @@ int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
         is_valid = tables_add_binding(t, s->bindings[i]) == 0;
     for (size_t i = 0; is_valid && i < s->n_groups; i++)
         is_valid = tables_put_group(t, s->groups[i]) == 0;
-    for (size_t i = 0; is_valid && i < s->n_bookmarks; i++)
-        is_valid = bookmarks_add(&t->bookmarks, s->bookmarks[i]);
+    for (size_t i = 0; is_valid && i < s->n_saved_cursors; i++)
+        is_valid = saved_cursors_add(&t->saved_cursors, s->saved_cursors[i]);
     for (size_t i = 0; is_valid && i < s->n_receipts; i++) {
         is_valid = s->receipts[i]->n_errors == s->receipts[i]->n_queue_ids;
         t->receipts[t->receipt_count++] = definition_copy(&s->receipts[i]->base);

@@ -671,7 +671,7 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
     sorted_set_clear(&t->groups, definition_free);
-    sorted_set_clear(&t->bookmarks, definition_free);
+    sorted_set_clear(&t->saved_cursors, definition_free);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }

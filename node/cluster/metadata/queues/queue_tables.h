@@ -95,7 +95,7 @@ struct queue_tables {
     struct sorted_set queues;    /* By id. */
     struct sorted_set transient; /* The transient queues, by owner and id. */
     struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
-    struct sorted_set bookmarks; /* Flotilla__Bookmark; see bookmarks.h. */
+    struct sorted_set saved_cursors; /* Flotilla__SavedCursor; see saved_cursors.h. */
     size_t exchange_count, binding_count;
     size_t policy_count, policy_conflicts; /* The second one counts queues. */
     bool has_new_policy;                   /* The command that is being applied has changed a policy. */

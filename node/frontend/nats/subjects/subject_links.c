@@ -302,7 +302,7 @@ static void set_interest(struct subject_link *link, const struct interest_key *k
     struct interest *interest = interest_obtain(&link->interests, key);
     if (interest == NULL)
         return; /* A correct peer applies the same limit to itself. */
-    audiences_note_interest(subjects_of(link->links->service), interest, count < interest->count);
+    push_interests_note_interest(subjects_of(link->links->service), interest, count < interest->count);
     interest->count = count;
     interest->full_count = is_full ? count : 0;
     if (count == 0)
@@ -379,7 +379,7 @@ static void close_link(struct subject_link *link)
 {
     env_task_stop(link->links->service->env, &link->flush);
     for (const struct interest *i = link->interests.table; i != NULL; i = i->hh.next)
-        audiences_note_interest(subjects_of(link->links->service), i, true);
+        push_interests_note_interest(subjects_of(link->links->service), i, true);
     interest_set_clear(&link->interests);
     bytes_close(&link->batch);
     bytes_close(&link->groups);

@@ -3,7 +3,7 @@
 #include "node/base/assert.h"
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
-#include "node/frontend/nats/subjects/audiences.h"
+#include "node/frontend/nats/subjects/push_interests.h"
 #include "node/frontend/nats/subjects/subjects.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"
 #include "node/frontend/nats/subjects/subscriber_access.h"
@@ -33,7 +33,7 @@ static void change_full_count(struct subjects *subjects, struct interest *intere
     if (was_full == interest_is_full(interest))
         return;
     subject_links_announce(subjects->links, interest);
-    audiences_note_interest(subjects, interest, false);
+    push_interests_note_interest(subjects, interest, false);
 }
 
 /* Only pushed messages ask, so the other subscriptions of a slow connection cause no announcements. */
@@ -127,7 +127,7 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     subjects->subscriptions++;
     if (interest->count++ == interest->full_count || is_in_group(interest))
         subject_links_announce(subjects->links, interest);
-    audiences_note_interest(subjects, interest, false);
+    push_interests_note_interest(subjects, interest, false);
     *subscription = added;
     return 0;
 }
@@ -142,7 +142,7 @@ static void leave_interest(struct subjects *subjects, struct subject_subscriptio
     if (!is_withdrawn(subjects, interest)) {
         if (interest->count == interest->full_count || is_in_group(interest))
             subject_links_announce(subjects->links, interest);
-        audiences_note_interest(subjects, interest, true);
+        push_interests_note_interest(subjects, interest, true);
     }
     if (interest->count == 0)
         interest_remove(interest);
@@ -538,7 +538,7 @@ void subjects_open(struct service *s)
     struct subjects *subjects = memory_zalloc(sizeof *subjects);
     struct metric *m = subjects->metrics;
     subjects->service = s;
-    subjects->bus = (struct subject_bus){.advise = advise, .queues_changed = audiences_review};
+    subjects->bus = (struct subject_bus){.advise = advise, .queues_changed = push_interests_review};
     s->extensions.subjects = &subjects->bus;
     list_init(&subjects->full);
     subjects->local.trie = &subjects->trie;
@@ -571,7 +571,7 @@ void subjects_close(struct service *s)
     struct subjects *subjects = subjects_of(s);
     if (subjects == NULL)
         return;
-    audiences_observe(s, NULL, NULL);
+    push_interests_observe(s, NULL, NULL);
     ASSERT(subjects->subscriptions == 0);
     subject_links_destroy(subjects->links);
     inbox_reservations_destroy(subjects->local.reservations);

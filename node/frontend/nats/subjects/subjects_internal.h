@@ -1,4 +1,4 @@
-/* The state that subjects.c shares with audiences.c and the links. Internal to node/frontend/nats/subjects/.
+/* The state that subjects.c shares with push_interests.c and the links. Internal to node/frontend/nats/subjects/.
  */
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
@@ -33,7 +33,7 @@ struct subjects {
     struct subject_trie withdrawn_trie;
     struct interest_set withdrawn; /* See subject_withdraw. The peers do not know these. */
     struct subject_links *links;
-    struct audiences *audiences; /* NULL without an observer. */
+    struct push_interests *push_interests; /* NULL without an observer. */
     struct list full;            /* The subscriptions that wait for subject_resume. */
     unsigned subscriptions;
     struct overlaps overlaps;
@@ -57,8 +57,8 @@ bool subjects_route(struct subjects *subjects, const struct subject_envelope *e)
 /* Returns true if none of the interest's subscriptions can take a pushed message now. */
 bool subjects_interest_is_full(struct interest *interest);
 /* Reports a change of the interest's subscriptions or of their capacity, before the interest is removed. */
-void audiences_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk);
+void push_interests_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk);
 /* Reports that the definitions of queues have changed. */
-void audiences_review(struct service *s);
+void push_interests_review(struct service *s);
 
 #endif

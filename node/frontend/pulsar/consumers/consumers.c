@@ -400,7 +400,7 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
 {
     struct consumer *k = data;
     struct pulsar_batch *batch = &k->first.batch;
-    if (!pulsar_check_lineage(k->connection))
+    if (!pulsar_check_recovery_epoch(k->connection))
         return;
     if (k->first.is_undecided)
         find_first_batch(k, record);

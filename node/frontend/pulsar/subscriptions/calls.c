@@ -22,7 +22,7 @@ struct call {
     struct source_req settling;
     struct partition_query query;
     struct inspect_req inspection;
-    struct bookmark bookmark;
+    struct saved_cursor saved_cursor;
 };
 
 static struct env *env_of(const struct call *call)
@@ -89,9 +89,9 @@ static void on_last_located(struct partition_query *query, int status)
         complete(call, status, NULL);
 }
 
-static void on_bookmarked(struct bookmark *b, int status)
+static void on_bookmarked(struct saved_cursor *b, int status)
 {
-    struct call *call = container_of(b, struct call, bookmark);
+    struct call *call = container_of(b, struct call, saved_cursor);
     char message[sizeof b->op.text + 80];
     snprintf(message, sizeof message, "%s%s",
              call->consumer->options.subscription != NULL
@@ -105,11 +105,11 @@ static void on_sought(struct inspect_req *req, int status)
 {
     struct call *call = container_of(req, struct call, inspection);
     const struct topic_consumer *c = call->consumer;
-    /* The queue has the position, so a bookmark only reports a batch, limits reconnects, or replaces another.
+    /* The queue has the position, so a saved cursor only reports a batch, limits reconnects, or replaces another.
      */
     bool limits_reconnects = c->options.opens_once_after_seek && !call->public.is_time;
-    if (status == 0 && (call->public.batch_offset >= 0 || limits_reconnects || c->bookmark.record.is_taken))
-        bookmark_put(&call->bookmark, call->consumer, &call->public, on_bookmarked);
+    if (status == 0 && (call->public.batch_offset >= 0 || limits_reconnects || c->saved_cursor.record.is_taken))
+        saved_cursor_put(&call->saved_cursor, call->consumer, &call->public, on_bookmarked);
     else
         complete(call, status, req->message);
 }
@@ -124,7 +124,7 @@ static void on_target_located(struct partition_query *query, int status)
         queue_seek_evicting(&c->session, &call->inspection, c->queue_id, c->options.partition,
                             call->public.offset, on_sought);
     else if (status == 0)
-        bookmark_put(&call->bookmark, c, &call->public, on_bookmarked);
+        saved_cursor_put(&call->saved_cursor, c, &call->public, on_bookmarked);
     else
         complete(call, status, NULL);
 }
@@ -251,7 +251,7 @@ int topic_consumer_call(struct topic_consumer *c, const struct topic_call *publi
     c->references++;
     /* A client whose subscribe has timed out closes the consumer without giving credit, and tries again. */
     if (public->kind == TOPIC_FINISH || public->kind == TOPIC_UNSUBSCRIBE)
-        bookmark_release(c, c->credit == 0 && c->delivered_end == 0);
+        saved_cursor_release(c, c->credit == 0 && c->delivered_end == 0);
     if (c->receiver != NULL)
         start_for_subscription(c, call);
     else

@@ -121,12 +121,12 @@ void topic_subscription_create(const struct session *session, const char *topic,
 
 /* ---- the events of receivers and readers ---- */
 
-static void on_bookmark_taken(struct bookmark *b, int status);
+static void on_saved_cursor_taken(struct saved_cursor *b, int status);
 
 /* Such a start would be at a later offset after a reconnect. */
 static bool has_moving_start(const struct topic_consumer *c)
 {
-    return has_reader(c) && c->options.start != STREAM_START_OFFSET && !c->bookmark.record.is_taken;
+    return has_reader(c) && c->options.start != STREAM_START_OFFSET && !c->saved_cursor.record.is_taken;
 }
 
 static void on_opened(void *data)
@@ -134,12 +134,12 @@ static void on_opened(void *data)
     struct topic_consumer *c = data;
     if (c->is_opened) /* A redelivery reopens the reader. */
         return;
-    if (has_moving_start(c) && !bookmark_is_in_use(c)) {
+    if (has_moving_start(c) && !saved_cursor_is_in_use(c)) {
         int64_t offset = stream_reader_offset(c->source);
         source_close(c->source, NULL, NULL);
         c->source = NULL;
         c->references++;
-        bookmark_put_start(c, offset, on_bookmark_taken);
+        saved_cursor_put_start(c, offset, on_saved_cursor_taken);
         return;
     }
     c->is_opened = true;
@@ -295,15 +295,15 @@ static void open_receiver(struct topic_consumer *c)
     update_flow(c);
 }
 
-static void on_bookmark_taken(struct bookmark *b, int status)
+static void on_saved_cursor_taken(struct saved_cursor *b, int status)
 {
-    struct topic_consumer *c = container_of(b, struct topic_consumer, bookmark);
+    struct topic_consumer *c = container_of(b, struct topic_consumer, saved_cursor);
     const struct topic_consumer_options *o = &c->options;
-    const Flotilla__Bookmark *seek = &b->record;
+    const Flotilla__SavedCursor *seek = &b->record;
     bool keeps_start =
         !seek->is_taken || (seek->offset == seek->batch_offset && seek->offset == o->batch_offset);
     if (c->is_finished)
-        bookmark_release(c, true);
+        saved_cursor_release(c, true);
     else if (status != 0)
         on_ended(c, status, b->op.message);
     else if (seek->is_taken && b->was_taken && o->opens_once_after_seek)
@@ -320,7 +320,7 @@ static void on_resubscribed(struct inspect_req *req, int status)
 {
     struct topic_consumer *c = container_of(req, struct topic_consumer, resubscription);
     if (!c->is_finished && status == 0) {
-        bookmark_take(c, on_bookmark_taken);
+        saved_cursor_take(c, on_saved_cursor_taken);
         return;
     }
     if (!c->is_finished)
@@ -350,9 +350,9 @@ struct topic_consumer *topic_consumer_open(const struct session *session,
     list_init(&c->calls);
     c->options.topic = memory_strdup(options->topic);
     c->options.name = memory_strdup(options->name);
-    bookmark_init(c);
+    saved_cursor_init(c);
     if (options->subscription == NULL) {
-        bookmark_take(c, on_bookmark_taken);
+        saved_cursor_take(c, on_saved_cursor_taken);
         return c;
     }
     c->options.subscription = memory_strdup(options->subscription);
@@ -385,16 +385,16 @@ void topic_consumer_close(struct topic_consumer *c)
     c->is_closed = true;
     topic_consumer_finish(c, NULL, NULL);
     topic_calls_abort(c);
-    bookmark_release(c, true);
+    saved_cursor_release(c, true);
     async_cancel(&c->resubscription.async);
     topic_consumer_unref(c);
 }
 
 bool topic_consumer_last_seek(const struct topic_consumer *c, int64_t *position, int64_t *batch_offset)
 {
-    *position = c->bookmark.record.offset;
-    *batch_offset = c->bookmark.record.batch_offset;
-    return c->bookmark.record.is_taken;
+    *position = c->saved_cursor.record.offset;
+    *batch_offset = c->saved_cursor.record.batch_offset;
+    return c->saved_cursor.record.is_taken;
 }
 
 /* ---- credit and acknowledgements ---- */
@@ -444,7 +444,7 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     if (offset < 0)
         return 0;
     if (c->is_opened && !c->options.opens_once_after_seek && (c->receiver != NULL || c->delivered_end > 0))
-        bookmark_release(c, false);
+        saved_cursor_release(c, false);
     offset = min_i64(offset, 2 * INBOX_FIRST_OFFSET - 2);
     int64_t first = !is_cumulative ? offset : offset >= INBOX_FIRST_OFFSET ? INBOX_FIRST_OFFSET : 0;
     if (has_reader(c)) {

@@ -3,20 +3,20 @@
 #define FRONTEND_PULSAR_SUBSCRIPTIONS_CONSUMER_H
 
 #include "node/frontend/pulsar/subscriptions/topic_consumer.h"
-#include "node/service/queues/bookmarks.h"
 #include "node/service/queues/consume/lease_set.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/saved_cursors.h"
 #include "proto/schema/metadata.pb-c.h"
 
-struct bookmark;
-typedef void (*bookmark_cb)(struct bookmark *b, int status); /* `op.message` explains an error. */
+struct saved_cursor;
+typedef void (*saved_cursor_cb)(struct saved_cursor *b, int status); /* `op.message` explains an error. */
 
-struct bookmark {
-    Flotilla__Bookmark record;
+struct saved_cursor {
+    Flotilla__SavedCursor record;
     struct cluster_op op;
-    bookmark_cb cb;
+    saved_cursor_cb cb;
     bool is_storing;
     bool was_taken; /* By an earlier subscribe. */
 };
@@ -37,7 +37,7 @@ struct topic_consumer {
     bool ignores_delays;      /* The queue has RULE_IGNORES_DELAYS. */
     bool has_undelivered_ack; /* Since the last flush. */
 
-    struct bookmark bookmark;
+    struct saved_cursor saved_cursor;
 
     /* Below it, a reader delivers only the marked offsets, and an ordered consumer's message is out of order.
      */
@@ -55,17 +55,17 @@ void topic_consumer_finish(struct topic_consumer *c, struct source_req *req, sou
 void topic_calls_abort(struct topic_consumer *c);
 
 /* Needs `options.reader_name`, which the consumer does not keep. */
-void bookmark_init(struct topic_consumer *c);
-/* Returns true if a consumer with the same names relies on the bookmark. This one may then come from a
+void saved_cursor_init(struct topic_consumer *c);
+/* Returns true if a consumer with the same names relies on the saved cursor. This one may then come from a
  * subscribe that the client has given up on. */
-bool bookmark_is_in_use(const struct topic_consumer *c);
-/* These three call back exactly once. Taking sets `record.is_taken` if a bookmark applies, and may call
+bool saved_cursor_is_in_use(const struct topic_consumer *c);
+/* These three call back exactly once. Taking sets `record.is_taken` if a saved cursor applies, and may call
  * back immediately for a subscription. */
-void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  bookmark_cb cb);
-void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb);
-void bookmark_take(struct topic_consumer *c, bookmark_cb cb);
-/* Deletes the consumer's bookmark, if any, or lets it expire if a reconnect still needs it. */
-void bookmark_release(struct topic_consumer *c, bool is_needed);
+void saved_cursor_put(struct saved_cursor *b, const struct topic_consumer *c, const struct topic_call *seek,
+                  saved_cursor_cb cb);
+void saved_cursor_put_start(struct topic_consumer *c, int64_t offset, saved_cursor_cb cb);
+void saved_cursor_take(struct topic_consumer *c, saved_cursor_cb cb);
+/* Deletes the consumer's saved cursor, if any, or lets it expire if a reconnect still needs it. */
+void saved_cursor_release(struct topic_consumer *c, bool is_needed);
 
 #endif

@@ -17,7 +17,7 @@ bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, 
         *departure = (struct departure){.queue_id = q->id,
                                         .records = served != NULL ? served->records : NULL,
                                         .offset = max_i64(from, r->first),
-                                        .carried_by = r->carried_by,
+                                        .relocated_by = r->relocated_by,
                                         .reason = r->reason,
                                         .target_queue_id = r->target_queue_id,
                                         .time_ms = r->time_ms,
@@ -73,7 +73,7 @@ static unsigned total_of(const struct leader *l, const struct range *r, int64_t 
     if (result == MOVE_COMPLETED)
         return r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_REMOVED + QUEUE_RULE_REDRIVE;
     enum queue_rule rule = result == MOVE_DISCARDED ? totals_rule_of_death(r->reason) : QUEUE_RULE_NO_ROUTE;
-    return TOTAL_REMOVED + totals_rule_of_record(l->log, offset + r->carried_by, rule);
+    return TOTAL_REMOVED + totals_rule_of_record(l->log, offset + r->relocated_by, rule);
 }
 
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)

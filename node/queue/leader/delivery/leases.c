@@ -305,8 +305,8 @@ void leases_expire(struct served_queue *q)
             holders_report_expiry(q, &holder, &ready);
         } else {
             ready.holder = holder;
-            /* A delayed message that a carry has opened keeps its place among those of the timer. */
-            bool is_in_due_order = r->carried_by != 0 && r->deliveries == 0 && !q->settings.ordered_by_key;
+            /* A delayed message that a relocation has opened keeps its place among those of the timer. */
+            bool is_in_due_order = r->relocated_by != 0 && r->deliveries == 0 && !q->settings.ordered_by_key;
             ready.time_ms = is_in_due_order ? r->time_ms : ready_rank(q, &ready);
             PLAN(q, OPERATION_PUT, .range = ready);
         }

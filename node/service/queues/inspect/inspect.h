@@ -136,7 +136,7 @@ struct scan {
     void (*each)(struct inspect_req *req, const struct scanned_message *message);
     bool includes_settled; /* For SCAN_LIST: also selects the settled messages that the log still has. */
     /* 0, or the end of the cursor's log when the scan began. The step then fails with ERR_CONFLICT if it
-     * could miss delayed messages because a carry has given them later offsets. */
+     * could miss delayed messages because a relocation has given them later offsets. */
     int64_t horizon;
 };
 /* Performs one step of a scan, within one partition and with limited work. It may select no message although

@@ -100,7 +100,7 @@ static void test_publish_replaces_reserved_headers(void **state)
     router_fixture_declare(&f, "");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
     const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
-                                            header("flotilla-carried", "7"), header(HEADER_KEY, "k"),
+                                            header("flotilla-relocated", "7"), header(HEADER_KEY, "k"),
                                             header("flotilla-dead-chain", "1@1")};
     test_publish_one(p, (struct publication){.exchange = "amq.direct",
                                              .routing_key = "rk",

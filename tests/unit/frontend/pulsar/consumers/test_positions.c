@@ -160,7 +160,7 @@ static void test_id_from_pulsar_or_from_before_a_restore_is_rejected(void **stat
     Pulsar__MessageId old = id_of(1), foreign = old;
     foreign.ledger = 7;
     assert_int_equal(rejection_of(b, reader_at(&foreign)), PULSAR__CODE__TOPIC_NOT_FOUND);
-    ((struct archive_meta *)metadata_archive(view_metadata(visitor.session.service)))->lineage++;
+    ((struct archive_meta *)metadata_archive(view_metadata(visitor.session.service)))->recovery_epoch++;
     assert_int_equal(rejection_of(a, reader_at(&old)), PULSAR__CODE__TOPIC_NOT_FOUND);
     subscribe(a, reader_at(NULL), 10);
     EXPECT(a, 0, 1);

@@ -1,7 +1,7 @@
 /* The rules for a deliver subject that depend on more than the consumer's configuration. */
 #include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/frontend/nats/subjects/audiences.h"
+#include "node/frontend/nats/subjects/push_interests.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/authorize.h"

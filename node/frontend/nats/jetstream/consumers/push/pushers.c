@@ -1,4 +1,4 @@
-/* A pusher repeats lease_receive while its audience, its window and its rate allow. Only `advance` starts a
+/* A pusher repeats lease_receive while its push interest, its window and its rate allow. Only `advance` starts a
  * request. It runs after each result, and from the pusher's timer.
  *
  * The consumer sequence is the queue's total of deliveries. A pusher has one receive at a time, and the
@@ -9,7 +9,7 @@
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/consumers/push/limits.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/frontend/nats/subjects/audiences.h"
+#include "node/frontend/nats/subjects/push_interests.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "proto/util/memory.h"
@@ -45,7 +45,7 @@ struct query {
     struct pusher *pusher; /* NULL once it is canceled. */
 };
 
-/* The work for one generation of the audience. A zeroed struct has not begun. */
+/* The work for one generation of the push interest. A zeroed struct has not begun. */
 struct run {
     uint64_t generation;
     struct session session; /* A copy of a member's. */
@@ -118,7 +118,7 @@ static void pause_for(struct pusher *p, uint64_t duration_ms)
 
 static void send_status(struct pusher *p, const char *text, const char *reply)
 {
-    audience_send(
+    push_interest_send(
         service_of(p), p->queue_id,
         (struct subject_message){NULL, reply, (const unsigned char *)text, strlen(text), strlen(text)});
 }
@@ -211,7 +211,7 @@ static void on_presence_ended(void *data, int status, const char *message)
 static void begin_run(struct pusher *p, const struct session *member, const char *name)
 {
     struct run *run = &p->run;
-    run->generation = audience_generation(service_of(p), p->queue_id);
+    run->generation = push_interest_generation(service_of(p), p->queue_id);
     run->session = *member;
     run->suspects_end = INT64_MAX;
     run->heartbeat_ns = now_ns(p) + p->heartbeat_interval_ns;
@@ -286,9 +286,9 @@ static void start_query(struct pusher *p)
 static bool may_deliver(struct pusher *p)
 {
     struct service *s = service_of(p);
-    if (p->run.accepted == 0 && audience_state(s, p->queue_id).is_full)
+    if (p->run.accepted == 0 && push_interest_state(s, p->queue_id).is_full)
         return false;
-    return audience_generation(s, p->queue_id) == p->run.generation;
+    return push_interest_generation(s, p->queue_id) == p->run.generation;
 }
 
 static void note_delivery(struct pusher *p, const struct delivery *d, const struct subject_message *message)
@@ -312,8 +312,8 @@ static bool on_delivery(void *data, const struct delivery *d)
     struct pusher *p = data;
     struct run *run = &p->run;
     struct service *s = service_of(p);
-    bool ignores_audience = run->accepted > 0 && env_sabotaged(s->env, SABOTAGE_PUSHED_UNHEARD);
-    if (!may_deliver(p) && !ignores_audience)
+    bool ignores_push_interest = run->accepted > 0 && env_sabotaged(s->env, SABOTAGE_PUSHED_UNHEARD);
+    if (!may_deliver(p) && !ignores_push_interest)
         return false;
     if (d->is_alone && p->delivery.needs_acks && d->ref.offset < run->suspects_end) {
         begin_drain(p); /* Before this message or, if that has happened, after it. */
@@ -322,7 +322,7 @@ static bool on_delivery(void *data, const struct delivery *d)
     }
     struct subject_message message =
         js_delivery_message(&p->delivery, s, &run->receive, run->accepted, d, &p->pushers->buffer);
-    if (!audience_send(s, p->queue_id, message) && !ignores_audience)
+    if (!push_interest_send(s, p->queue_id, message) && !ignores_push_interest)
         return false;
     note_delivery(p, d, &message);
     js_delivery_sent(&p->delivery, &run->session);
@@ -406,7 +406,7 @@ static void destroy_pusher(struct pusher *p)
 }
 
 /* Starts the next request if nothing prevents it. An obstacle that ends by itself sets `retry_ns`. */
-static void start_request(struct pusher *p, const struct audience_state *audience)
+static void start_request(struct pusher *p, const struct push_interest_state *push_interest)
 {
     uint64_t rate_credit = js_rate_credit(&p->rate, now_ns(p));
     uint64_t credit = min_u64(min_u64(rate_credit, js_window_credit(&p->run.window)), RECEIVE_BYTES);
@@ -414,11 +414,11 @@ static void start_request(struct pusher *p, const struct audience_state *audienc
         start_query(p);
     else if (!request_flow_if_due(p))
         pause_for(p, RETRY_MS);
-    else if (audience->awaits_links)
+    else if (push_interest->awaits_links)
         pause_for(p, LINK_CHECK_MS);
     else if (rate_credit == 0)
         p->retry_ns = max_u64(js_rate_resume_ns(&p->rate), now_ns(p) + NS_PER_MS);
-    else if (credit > 0 && !audience->is_full && receive(p, credit) != 0)
+    else if (credit > 0 && !push_interest->is_full && receive(p, credit) != 0)
         fail_run(p);
 }
 
@@ -426,9 +426,9 @@ static void advance(struct pusher *p)
 {
     struct service *s = service_of(p);
     struct run *run = &p->run;
-    struct audience_state audience = audience_state(s, p->queue_id);
+    struct push_interest_state push_interest = push_interest_state(s, p->queue_id);
     const struct queue_meta *q =
-        audience.host != NULL ? view_queue(&p->pushers->own_session, p->queue_id) : NULL;
+        push_interest.host != NULL ? view_queue(&p->pushers->own_session, p->queue_id) : NULL;
     if (q == NULL || js_consumer_name(q) == NULL) {
         destroy_pusher(p);
         return;
@@ -437,13 +437,13 @@ static void advance(struct pusher *p)
         configure(p, q);
         p->retry_ns = 0;
     }
-    if (run->generation != audience_generation(s, p->queue_id))
+    if (run->generation != push_interest_generation(s, p->queue_id))
         end_run(run);
     uint64_t now = now_ns(p);
     if (run->generation == 0 && now >= p->retry_ns)
-        begin_run(p, audience.host, js_consumer_name(q));
+        begin_run(p, push_interest.host, js_consumer_name(q));
     if (!run->is_receiving && run->query == NULL && now >= p->retry_ns)
-        start_request(p, &audience);
+        start_request(p, &push_interest);
 
     bool has_heartbeats = p->heartbeat_interval_ns > 0 && run->knows_sequences;
     if (has_heartbeats && now >= run->heartbeat_ns) {
@@ -456,11 +456,11 @@ static void advance(struct pusher *p)
         env_timer_start(s->env, &p->timer, min_u64(next_ns - now, RECEIVE_WAIT_MS * NS_PER_MS), on_timer);
 }
 
-static void on_audience_changed(void *data, uint64_t queue_id)
+static void on_push_interest_changed(void *data, uint64_t queue_id)
 {
     struct js_pushers *pushers = data;
     struct pusher *p = id_map_find(&pushers->by_queue, queue_id);
-    if (p == NULL && audience_state(pushers->service, queue_id).host != NULL) {
+    if (p == NULL && push_interest_state(pushers->service, queue_id).host != NULL) {
         p = memory_zalloc(sizeof *p);
         p->pushers = pushers;
         p->queue_id = queue_id;
@@ -492,7 +492,7 @@ bool js_push_adjust_stats(const struct js_pushers *pushers, uint64_t queue_id, b
     stats->ready += unsent;
     stats->delivered -= unsent;
     stats->delivered_end = max_i64(stats->delivered_end - (int64_t)unsent, 0);
-    return audience_state(pushers->service, queue_id).has_members;
+    return push_interest_state(pushers->service, queue_id).has_members;
 }
 
 /* ---- life cycle ---- */
@@ -520,12 +520,12 @@ struct js_pushers *js_pushers_create(struct service *s)
 
 void js_pushers_start(struct js_pushers *pushers)
 {
-    audiences_observe(pushers->service, on_audience_changed, pushers);
+    push_interests_observe(pushers->service, on_push_interest_changed, pushers);
 }
 
 void js_pushers_destroy(struct js_pushers *pushers)
 {
-    audiences_observe(pushers->service, NULL, NULL); /* This ends all audiences, and so all pushers. */
+    push_interests_observe(pushers->service, NULL, NULL); /* This ends all push interests, and so all pushers. */
     for (size_t i = 0; i < sizeof pushers->metrics / sizeof pushers->metrics[0]; i++)
         metrics_remove(&pushers->metrics[i]);
     id_map_close(&pushers->by_queue);

@@ -1,14 +1,14 @@
 /* Searches the messages of a queue for plain text. The queue engine knows no schemas, so its leader lists the
  * messages, and a worker of the client's node tests them (decision 131). */
-#ifndef API_OPERATIONS_BROWSE_SIEVE_H
-#define API_OPERATIONS_BROWSE_SIEVE_H
+#ifndef API_OPERATIONS_BROWSE_MESSAGE_SEARCH_H
+#define API_OPERATIONS_BROWSE_MESSAGE_SEARCH_H
 
 #include "node/api/call.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/schemas/text_search.h"
 
 /* Starts zeroed, and needs no cleanup. */
-struct sieve {
+struct message_search {
     const char *warning; /* Read-only: the first result of text_search_warning, or NULL. */
     uint64_t cost;       /* Read-only: the nanoseconds that all steps have taken on the worker. */
 
@@ -23,9 +23,9 @@ struct sieve {
 
 /* Works like queue_scan with SCAN_LIST, but reports and counts only the messages that contain the call's
  * argument "search", if it has one. `max_messages` limits the messages that are tested. */
-void sieve_scan(struct sieve *sieve, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
+void message_search_scan(struct message_search *message_search, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
                 const struct scan *scan, inspect_cb cb);
 /* Returns true if the request has taken enough time, and should return a cursor. */
-bool sieve_is_used_up(const struct sieve *sieve);
+bool message_search_is_used_up(const struct message_search *message_search);
 
 #endif

@@ -1,8 +1,8 @@
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/carry.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/relocation.h"
 #include "node/queue/leader/timer.h"
 #include "proto/marker.h"
 #include "proto/util/units.h"
@@ -19,31 +19,31 @@ enum {
     STEP_OPERATION_BYTES =
         256 * 1024,          /* One more range, which may hold an edit, still fits into the entry. */
     WATCHES_PER_WAIT = 5,    /* Most messages are settled while they are watched, and so are never copied. */
-    KEPT_OFFSETS_MAX = 4096, /* A carry opens delayed messages until the queue has this many open ones. */
+    KEPT_OFFSETS_MAX = 4096, /* A relocation opens delayed messages until the queue has this many open ones. */
     WAITS_FOR_SCANS = 3,
     WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that fails leaves its work half done. */
 };
 
-static const struct carry_limits *limits_of(const struct served_queue *q)
+static const struct relocation_limits *limits_of(const struct served_queue *q)
 {
-    return &q->leader->replica->manager->carry;
+    return &q->leader->replica->manager->relocation;
 }
 
 static void pause_for(struct served_queue *q, uint64_t duration_ms)
 {
-    q->carry.phase = CARRY_IDLE;
-    q->carry_waits.hold_from_ns = 0;
-    q->carry.paused_until_ns = env_now_ns(q->leader->log->env) + duration_ms * NS_PER_MS;
+    q->relocation.phase = RELOCATION_IDLE;
+    q->relocation_waits.hold_from_ns = 0;
+    q->relocation.paused_until_ns = env_now_ns(q->leader->log->env) + duration_ms * NS_PER_MS;
 }
 
-int64_t carry_next_offset(const struct served_queue *q)
+int64_t relocation_next_offset(const struct served_queue *q)
 {
-    return q->carry.phase >= CARRY_SURVEYING ? q->carry.offset : INT64_MAX;
+    return q->relocation.phase >= RELOCATION_SURVEYING ? q->relocation.offset : INT64_MAX;
 }
 
-void carry_close(struct served_queue *q)
+void relocation_close(struct served_queue *q)
 {
-    bytes_close(&q->carry_waits.producers);
+    bytes_close(&q->relocation_waits.producers);
 }
 
 /* ---- waiting for clients ---- */
@@ -58,23 +58,23 @@ static uint64_t watch_ns(const struct served_queue *q)
     return wait_ns(q) / WATCHES_PER_WAIT;
 }
 
-void carry_note_scan(struct served_queue *q, bool has_removed)
+void relocation_note_scan(struct served_queue *q, bool has_removed)
 {
     struct env *env = q->leader->log->env;
-    q->carry_waits.scanned_until_ns = env_now_ns(env) + wait_ns(q);
+    q->relocation_waits.scanned_until_ns = env_now_ns(env) + wait_ns(q);
     if (has_removed)
-        q->carry_waits.removed_until_ns = q->carry_waits.scanned_until_ns;
-    if (env_sabotaged(env, SABOTAGE_SCAN_POSTPONES_CARRY)) {
+        q->relocation_waits.removed_until_ns = q->relocation_waits.scanned_until_ns;
+    if (env_sabotaged(env, SABOTAGE_SCAN_POSTPONES_RELOCATION)) {
         pause_for(q, (uint64_t)limits_of(q)->wait_ms);
-        q->carry.futile_settled = 0;
+        q->relocation.futile_settled = 0;
     }
 }
 
 /* Returns true if the message must not get a new offset yet, because a scan would then fail. One wait covers
- * all records that exist at its end, so scans delay the carries but do not lower their rate. */
+ * all records that exist at its end, so scans delay the relocations but do not lower their rate. */
 static bool awaits_scans(struct served_queue *q, int64_t offset)
 {
-    struct carry_waits *w = &q->carry_waits;
+    struct relocation_waits *w = &q->relocation_waits;
     uint64_t now_ns = env_now_ns(q->leader->log->env);
     if (offset < w->overdue_end)
         return false;
@@ -94,11 +94,11 @@ static bool awaits_scans(struct served_queue *q, int64_t offset)
 }
 
 /* Returns true while a transaction is open, behind which a copy could not be read. Overlapping transactions
- * leave no gap, so the carry then holds back new ones. Each hold is short and starts at a random time,
+ * leave no gap, so the relocation then holds back new ones. Each hold is short and starts at a random time,
  * because an open transaction may in turn be held back by another log. */
 static bool awaits_transactions(struct served_queue *q)
 {
-    struct carry_waits *w = &q->carry_waits;
+    struct relocation_waits *w = &q->relocation_waits;
     struct env *env = q->leader->log->env;
     if (q->leader->end >= leader_log_end(q->leader))
         return false;
@@ -117,18 +117,18 @@ static int64_t *find_producer(const struct bytes *producers, int64_t id)
     return NULL;
 }
 
-bool carry_holds_back(const struct served_queue *q, const struct batch_header *header)
+bool relocation_holds_back(const struct served_queue *q, const struct batch_header *header)
 {
-    const struct carry_waits *w = &q->carry_waits;
+    const struct relocation_waits *w = &q->relocation_waits;
     uint64_t now_ns = env_now_ns(q->leader->log->env);
     return w->hold_from_ns != 0 && now_ns >= w->hold_from_ns && now_ns < w->hold_from_ns + watch_ns(q) &&
            batch_is_transactional(header) && find_producer(&w->producers, header->producer_id) == NULL;
 }
 
 /* Only the nodes' own producers write to a private log, and their number is limited. */
-void carry_batch_proposed(struct served_queue *q, const struct batch_header *header)
+void relocation_batch_proposed(struct served_queue *q, const struct batch_header *header)
 {
-    struct bytes *producers = &q->carry_waits.producers;
+    struct bytes *producers = &q->relocation_waits.producers;
     if (!batch_is_transactional(header))
         return;
     int64_t *known = find_producer(producers, header->producer_id);
@@ -140,19 +140,19 @@ void carry_batch_proposed(struct served_queue *q, const struct batch_header *hea
     }
 }
 
-/* ---- the messages that can be carried ---- */
+/* ---- the messages that can be relocated ---- */
 
 static int64_t oldest_live_offset(const struct queue_state *s)
 {
     return queue_state_next_needed(s, 0);
 }
 
-/* Moves `carry.offset` past the settled records, unless a survey must measure them because the log does not
+/* Moves `relocation.offset` past the settled records, unless a survey must measure them because the log does not
  * free them by itself. Returns true if it is below `end`. */
 static bool skip_gap(struct served_queue *q, int64_t end)
 {
-    struct carry *c = &q->carry;
-    if ((q->leader->log->has_gaps || c->phase == CARRY_COPYING) && c->offset < end)
+    struct relocation *c = &q->relocation;
+    if ((q->leader->log->has_gaps || c->phase == RELOCATION_COPYING) && c->offset < end)
         c->offset = min_i64(queue_state_next_needed(q->state, c->offset), end);
     return c->offset < end;
 }
@@ -164,7 +164,7 @@ static int64_t prefix_end(const struct served_queue *q)
     return min_i64(queue_state_lowest_cursor(q->state), log->ops->stable_offset(log));
 }
 
-/* Returns true if a wait is long enough for a carry. A copy starts behind the backlog, and a cursor should
+/* Returns true if a wait is long enough for a relocation. A copy starts behind the backlog, and a cursor should
  * reach it before it is due. */
 static bool ends_late(const struct served_queue *q, int64_t time_ms)
 {
@@ -195,7 +195,7 @@ static enum verdict examine(struct served_queue *q, int64_t offset, struct cache
 
 /* ---- surveys ---- */
 
-/* Returns an estimate of the settled records that a carry could free, or 0 if it is not worth a survey. The
+/* Returns an estimate of the settled records that a relocation could free, or 0 if it is not worth a survey. The
  * counts decide without a read. Ten million delayed messages are thus left alone until at least as many
  * settled ones lie among them. */
 static int64_t count_freeable(const struct served_queue *q)
@@ -207,7 +207,7 @@ static int64_t count_freeable(const struct served_queue *q)
     uint64_t deferred = s->deferred - min_u64(s->deferred, s->skipped.messages_in[MESSAGE_DELAYED]);
     int64_t first = oldest_live_offset(s), waiting = (int64_t)(deferred + s->open.messages);
     int64_t settled = prefix_end(q) - first - waiting;
-    if (settled < waiting || settled == q->carry.futile_settled)
+    if (settled < waiting || settled == q->relocation.futile_settled)
         return 0;
     return range_set_at_record(&s->open, first) != NULL || ends_late(q, s->spans[0].last.due_ms) ? settled
                                                                                                  : 0;
@@ -216,7 +216,7 @@ static int64_t count_freeable(const struct served_queue *q)
 /* Starts a survey if a message of the prefix is still unsettled after a watch. */
 static void consider_survey(struct served_queue *q)
 {
-    struct carry *c = &q->carry;
+    struct relocation *c = &q->relocation;
     int64_t settled = count_freeable(q);
     if (settled == 0)
         return;
@@ -225,21 +225,21 @@ static void consider_survey(struct served_queue *q)
     bool has_doubled = c->futile_settled > 0 && settled / 2 >= c->futile_settled;
     if (now_ns < c->paused_until_ns && !has_doubled) {
         leader_wake_in(q->leader, c->paused_until_ns - now_ns);
-    } else if (c->phase == CARRY_WATCHING && oldest_live_offset(q->state) < c->end) {
-        *c = (struct carry){.phase = CARRY_SURVEYING,
+    } else if (c->phase == RELOCATION_WATCHING && oldest_live_offset(q->state) < c->end) {
+        *c = (struct relocation){.phase = RELOCATION_SURVEYING,
                             .offset = oldest_live_offset(q->state),
                             .end = prefix_end(q),
                             .settled = settled};
     } else {
-        *c = (struct carry){
-            .phase = CARRY_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns(q)};
+        *c = (struct relocation){
+            .phase = RELOCATION_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns(q)};
         leader_wake_in(q->leader, watch_ns(q));
     }
 }
 
 static void survey(struct served_queue *q)
 {
-    struct carry *c = &q->carry;
+    struct relocation *c = &q->relocation;
     while (skip_gap(q, c->end) && (c->goal == 0 || c->read_bytes < SURVEY_ENOUGH_BYTES)) {
         struct cached_record record;
         enum verdict verdict = examine(q, c->offset, &record);
@@ -256,7 +256,7 @@ static void survey(struct served_queue *q)
             c->goal = c->offset;
     }
     if (c->goal > 0) {
-        c->phase = CARRY_COPYING;
+        c->phase = RELOCATION_COPYING;
         return;
     }
     c->futile_settled = c->offset == c->end ? c->settled : 0;
@@ -284,7 +284,7 @@ static void add_record(struct step *step, const struct record *record, struct re
 {
     char timestamp[24];
     int size = snprintf(timestamp, sizeof(timestamp), "%" PRId64, record->timestamp_ms);
-    struct record_header mark = {HEADER_CARRIED, strlen(HEADER_CARRIED), (const unsigned char *)timestamp,
+    struct record_header mark = {HEADER_RELOCATED, strlen(HEADER_RELOCATED), (const unsigned char *)timestamp,
                                  (size_t)size};
     struct bytes headers = {0};
     bytes_append(&headers, record->headers, record->header_count * sizeof(mark));
@@ -307,7 +307,7 @@ static const struct range *keep_offset(const struct served_queue *q, struct step
     if (open != NULL)
         return open;
     if (q->state->open.messages + step->taken_up >= min_u64(KEPT_OFFSETS_MAX, open_messages_limit(env) / 4) ||
-        step->taken_up >= served_queue_capacity(q) || env_sabotaged(env, SABOTAGE_CARRY_RENUMBERS))
+        step->taken_up >= served_queue_capacity(q) || env_sabotaged(env, SABOTAGE_RELOCATION_RENUMBERS))
         return NULL;
     step->taken_up++;
     *delayed = served_queue_new_range(q, record->run.first_offset, &record->facts);
@@ -331,18 +331,18 @@ static void add_copy(struct served_queue *q, struct step *step, const struct cac
     }
     struct operation skip = {OPERATION_SKIP, q->id, .range = backlog_skip_range(q, copy.offset, &copy.facts)};
     struct operation put = {OPERATION_PUT, q->id, .range = *open};
-    put.range.first = record.offset - open->carried_by;
+    put.range.first = record.offset - open->relocated_by;
     put.range.end = put.range.first + 1;
-    put.range.carried_by = copy.offset - put.range.first;
+    put.range.relocated_by = copy.offset - put.range.first;
     operation_encode(&skip, &step->operations);
     operation_encode(&put, &step->operations);
     bytes_append(&step->opened, &copy, sizeof(copy));
 }
 
-/* Copies the waiting messages from `carry.offset` on. Returns false if the carry cannot reach its goal. */
+/* Copies the waiting messages from `relocation.offset` on. Returns false if the relocation cannot reach its goal. */
 static bool fill_step(struct served_queue *q, struct step *step)
 {
-    struct carry *c = &q->carry;
+    struct relocation *c = &q->relocation;
     for (; skip_gap(q, c->goal) && step->copies.count < STEP_MESSAGES &&
            step->operations.size < STEP_OPERATION_BYTES;
          c->offset++) {
@@ -357,7 +357,7 @@ static bool fill_step(struct served_queue *q, struct step *step)
             struct range delayed;
             const struct range *kept = keep_offset(q, step, &record, &delayed);
             if (kept == NULL && awaits_scans(q, c->offset)) {
-                q->carry_waits.hold_from_ns = 0;
+                q->relocation_waits.hold_from_ns = 0;
                 break;
             }
             add_copy(q, step, &record, kept);
@@ -371,8 +371,8 @@ static bool fill_step(struct served_queue *q, struct step *step)
 static int propose_step(struct served_queue *q, struct step *step)
 {
     struct leader *l = q->leader;
-    struct operation op = {OPERATION_CARRY, q->id,
-                           .carry = {q->carry.offset, step->deferred, step->renumbered}};
+    struct operation op = {OPERATION_RELOCATION, q->id,
+                           .relocation = {q->relocation.offset, step->deferred, step->renumbered}};
     if (step->copies.count == 0) {
         plan_add(&l->plan, &op);
         return 0;
@@ -398,7 +398,7 @@ static int propose_step(struct served_queue *q, struct step *step)
 
 static void copy(struct served_queue *q)
 {
-    struct carry *c = &q->carry;
+    struct relocation *c = &q->relocation;
     if (q->leader->plan.committed < c->last_entry)
         return;
     int64_t first = c->offset = oldest_live_offset(q->state);
@@ -406,7 +406,7 @@ static void copy(struct served_queue *q)
     if (first >= c->goal) {
         pause_for(q, 0);
         if (c->read_bytes >= SURVEY_ENOUGH_BYTES) /* A watch after each part would limit the rate. */
-            c->phase = CARRY_WATCHING;
+            c->phase = RELOCATION_WATCHING;
         return;
     }
     if (awaits_transactions(q))
@@ -425,17 +425,17 @@ static void copy(struct served_queue *q)
     bytes_close(&step.opened);
 }
 
-void carry_plan(struct served_queue *q)
+void relocation_plan(struct served_queue *q)
 {
     if (!q->leader->log->is_private)
         return;
-    if (q->carry.phase == CARRY_COPYING)
+    if (q->relocation.phase == RELOCATION_COPYING)
         copy(q);
-    if (q->carry.phase < CARRY_SURVEYING)
+    if (q->relocation.phase < RELOCATION_SURVEYING)
         consider_survey(q);
-    if (q->carry.phase != CARRY_SURVEYING)
+    if (q->relocation.phase != RELOCATION_SURVEYING)
         return;
     survey(q);
-    if (q->carry.phase != CARRY_SURVEYING)
+    if (q->relocation.phase != RELOCATION_SURVEYING)
         leader_wake_in(q->leader, 0);
 }

@@ -1,4 +1,4 @@
-#include "node/archive/remote/census.h"
+#include "node/archive/remote/inventory.h"
 #include "node/remote/walk.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -8,7 +8,7 @@ struct counted_log {
     struct remote_log log;
 };
 
-struct census {
+struct inventory {
     struct env *env;
     struct bucket *bucket;
     struct counted_log *logs; /* The first one is empty, so that there is always one to walk. */
@@ -16,13 +16,13 @@ struct census {
     struct remote_walk walk;
     struct bucket_req request;
     char name[BUCKET_NAME_SIZE];
-    census_cb cb;
+    inventory_cb cb;
     void *data;
 };
 
 static void on_walked(struct remote_walk *w, int status);
 
-static void walk_log(struct census *c)
+static void walk_log(struct inventory *c)
 {
     const struct counted_log *l = &c->logs[c->current];
     remote_walk_close(&c->walk);
@@ -30,7 +30,7 @@ static void walk_log(struct census *c)
     remote_walk_next(&c->walk, on_walked);
 }
 
-static void end_object(struct census *c, int status)
+static void end_object(struct inventory *c, int status)
 {
     if (status == 0)
         remote_walk_next(&c->walk, on_walked);
@@ -47,7 +47,7 @@ static void on_read(struct bucket_req *req, int status)
 
 static void on_walked(struct remote_walk *w, int status)
 {
-    struct census *c = w->data;
+    struct inventory *c = w->data;
     if (w->is_done) {
         if (++c->current < c->count)
             walk_log(c);
@@ -62,12 +62,12 @@ static void on_walked(struct remote_walk *w, int status)
         end_object(c, status);
 }
 
-struct census *census_start(struct env *env, struct bucket *bucket, const struct catalog *restore_point,
-                            census_cb cb, void *data)
+struct inventory *inventory_start(struct env *env, struct bucket *bucket, const struct catalog *restore_point,
+                            inventory_cb cb, void *data)
 {
-    struct census *c = memory_alloc(sizeof *c);
+    struct inventory *c = memory_alloc(sizeof *c);
     size_t capacity = 1;
-    *c = (struct census){
+    *c = (struct inventory){
         .env = env, .bucket = bucket, .count = 1, .walk.data = c, .request.data = c, .cb = cb, .data = data};
     LIST_FOR_EACH (node, &restore_point->groups)
         capacity++;
@@ -83,7 +83,7 @@ struct census *census_start(struct env *env, struct bucket *bucket, const struct
     return c;
 }
 
-void census_destroy(struct census *c)
+void inventory_destroy(struct inventory *c)
 {
     if (c == NULL)
         return;

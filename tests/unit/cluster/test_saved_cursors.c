@@ -1,6 +1,6 @@
-/* Tests the versions, limits and snapshots of the bookmarks in the metadata. */
+/* Tests the versions, limits and snapshots of the saved cursors in the metadata. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/queues/bookmarks.h"
+#include "node/cluster/metadata/queues/saved_cursors.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,13 +10,13 @@
 enum { LIFETIME_MS = 100, VERSION = 7 };
 
 static struct metadata m;
-static Flotilla__PutBookmark change; /* The template for put. */
+static Flotilla__PutSavedCursor change; /* The template for put. */
 
 static int set_up(void **state)
 {
     (void)state;
     queue_tables_init(&m.queues);
-    flotilla__put_bookmark__init(&change);
+    flotilla__put_saved_cursor__init(&change);
     return 0;
 }
 
@@ -29,18 +29,18 @@ static int tear_down(void **state)
 
 static int put(uint64_t user, uint64_t consumer)
 {
-    static Flotilla__Bookmark b = FLOTILLA__BOOKMARK__INIT;
+    static Flotilla__SavedCursor b = FLOTILLA__SAVED_CURSOR__INIT;
     b.user = user;
     b.consumer = consumer;
     b.version = VERSION;
     b.expires_ms = change.time_ms + LIFETIME_MS;
-    change.bookmark = &b;
-    return bookmarks_apply(&m.queues.bookmarks, &change);
+    change.saved_cursor = &b;
+    return saved_cursors_apply(&m.queues.saved_cursors, &change);
 }
 
 static bool has(const struct metadata *in, uint64_t user, uint64_t consumer)
 {
-    return metadata_bookmark(in, &(Flotilla__Bookmark){.user = user, .consumer = consumer}) != NULL;
+    return metadata_saved_cursor(in, &(Flotilla__SavedCursor){.user = user, .consumer = consumer}) != NULL;
 }
 
 static void test_change_of_another_version_is_rejected(void **state)
@@ -57,35 +57,35 @@ static void test_change_of_another_version_is_rejected(void **state)
     assert_false(has(&m, 1, 1));
 }
 
-static void test_user_at_its_limit_evicts_only_its_own_expired_bookmark(void **state)
+static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void **state)
 {
     (void)state;
     assert_int_equal(put(0, 0), 0);
-    for (uint64_t i = 0; i < USER_BOOKMARKS_MAX; i++) {
+    for (uint64_t i = 0; i < USER_SAVED_CURSORS_MAX; i++) {
         change.time_ms = i == 5 ? 1 : 2;
         assert_int_equal(put(1, i), 0);
     }
     change.time_ms = LIFETIME_MS;
-    assert_int_equal(put(1, USER_BOOKMARKS_MAX), ERR_TOO_LARGE);
+    assert_int_equal(put(1, USER_SAVED_CURSORS_MAX), ERR_TOO_LARGE);
     assert_int_equal(put(1, 0), 0);
     assert_int_equal(put(2, 0), 0);
     change.time_ms++;
-    assert_int_equal(put(1, USER_BOOKMARKS_MAX), 0);
+    assert_int_equal(put(1, USER_SAVED_CURSORS_MAX), 0);
     assert_true(has(&m, 0, 0) && !has(&m, 1, 5));
 }
 
-static void test_full_table_accepts_a_bookmark_once_another_has_expired(void **state)
+static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void **state)
 {
     (void)state;
-    for (uint64_t user = 0; user < BOOKMARKS_MAX; user++)
+    for (uint64_t user = 0; user < SAVED_CURSORS_MAX; user++)
         assert_int_equal(put(user, 0), 0);
     assert_int_equal(put(0, 1), ERR_TOO_LARGE);
     change.time_ms = LIFETIME_MS;
     assert_int_equal(put(0, 1), 0);
-    assert_int_equal(m.queues.bookmarks.count, BOOKMARKS_MAX);
+    assert_int_equal(m.queues.saved_cursors.count, SAVED_CURSORS_MAX);
 }
 
-static void test_snapshot_keeps_bookmarks(void **state)
+static void test_snapshot_keeps_saved_cursors(void **state)
 {
     static struct metadata copy;
     Flotilla__QueuesSnapshot snapshot;
@@ -103,11 +103,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_change_of_another_version_is_rejected, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_bookmark, set_up,
+        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_bookmark_once_another_has_expired, set_up,
+        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_saved_cursor_once_another_has_expired, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_snapshot_keeps_bookmarks, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_snapshot_keeps_saved_cursors, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

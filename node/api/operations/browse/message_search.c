@@ -1,5 +1,5 @@
-/* Implements sieve.h. */
-#include "node/api/operations/browse/sieve.h"
+/* Implements message_search.h. */
+#include "node/api/operations/browse/message_search.h"
 #include "node/service/data/record_copy.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -15,7 +15,7 @@ struct held_message {
 
 static void hold(struct inspect_req *req, const struct scanned_message *m)
 {
-    struct sieve *s = req->data;
+    struct message_search *s = req->data;
     struct held_message *held = memory_alloc(sizeof(*held) + record_copy_size(&m->record));
     *held = (struct held_message){.message = *m};
     held->message.record = record_copy(&m->record, held->memory);
@@ -24,7 +24,7 @@ static void hold(struct inspect_req *req, const struct scanned_message *m)
 
 static void test_messages(struct decode_job *job)
 {
-    struct sieve *s = container_of(job, struct sieve, job);
+    struct message_search *s = container_of(job, struct message_search, job);
     if (!text_search_begin(s->search, job))
         return;
     LIST_FOR_EACH (node, &s->messages) {
@@ -33,7 +33,7 @@ static void test_messages(struct decode_job *job)
     }
 }
 
-static void report(struct sieve *s, int status)
+static void report(struct message_search *s, int status)
 {
     s->own_req.data = s->req->data;
     *s->req = s->own_req;
@@ -51,7 +51,7 @@ static void report(struct sieve *s, int status)
 
 static void on_tested(struct decode_job *job)
 {
-    struct sieve *s = container_of(job, struct sieve, job);
+    struct message_search *s = container_of(job, struct message_search, job);
     if (text_search_look_up(s->search, s->call->session)) {
         decode_job_continue(job, test_messages, on_tested);
         return;
@@ -64,7 +64,7 @@ static void on_tested(struct decode_job *job)
 
 static void on_listed(struct inspect_req *req, int status)
 {
-    struct sieve *s = req->data;
+    struct message_search *s = req->data;
     if (status != 0 || list_empty(&s->messages)) {
         report(s, status);
         return;
@@ -74,7 +74,7 @@ static void on_listed(struct inspect_req *req, int status)
                          on_tested);
 }
 
-void sieve_scan(struct sieve *s, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
+void message_search_scan(struct message_search *s, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
                 const struct scan *scan, inspect_cb cb)
 {
     if (api_string(call, "search", NULL) == NULL) {
@@ -92,7 +92,7 @@ void sieve_scan(struct sieve *s, struct api_call *call, struct inspect_req *req,
     queue_scan(call->session, &s->own_req, queue_id, &listing, on_listed);
 }
 
-bool sieve_is_used_up(const struct sieve *s)
+bool message_search_is_used_up(const struct message_search *s)
 {
     return s->cost >= REQUEST_COST_MAX;
 }

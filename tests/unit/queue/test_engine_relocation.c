@@ -1,7 +1,7 @@
 /* Tests that waiting messages are appended again, so that the start of a private log can be deleted. */
 #include "tests/unit/queue/helper_engine.h"
 
-enum { SETTLED = 400, BODY = 4096, HOUR_MS = 3600 * 1000, CARRY_MS = 25000 };
+enum { SETTLED = 400, BODY = 4096, HOUR_MS = 3600 * 1000, RELOCATION_MS = 25000 };
 
 static struct rig *start(const char *settings)
 {
@@ -11,7 +11,7 @@ static struct rig *start(const char *settings)
     return r;
 }
 
-/* Publishes and acknowledges more than a carry must free. */
+/* Publishes and acknowledges more than a relocation must free. */
 static void add_settled(struct rig *r)
 {
     int64_t first = r->end_offset;
@@ -39,14 +39,14 @@ static void assert_counts(struct rig *r, uint64_t ready, uint64_t delayed, uint6
     assert_int_equal(s->lost + s->purged + s->dropped + s->expired, 0);
 }
 
-static void test_delayed_message_is_carried_once_and_stays_due_at_its_time(void **state)
+static void test_delayed_message_is_relocated_once_and_stays_due_at_its_time(void **state)
 {
     (void)state;
     struct rig *r = start("priorities=3");
     int64_t due_ms = rig_now_ms(r) + HOUR_MS;
     rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS, .priority = "2"));
     add_settled(r);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_int_equal(r->start_offset, SETTLED + 1);
     assert_counts(r, 0, 1, SETTLED);
     assert_received_after(r, (uint64_t)(due_ms - rig_now_ms(r) - 2), 1, "");
@@ -56,7 +56,7 @@ static void test_delayed_message_is_carried_once_and_stays_due_at_its_time(void 
     rig_stop(r);
 }
 
-static void test_back_off_carried_twice_keeps_counts_timestamp_and_headers(void **state)
+static void test_back_off_relocated_twice_keeps_counts_timestamp_and_headers(void **state)
 {
     (void)state;
     struct rig *r = start("");
@@ -64,7 +64,7 @@ static void test_back_off_carried_twice_keeps_counts_timestamp_and_headers(void 
     add_backed_off(r, MESSAGE(.id = "7"));
     for (int i = 1; i <= 2; i++) {
         add_settled(r);
-        rig_run(r, CARRY_MS);
+        rig_run(r, RELOCATION_MS);
         assert_int_equal(r->start_offset, i * (SETTLED + 1));
     }
     rig_restart_from_snapshot(r, 1);
@@ -80,7 +80,7 @@ static void test_back_off_carried_twice_keeps_counts_timestamp_and_headers(void 
     rig_stop(r);
 }
 
-static void test_carried_message_expires_by_its_original_timestamp(void **state)
+static void test_relocated_message_expires_by_its_original_timestamp(void **state)
 {
     (void)state;
     struct rig *r = start("dead-letter=drop");
@@ -92,7 +92,7 @@ static void test_carried_message_expires_by_its_original_timestamp(void **state)
     rig_stop(r);
 }
 
-static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(void **state)
+static void test_election_at_any_entry_of_a_relocation_leaves_each_message_live_once(void **state)
 {
     (void)state;
     for (size_t committed = 0; committed <= 3; committed++) {
@@ -102,7 +102,7 @@ static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(
         add_settled(r);
         rig_run(r, 5);
         r->holds_commits = true;
-        rig_run(r, CARRY_MS);
+        rig_run(r, RELOCATION_MS);
         assert_int_equal(r->end_offset, SETTLED + 4);
         rig_commit(r, committed);
         rig_restart_from_snapshot(r, 1);
@@ -115,7 +115,7 @@ static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(
     }
 }
 
-static void test_rejected_carry_changes_nothing_and_is_repeated(void **state)
+static void test_rejected_relocation_changes_nothing_and_is_repeated(void **state)
 {
     (void)state;
     struct rig *r = start("");
@@ -123,23 +123,23 @@ static void test_rejected_carry_changes_nothing_and_is_repeated(void **state)
     add_settled(r);
     rig_run(r, 5);
     r->propose_error = ERR_READ_ONLY;
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     rig_check_replicas(r);
     assert_int_equal(r->start_offset, 0);
     r->propose_error = 0;
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_int_equal(r->start_offset, SETTLED + 1);
     rig_stop(r);
 }
 
-static void test_carry_of_many_messages_takes_several_steps(void **state)
+static void test_relocation_of_many_messages_takes_several_steps(void **state)
 {
     (void)state;
     struct rig *r = start("");
     rig_publish(r, 3000, MESSAGE(.due_in_ms = HOUR_MS));
     for (int i = 0; i < 10; i++)
         add_settled(r);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_true(r->start_offset >= 3000 + SETTLED);
     assert_int_equal(r->end_offset, 2 * 3000 + 10 * SETTLED);
     assert_counts(r, 0, 3000, 10 * SETTLED);
@@ -148,7 +148,7 @@ static void test_carry_of_many_messages_takes_several_steps(void **state)
     rig_stop(r);
 }
 
-static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried(void **state)
+static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated(void **state)
 {
     (void)state;
     struct rig *r = start("");
@@ -157,18 +157,18 @@ static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried(void **st
     rig_run(r, HOUR_MS / 2);
     assert_int_equal(r->start_offset, 0);
     add_settled(r);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_true(r->start_offset > SETTLED);
     rig_stop(r);
 }
 
-static void test_shared_log_is_not_carried(void **state)
+static void test_shared_log_is_not_relocated(void **state)
 {
     (void)state;
     struct rig *r = start("topic=t");
     rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS));
     add_settled(r);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_int_equal(r->end_offset, SETTLED + 1);
     rig_stop(r);
 }
@@ -196,7 +196,7 @@ static void test_leased_messages_free_the_log_and_keep_their_leases(void **state
     rig_stop(r);
 }
 
-static void test_carried_message_stays_ahead_of_a_follower_of_its_key(void **state)
+static void test_relocated_message_stays_ahead_of_a_follower_of_its_key(void **state)
 {
     (void)state;
     struct rig *r = start("order=key");
@@ -208,13 +208,13 @@ static void test_carried_message_stays_ahead_of_a_follower_of_its_key(void **sta
     rig_stop(r);
 }
 
-static void test_carried_message_still_blocks_its_key(void **state)
+static void test_relocated_message_still_blocks_its_key(void **state)
 {
     (void)state;
     struct rig *r = start("order=key");
     add_backed_off(r, MESSAGE(.key = "a"));
     add_settled(r);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     rig_publish(r, 1, MESSAGE(.key = "a"));
     assert_received_after(r, HOUR_MS, 1, "0#2");
     rig_settle(r, 1, OUTCOME_DONE, 0, 1, 2);
@@ -222,7 +222,7 @@ static void test_carried_message_still_blocks_its_key(void **state)
     rig_stop(r);
 }
 
-static void test_carry_neither_shortens_nor_renews_the_window_of_duplicates(void **state)
+static void test_relocation_neither_shortens_nor_renews_the_window_of_duplicates(void **state)
 {
     (void)state;
     struct rig *r = start("dedup-window=60s");
@@ -239,7 +239,7 @@ static void test_carry_neither_shortens_nor_renews_the_window_of_duplicates(void
     rig_stop(r);
 }
 
-static void test_carried_message_does_not_count_towards_the_length(void **state)
+static void test_relocated_message_does_not_count_towards_the_length(void **state)
 {
     (void)state;
     struct rig *r = start("max-length=1;overflow=reject-publish");
@@ -247,7 +247,7 @@ static void test_carried_message_does_not_count_towards_the_length(void **state)
     add_backed_off(r, MESSAGE(0));
     add_settled(r);
     rig_cancel(r, 1);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_int_equal(r->start_offset, SETTLED + 1);
     rig_publish(r, 1, MESSAGE(0));
     assert_int_equal(rig_await(r)->error, 0);
@@ -257,7 +257,7 @@ static void test_carried_message_does_not_count_towards_the_length(void **state)
     rig_stop(r);
 }
 
-static void test_slow_browser_delays_no_carry_and_sees_each_message_once(void **state)
+static void test_slow_browser_delays_no_relocation_and_sees_each_message_once(void **state)
 {
     (void)state;
     enum { DELAYED = 4 };
@@ -319,7 +319,7 @@ static void test_scan_fails_instead_of_missing_renumbered_messages(void **state)
         add_settled(r);
     int64_t end = rig_scan(r, SCAN(LIST, .max_messages = 1))->end_offset;
     Flotilla__QueueScan scan = SCAN(DISCARD, .from_offset = DELAYED - 1, .end_offset = end, .horizon = end);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     assert_int_equal(rig_scan(r, scan)->error, ERR_CONFLICT);
     rig_restart_from_snapshot(r, 1);
     rig_elect(r, 1);
@@ -338,7 +338,7 @@ static void test_scan_fails_instead_of_missing_renumbered_messages(void **state)
     rig_stop(r);
 }
 
-static void test_carried_and_other_delayed_messages_stay_in_due_order(void **state)
+static void test_relocated_and_other_delayed_messages_stay_in_due_order(void **state)
 {
     (void)state;
     struct rig *r = start("");
@@ -346,7 +346,7 @@ static void test_carried_and_other_delayed_messages_stay_in_due_order(void **sta
     rig_publish(r, 1, MESSAGE(.due_in_ms = 100000));
     add_settled(r);
     rig_cancel(r, 1);
-    rig_run(r, CARRY_MS);
+    rig_run(r, RELOCATION_MS);
     rig_publish(r, 1, MESSAGE(.due_in_ms = 200000));
     rig_run(r, 300000);
     rig_consume(r, 2, 10);
@@ -370,7 +370,7 @@ static bool append_in_transaction(struct rig *r, int64_t producer)
     return rig_await(r)->error != ERR_QUEUE_LOADING;
 }
 
-static void test_overlapping_transactions_delay_a_carry_for_a_limited_time(void **state)
+static void test_overlapping_transactions_delay_a_relocation_for_a_limited_time(void **state)
 {
     (void)state;
     struct rig *r = start("");
@@ -396,24 +396,24 @@ static void test_overlapping_transactions_delay_a_carry_for_a_limited_time(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delayed_message_is_carried_once_and_stays_due_at_its_time),
-        cmocka_unit_test(test_back_off_carried_twice_keeps_counts_timestamp_and_headers),
-        cmocka_unit_test(test_carried_message_expires_by_its_original_timestamp),
-        cmocka_unit_test(test_election_at_any_entry_of_a_carry_leaves_each_message_live_once),
-        cmocka_unit_test(test_rejected_carry_changes_nothing_and_is_repeated),
-        cmocka_unit_test(test_carry_of_many_messages_takes_several_steps),
-        cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried),
-        cmocka_unit_test(test_slow_browser_delays_no_carry_and_sees_each_message_once),
+        cmocka_unit_test(test_delayed_message_is_relocated_once_and_stays_due_at_its_time),
+        cmocka_unit_test(test_back_off_relocated_twice_keeps_counts_timestamp_and_headers),
+        cmocka_unit_test(test_relocated_message_expires_by_its_original_timestamp),
+        cmocka_unit_test(test_election_at_any_entry_of_a_relocation_leaves_each_message_live_once),
+        cmocka_unit_test(test_rejected_relocation_changes_nothing_and_is_repeated),
+        cmocka_unit_test(test_relocation_of_many_messages_takes_several_steps),
+        cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated),
+        cmocka_unit_test(test_slow_browser_delays_no_relocation_and_sees_each_message_once),
         cmocka_unit_test(test_scans_delay_new_offsets_for_a_limited_time),
         cmocka_unit_test(test_scan_fails_instead_of_missing_renumbered_messages),
-        cmocka_unit_test(test_carried_and_other_delayed_messages_stay_in_due_order),
-        cmocka_unit_test(test_overlapping_transactions_delay_a_carry_for_a_limited_time),
-        cmocka_unit_test(test_shared_log_is_not_carried),
+        cmocka_unit_test(test_relocated_and_other_delayed_messages_stay_in_due_order),
+        cmocka_unit_test(test_overlapping_transactions_delay_a_relocation_for_a_limited_time),
+        cmocka_unit_test(test_shared_log_is_not_relocated),
         cmocka_unit_test(test_leased_messages_free_the_log_and_keep_their_leases),
-        cmocka_unit_test(test_carried_message_stays_ahead_of_a_follower_of_its_key),
-        cmocka_unit_test(test_carried_message_still_blocks_its_key),
-        cmocka_unit_test(test_carry_neither_shortens_nor_renews_the_window_of_duplicates),
-        cmocka_unit_test(test_carried_message_does_not_count_towards_the_length),
+        cmocka_unit_test(test_relocated_message_stays_ahead_of_a_follower_of_its_key),
+        cmocka_unit_test(test_relocated_message_still_blocks_its_key),
+        cmocka_unit_test(test_relocation_neither_shortens_nor_renews_the_window_of_duplicates),
+        cmocka_unit_test(test_relocated_message_does_not_count_towards_the_length),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

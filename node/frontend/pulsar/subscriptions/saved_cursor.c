@@ -1,8 +1,8 @@
-/* A bookmark carries a client's seek, or a reader's start at the end or at an age, to its next subscribe.
- * That may reach any node, so the bookmark is in the cluster metadata
- * (node/cluster/metadata/queues/bookmarks.h).
+/* A saved cursor carries a client's seek, or a reader's start at the end or at an age, to its next subscribe.
+ * That may reach any node, so the saved cursor is in the cluster metadata
+ * (node/cluster/metadata/queues/saved_cursors.h).
  *
- * The client sends the same start with each subscribe until it has read a message, so the bookmark stays
+ * The client sends the same start with each subscribe until it has read a message, so the saved cursor stays
  * until the client shows progress. The first subscribe *takes* it, and from then on it applies only to that
  * start. */
 #include "node/env/sabotage.h"
@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* How long a bookmark is safe from eviction. A node that fails cannot report the disconnect. */
+/* How long a saved cursor is safe from eviction. A node that fails cannot report the disconnect. */
 enum { DISCONNECTED_MS = 2 * 60 * 1000, CONNECTED_MS = 7 * 24 * 60 * 60 * 1000 };
 
 static uint64_t hash(uint64_t seed, const char *text)
@@ -26,11 +26,11 @@ static uint64_t hash(uint64_t seed, const char *text)
     return load_be64(digest);
 }
 
-void bookmark_init(struct topic_consumer *c)
+void saved_cursor_init(struct topic_consumer *c)
 {
     const struct topic_consumer_options *o = &c->options;
-    Flotilla__Bookmark *record = &c->bookmark.record;
-    flotilla__bookmark__init(record);
+    Flotilla__SavedCursor *record = &c->saved_cursor.record;
+    flotilla__saved_cursor__init(record);
     record->user = hash(0, c->session.user);
     uint64_t key = hash(o->reader_id, o->subscription != NULL ? "subscription" : "reader");
     record->consumer = hash(hash(hash(key, o->reader_name) + o->partition, o->topic), o->name);
@@ -38,44 +38,44 @@ void bookmark_init(struct topic_consumer *c)
     record->start_at = o->start_at;
 }
 
-static const Flotilla__Bookmark *find_stored(const struct topic_consumer *c)
+static const Flotilla__SavedCursor *find_stored(const struct topic_consumer *c)
 {
-    return view_bookmark(c->session.service, &c->bookmark.record);
+    return view_saved_cursor(c->session.service, &c->saved_cursor.record);
 }
 
 static void on_stored(struct cluster_op *op)
 {
-    struct bookmark *b = container_of(op, struct bookmark, op);
+    struct saved_cursor *b = container_of(op, struct saved_cursor, op);
     b->is_storing = false;
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->text, sizeof op->text,
                  "the metadata is full, or too many consumers have read nothing since their start or seek "
                  "(limits: %d per user, %d in all); close some, or start readers at a message id",
-                 USER_BOOKMARKS_MAX, BOOKMARKS_MAX);
+                 USER_SAVED_CURSORS_MAX, SAVED_CURSORS_MAX);
     /* A conflict is with the client's previous connection, so a retry succeeds. */
     b->cb(b, op->status == ERR_CONFLICT ? ERR_QUEUE_LOADING : op->status);
 }
 
-/* A new version keeps the client's earlier connections from releasing the bookmark. */
+/* A new version keeps the client's earlier connections from releasing the saved cursor. */
 static uint64_t new_version(const struct topic_consumer *c)
 {
     return env_random(c->session.service->env) | 1;
 }
 
-/* A `lifetime_ms` of 0 deletes the bookmark. */
-static void store(struct bookmark *b, const struct topic_consumer *c, uint64_t expected_version,
+/* A `lifetime_ms` of 0 deletes the saved cursor. */
+static void store(struct saved_cursor *b, const struct topic_consumer *c, uint64_t expected_version,
                   int64_t lifetime_ms)
 {
     b->is_storing = true;
-    bookmarks_store(&c->session, &b->op, &b->record, expected_version, lifetime_ms, on_stored);
+    saved_cursors_store(&c->session, &b->op, &b->record, expected_version, lifetime_ms, on_stored);
 }
 
-void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  bookmark_cb cb)
+void saved_cursor_put(struct saved_cursor *b, const struct topic_consumer *c, const struct topic_call *seek,
+                  saved_cursor_cb cb)
 {
-    *b = (struct bookmark){.record = FLOTILLA__BOOKMARK__INIT, .cb = cb};
-    b->record.user = c->bookmark.record.user;
-    b->record.consumer = c->bookmark.record.consumer;
+    *b = (struct saved_cursor){.record = FLOTILLA__SAVED_CURSOR__INIT, .cb = cb};
+    b->record.user = c->saved_cursor.record.user;
+    b->record.consumer = c->saved_cursor.record.consumer;
     b->record.offset = seek->offset;
     b->record.batch_offset = seek->batch_offset;
     b->record.request_id = seek->id;
@@ -83,16 +83,16 @@ void bookmark_put(struct bookmark *b, const struct topic_consumer *c, const stru
     store(b, c, 0, DISCONNECTED_MS);
 }
 
-bool bookmark_is_in_use(const struct topic_consumer *c)
+bool saved_cursor_is_in_use(const struct topic_consumer *c)
 {
-    const Flotilla__Bookmark *stored = find_stored(c);
+    const Flotilla__SavedCursor *stored = find_stored(c);
     return stored != NULL && stored->expires_ms - service_time_ms(c->session.service) >
                                  (stored->is_taken ? 2 * DISCONNECTED_MS : 0);
 }
 
-void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb)
+void saved_cursor_put_start(struct topic_consumer *c, int64_t offset, saved_cursor_cb cb)
 {
-    struct bookmark *b = &c->bookmark;
+    struct saved_cursor *b = &c->saved_cursor;
     b->cb = cb;
     b->record.is_taken = true;
     b->record.offset = offset;
@@ -104,17 +104,17 @@ void bookmark_put_start(struct topic_consumer *c, int64_t offset, bookmark_cb cb
 
 /* Returns false for a subscribe that the client has abandoned before the seek, and for that of a restarted
  * application with the same names. Clients number their requests from 0 or from a random start. */
-static bool follows_seek(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
+static bool follows_seek(const struct topic_consumer *c, const Flotilla__SavedCursor *stored)
 {
     return c->options.request_id - stored->request_id <= UINT32_MAX;
 }
 
 static void on_caught_up(struct cluster_op *op)
 {
-    struct topic_consumer *c = container_of(op, struct topic_consumer, bookmark.op);
-    struct bookmark *b = &c->bookmark;
-    const Flotilla__Bookmark *stored = op->status == 0 && !c->is_finished ? find_stored(c) : NULL;
-    if (stored == NULL || (!follows_seek(c, stored) && bookmark_is_in_use(c))) {
+    struct topic_consumer *c = container_of(op, struct topic_consumer, saved_cursor.op);
+    struct saved_cursor *b = &c->saved_cursor;
+    const Flotilla__SavedCursor *stored = op->status == 0 && !c->is_finished ? find_stored(c) : NULL;
+    if (stored == NULL || (!follows_seek(c, stored) && saved_cursor_is_in_use(c))) {
         b->cb(b, op->status);
         return;
     }
@@ -131,41 +131,41 @@ static void on_caught_up(struct cluster_op *op)
     store(b, c, stored->version, b->record.is_taken ? CONNECTED_MS : 0);
 }
 
-void bookmark_take(struct topic_consumer *c, bookmark_cb cb)
+void saved_cursor_take(struct topic_consumer *c, saved_cursor_cb cb)
 {
-    c->bookmark.cb = cb;
+    c->saved_cursor.cb = cb;
     /* A subscription's node has just shown that its definitions are current, so it needs no controller. */
     if (c->options.subscription != NULL)
-        on_caught_up(&c->bookmark.op);
+        on_caught_up(&c->saved_cursor.op);
     else
-        bookmarks_catch_up(c->session.service, &c->bookmark.op, on_caught_up);
+        saved_cursors_catch_up(c->session.service, &c->saved_cursor.op, on_caught_up);
 }
 
-static void on_released(struct bookmark *b, int status)
+static void on_released(struct saved_cursor *b, int status)
 {
     (void)status; /* It expires otherwise. */
-    topic_consumer_unref(container_of(b, struct topic_consumer, bookmark));
+    topic_consumer_unref(container_of(b, struct topic_consumer, saved_cursor));
 }
 
-/* Returns true for the bookmark of a seek that the client has given up on before it opened this consumer, or
+/* Returns true for the saved cursor of a seek that the client has given up on before it opened this consumer, or
  * whose application has ended. */
-static bool is_abandoned(const struct topic_consumer *c, const Flotilla__Bookmark *stored)
+static bool is_abandoned(const struct topic_consumer *c, const Flotilla__SavedCursor *stored)
 {
     return !stored->is_taken &&
            (follows_seek(c, stored) || stored->expires_ms < service_time_ms(c->session.service));
 }
 
-void bookmark_release(struct topic_consumer *c, bool is_needed)
+void saved_cursor_release(struct topic_consumer *c, bool is_needed)
 {
-    if (c->bookmark.is_storing || c->session.service->is_stopped)
+    if (c->saved_cursor.is_storing || c->session.service->is_stopped)
         return;
-    const Flotilla__Bookmark *stored = find_stored(c);
+    const Flotilla__SavedCursor *stored = find_stored(c);
     if (stored == NULL ||
-        (stored->version != c->bookmark.record.version && (is_needed || !is_abandoned(c, stored))))
+        (stored->version != c->saved_cursor.record.version && (is_needed || !is_abandoned(c, stored))))
         return;
     if (c->options.opens_once_after_seek && !c->is_opened) /* A failed attempt does not count. */
-        c->bookmark.record.is_taken = c->bookmark.was_taken;
+        c->saved_cursor.record.is_taken = c->saved_cursor.was_taken;
     c->references++;
-    c->bookmark.cb = on_released;
-    store(&c->bookmark, c, stored->version, is_needed ? DISCONNECTED_MS : 0);
+    c->saved_cursor.cb = on_released;
+    store(&c->saved_cursor, c, stored->version, is_needed ? DISCONNECTED_MS : 0);
 }

@@ -1,7 +1,7 @@
 /* An index of the queues that have a deliver subject, which follows the metadata and the interests. */
 #include "node/base/id_map.h"
 #include "node/config/config.h"
-#include "node/frontend/nats/subjects/audiences.h"
+#include "node/frontend/nats/subjects/push_interests.h"
 #include "node/frontend/nats/subjects/subjects_internal.h"
 #include "node/frontend/nats/subjects/subscriber_access.h"
 #include "node/service/metadata_view.h"
@@ -10,7 +10,7 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-struct audience {
+struct push_interest {
     struct list node, changed_node;
     struct subject_trie_entry entry;
     uint64_t queue_id, generation;
@@ -19,7 +19,7 @@ struct audience {
     char subject[];
 };
 
-struct audiences {
+struct push_interests {
     struct subjects *subjects;
     void (*changed)(void *data, uint64_t queue_id);
     void *data;
@@ -38,14 +38,14 @@ struct audiences {
 
 static void on_report(struct env_task *task);
 
-static void report_later(struct audiences *all, struct audience *a)
+static void report_later(struct push_interests *all, struct push_interest *a)
 {
     if (list_empty(&a->changed_node))
         list_push(&all->to_report, &a->changed_node);
     env_defer(all->subjects->service->env, &all->report, on_report);
 }
 
-static void remove_audience(struct audiences *all, struct audience *a)
+static void remove_push_interest(struct push_interests *all, struct push_interest *a)
 {
     id_map_remove(&all->by_queue, a->queue_id);
     subject_trie_remove(&all->by_subject, &a->entry);
@@ -55,12 +55,12 @@ static void remove_audience(struct audiences *all, struct audience *a)
     env_defer(all->subjects->service->env, &all->report, on_report);
 }
 
-static struct audience *add_audience(struct audiences *all, const struct queue_meta *q, const char *subject,
+static struct push_interest *add_push_interest(struct push_interests *all, const struct queue_meta *q, const char *subject,
                                      const char *group)
 {
     char queue[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(q->vhost, q->name, queue);
-    struct audience *a = memory_zalloc(sizeof *a + strlen(subject) + strlen(group) + strlen(queue) + 3);
+    struct push_interest *a = memory_zalloc(sizeof *a + strlen(subject) + strlen(group) + strlen(queue) + 3);
     char *end = stpcpy(a->subject, subject) + 1;
     a->group = strcpy(end, group);
     a->queue = strcpy(end + strlen(group) + 1, queue);
@@ -76,23 +76,23 @@ static struct audience *add_audience(struct audiences *all, const struct queue_m
 
 static void index_queue(void *data, const struct queue_meta *q)
 {
-    struct audiences *all = data;
+    struct push_interests *all = data;
     if (q->changed < all->version || q->storage != QUEUE_ATTACHED)
         return;
     const char *subject = q->settings.deliver_subject != NULL ? q->settings.deliver_subject : "";
     const char *group = management_attribute(&q->management, "nats.deliver_group");
     if (group == NULL || strlen(group) > SUBJECT_MAX)
         group = "";
-    struct audience *a = id_map_find(&all->by_queue, q->id);
+    struct push_interest *a = id_map_find(&all->by_queue, q->id);
     if (a != NULL && (strcmp(a->subject, subject) != 0 || strcmp(a->group, group) != 0)) {
-        remove_audience(all, a);
+        remove_push_interest(all, a);
         a = NULL;
     }
     if (subject_is_valid(subject))
-        report_later(all, a != NULL ? a : add_audience(all, q, subject, group));
+        report_later(all, a != NULL ? a : add_push_interest(all, q, subject, group));
 }
 
-static void update_index(struct audiences *all)
+static void update_index(struct push_interests *all)
 {
     const struct metadata *m;
     if (view_whole_cluster(&all->session, ACL_DESCRIBE, &m) != 0 ||
@@ -100,18 +100,18 @@ static void update_index(struct audiences *all)
         return;
     for (struct list *node = list_first(&all->all), *next; node != &all->all; node = next) {
         next = node->next;
-        struct audience *a = LIST_ITEM(node, struct audience, node);
+        struct push_interest *a = LIST_ITEM(node, struct push_interest, node);
         a->is_deleted = metadata_queue_by_id(m, a->queue_id) == NULL;
         if (a->is_deleted)
-            remove_audience(all, a);
+            remove_push_interest(all, a);
     }
     metadata_each_queue(m, index_queue, all);
     all->version = metadata_queues_version(m);
 }
 
-static struct audience *find_audience(struct service *s, uint64_t queue_id)
+static struct push_interest *find_push_interest(struct service *s, uint64_t queue_id)
 {
-    struct audiences *all = subjects_of(s) != NULL ? subjects_of(s)->audiences : NULL;
+    struct push_interests *all = subjects_of(s) != NULL ? subjects_of(s)->push_interests : NULL;
     if (all == NULL)
         return NULL;
     update_index(all);
@@ -120,7 +120,7 @@ static struct audience *find_audience(struct service *s, uint64_t queue_id)
 
 /* ---- reports ---- */
 
-static bool is_member(const struct audiences *all, const struct audience *a, const struct interest *interest)
+static bool is_member(const struct push_interests *all, const struct push_interest *a, const struct interest *interest)
 {
     return strcmp(interest->key.pattern, a->subject) == 0 && strcmp(interest->key.group, a->group) == 0 &&
            subject_is_readable(all->subjects->service, &interest->key, a->subject) &&
@@ -128,8 +128,8 @@ static bool is_member(const struct audiences *all, const struct audience *a, con
 }
 
 struct deletion {
-    const struct audiences *all;
-    const struct audience *audience;
+    const struct push_interests *all;
+    const struct push_interest *push_interest;
     bool has_successor;
 };
 
@@ -143,7 +143,7 @@ static void on_former_member(void *data, struct subject_trie_entry *entry)
 {
     const struct deletion *d = data;
     const struct interest *interest = container_of(entry, struct interest, entry);
-    if (interest->set->link != NULL || !is_member(d->all, d->audience, interest))
+    if (interest->set->link != NULL || !is_member(d->all, d->push_interest, interest))
         return;
     LIST_FOR_EACH (node, &interest->subscriptions) {
         const struct subject_subscription *s = LIST_ITEM(node, struct subject_subscription, node);
@@ -154,7 +154,7 @@ static void on_former_member(void *data, struct subject_trie_entry *entry)
 
 /* Each node notifies its own members. A client that gets heartbeats notices their end instead, and an error
  * would keep it from creating the consumer again. */
-static void notify_members(struct audiences *all, const struct audience *a)
+static void notify_members(struct push_interests *all, const struct push_interest *a)
 {
     struct deletion d = {all, a, false};
     if (!a->is_deleted || a->has_heartbeats)
@@ -164,10 +164,10 @@ static void notify_members(struct audiences *all, const struct audience *a)
         subject_trie_match(&all->subjects->trie, a->subject, on_former_member, &d);
 }
 
-static void report_removed(struct audiences *all)
+static void report_removed(struct push_interests *all)
 {
     while (!list_empty(&all->removed)) {
-        struct audience *a = LIST_ITEM(list_first(&all->removed), struct audience, node);
+        struct push_interest *a = LIST_ITEM(list_first(&all->removed), struct push_interest, node);
         list_remove(&a->node);
         all->changed(all->data, a->queue_id);
         free(a);
@@ -176,34 +176,34 @@ static void report_removed(struct audiences *all)
 
 static void on_report(struct env_task *task)
 {
-    struct audiences *all = container_of(task, struct audiences, report);
+    struct push_interests *all = container_of(task, struct push_interests, report);
     update_index(all);
     LIST_FOR_EACH (node, &all->removed)
-        notify_members(all, LIST_ITEM(node, struct audience, node));
+        notify_members(all, LIST_ITEM(node, struct push_interest, node));
     report_removed(all);
     while (!list_empty(&all->to_report)) {
-        struct audience *a = LIST_ITEM(list_first(&all->to_report), struct audience, changed_node);
+        struct push_interest *a = LIST_ITEM(list_first(&all->to_report), struct push_interest, changed_node);
         list_remove(&a->changed_node);
         all->changed(all->data, a->queue_id);
     }
 }
 
-void audiences_review(struct service *s)
+void push_interests_review(struct service *s)
 {
-    struct audiences *all = subjects_of(s)->audiences;
+    struct push_interests *all = subjects_of(s)->push_interests;
     if (all != NULL)
         env_defer(s->env, &all->report, on_report);
 }
 
 static void on_access_changed(struct access_observer *observer)
 {
-    struct audiences *all = container_of(observer, struct audiences, access);
+    struct push_interests *all = container_of(observer, struct push_interests, access);
     LIST_FOR_EACH (node, &all->all)
-        report_later(all, LIST_ITEM(node, struct audience, node));
+        report_later(all, LIST_ITEM(node, struct push_interest, node));
 }
 
 struct interest_change {
-    struct audiences *all;
+    struct push_interests *all;
     const struct interest *interest;
     bool has_shrunk;
 };
@@ -211,7 +211,7 @@ struct interest_change {
 static void on_affected(void *data, struct subject_trie_entry *entry)
 {
     const struct interest_change *change = data;
-    struct audience *a = container_of(entry, struct audience, entry);
+    struct push_interest *a = container_of(entry, struct push_interest, entry);
     if (!is_member(change->all, a, change->interest))
         return;
     if (change->has_shrunk)
@@ -219,9 +219,9 @@ static void on_affected(void *data, struct subject_trie_entry *entry)
     report_later(change->all, a);
 }
 
-void audiences_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk)
+void push_interests_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk)
 {
-    struct audiences *all = subjects->audiences;
+    struct push_interests *all = subjects->push_interests;
     if (all != NULL && all->by_queue.count > 0 && subject_is_valid(interest->key.pattern))
         subject_trie_match(&all->by_subject, interest->key.pattern, on_affected,
                            &(struct interest_change){all, interest, has_shrunk});
@@ -230,9 +230,9 @@ void audiences_note_interest(struct subjects *subjects, const struct interest *i
 /* ---- members ---- */
 
 struct survey {
-    const struct audiences *all;
-    const struct audience *audience;
-    struct audience_state state;
+    const struct push_interests *all;
+    const struct push_interest *push_interest;
+    struct push_interest_state state;
     bool has_lower_node;
 };
 
@@ -241,7 +241,7 @@ static void on_possible_member(void *data, struct subject_trie_entry *entry)
     struct survey *s = data;
     struct interest *interest = container_of(entry, struct interest, entry);
     const struct subject_link *link = interest->set->link;
-    if (!is_member(s->all, s->audience, interest))
+    if (!is_member(s->all, s->push_interest, interest))
         return;
     s->state.has_members = true;
     s->state.is_full = s->state.is_full && subjects_interest_is_full(interest);
@@ -254,12 +254,12 @@ static void on_possible_member(void *data, struct subject_trie_entry *entry)
     }
 }
 
-struct audience_state audience_state(struct service *s, uint64_t queue_id)
+struct push_interest_state push_interest_state(struct service *s, uint64_t queue_id)
 {
-    struct survey survey = {.audience = find_audience(s, queue_id), .state.is_full = true};
-    if (survey.audience != NULL) {
-        survey.all = subjects_of(s)->audiences;
-        subject_trie_match(&subjects_of(s)->trie, survey.audience->subject, on_possible_member, &survey);
+    struct survey survey = {.push_interest = find_push_interest(s, queue_id), .state.is_full = true};
+    if (survey.push_interest != NULL) {
+        survey.all = subjects_of(s)->push_interests;
+        subject_trie_match(&subjects_of(s)->trie, survey.push_interest->subject, on_possible_member, &survey);
     }
     survey.state.awaits_links &= survey.state.is_full;
     if (survey.has_lower_node)
@@ -267,15 +267,15 @@ struct audience_state audience_state(struct service *s, uint64_t queue_id)
     return survey.state;
 }
 
-uint64_t audience_generation(struct service *s, uint64_t queue_id)
+uint64_t push_interest_generation(struct service *s, uint64_t queue_id)
 {
-    const struct audience *a = find_audience(s, queue_id);
+    const struct push_interest *a = find_push_interest(s, queue_id);
     return a != NULL ? a->generation : 0;
 }
 
-bool audience_send(struct service *s, uint64_t queue_id, struct subject_message message)
+bool push_interest_send(struct service *s, uint64_t queue_id, struct subject_message message)
 {
-    const struct audience *a = find_audience(s, queue_id);
+    const struct push_interest *a = find_push_interest(s, queue_id);
     if (a == NULL)
         return false;
     if (message.subject == NULL)
@@ -286,11 +286,11 @@ bool audience_send(struct service *s, uint64_t queue_id, struct subject_message 
 
 /* ---- life cycle ---- */
 
-static void destroy_audiences(struct audiences *all)
+static void destroy_push_interests(struct push_interests *all)
 {
-    all->subjects->audiences = NULL;
+    all->subjects->push_interests = NULL;
     while (!list_empty(&all->all))
-        remove_audience(all, LIST_ITEM(list_first(&all->all), struct audience, node));
+        remove_push_interest(all, LIST_ITEM(list_first(&all->all), struct push_interest, node));
     report_removed(all);
     env_task_stop(all->subjects->service->env, &all->report);
     access_remove_observer(&all->access);
@@ -298,20 +298,20 @@ static void destroy_audiences(struct audiences *all)
     free(all);
 }
 
-void audiences_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data)
+void push_interests_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data)
 {
-    if (subjects_of(s) == NULL || (changed != NULL) == (subjects_of(s)->audiences != NULL))
+    if (subjects_of(s) == NULL || (changed != NULL) == (subjects_of(s)->push_interests != NULL))
         return;
     if (changed == NULL) {
-        destroy_audiences(subjects_of(s)->audiences);
+        destroy_push_interests(subjects_of(s)->push_interests);
         return;
     }
-    struct audiences *all = subjects_of(s)->audiences = memory_alloc(sizeof *all);
-    *all = (struct audiences){subjects_of(s), changed, data, .access.changed = on_access_changed};
+    struct push_interests *all = subjects_of(s)->push_interests = memory_alloc(sizeof *all);
+    *all = (struct push_interests){subjects_of(s), changed, data, .access.changed = on_access_changed};
     session_init_internal(&all->session, &s->sessions);
     list_init(&all->all);
     list_init(&all->to_report);
     list_init(&all->removed);
     access_add_observer(&s->sessions, &all->access);
-    audiences_review(s);
+    push_interests_review(s);
 }
