@@ -18,7 +18,7 @@ static const struct message_part {
     {"value", "value_base64", "value_bytes", "value_json", "value_schema"},
 };
 
-struct destination {
+struct decoding_destination {
     json_t *message;
     const struct message_part *part;
 };
@@ -29,7 +29,7 @@ struct decoding {
     api_done_cb done;
     struct decoder_req req;
     struct decoder_item *items;
-    struct destination *destinations; /* One for each item. */
+    struct decoding_destination *destinations; /* One for each item. */
     size_t count, capacity;
 };
 
@@ -78,7 +78,7 @@ static void add_item(struct decoding *d, json_t *message, const struct message_p
     ssize_t size = base64_decode(json_string_value(base64), length, data, length);
     if (size < 0 || is_encoded_section(message, data))
         return;
-    d->destinations[d->count] = (struct destination){message, part};
+    d->destinations[d->count] = (struct decoding_destination){message, part};
     d->items[d->count++] = (struct decoder_item){
         .data = data,
         .size = (size_t)size,
@@ -101,7 +101,7 @@ static json_t *describe_schema(const struct decoder_item *item)
 static void respond(struct decoding *d)
 {
     for (size_t i = 0; i < d->count; i++) {
-        const struct destination *to = &d->destinations[i];
+        const struct decoding_destination *to = &d->destinations[i];
         if (d->items[i].json != NULL)
             json_object_set_new(to->message, to->part->json, value_of_text(d->items[i].json));
         json_object_set_new(to->message, to->part->schema, describe_schema(&d->items[i]));

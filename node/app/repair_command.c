@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-struct repair {
+struct repair_run {
     struct env *env;
     const struct node_config *config;
     enum repair_command command;
@@ -31,7 +31,7 @@ struct repair {
     size_t message_size;
 };
 
-static enum journal_mark mark_of(const struct repair *r, uint64_t group_id)
+static enum journal_mark mark_of(const struct repair_run *r, uint64_t group_id)
 {
     struct journal_group state;
     journal_get(r->journal, group_id, &state);
@@ -45,7 +45,7 @@ static void note_partition(void *data, uint64_t group_id)
 
 /* Returns true if the node has been part of a cluster: it has partitions, or committed or corrupt
  * metadata. */
-static bool holds_data(const struct repair *r)
+static bool holds_data(const struct repair_run *r)
 {
     struct journal_group metadata;
     journal_get(r->journal, METADATA_GROUP_ID, &metadata);
@@ -54,15 +54,15 @@ static bool holds_data(const struct repair *r)
     return found;
 }
 
-static int repair_directory(struct repair *r);
+static int repair_directory(struct repair_run *r);
 
-static bool is_first_core(const struct repair *r)
+static bool is_first_core(const struct repair_run *r)
 {
     return core_of_node(r->config->node_id) == 0;
 }
 
 /* Runs the command of core 0, which has checked its conditions and holds its lock, on the other cores. */
-static int repair_other_cores(struct repair *r)
+static int repair_other_cores(struct repair_run *r)
 {
     uint64_t cores = is_first_core(r) ? core_dirs_list(r->env, r->config->data_dir) : 0;
     struct node_config *config = memory_alloc(sizeof *config);
@@ -73,7 +73,7 @@ static int repair_other_cores(struct repair *r)
         if (!(cores & UINT64_C(1) << core) ||
             data_dir_read_identity(r->env, config->data_dir, &identity) == ERR_NOT_FOUND)
             continue;
-        struct repair other = {.env = r->env,
+        struct repair_run other = {.env = r->env,
                                .config = config,
                                .command = r->command,
                                .message = r->message,
@@ -87,7 +87,7 @@ static int repair_other_cores(struct repair *r)
 
 /* ---- the commands ---- */
 
-static int force_bootstrap(struct repair *r)
+static int force_bootstrap(struct repair_run *r)
 {
     if (holds_data(r)) {
         snprintf(
@@ -107,12 +107,12 @@ static int force_bootstrap(struct repair *r)
 
 static void mark_for_recovery(void *data, uint64_t group_id)
 {
-    struct repair *r = data;
+    struct repair_run *r = data;
     r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_RECOVER);
     r->count++;
 }
 
-static int force_recover(struct repair *r)
+static int force_recover(struct repair_run *r)
 {
     if (is_first_core(r) && !holds_data(r)) {
         snprintf(r->message, r->message_size,
@@ -133,7 +133,7 @@ static int force_recover(struct repair *r)
 
 /* Renames the replica's directory to discarded-ID-TIME. This happens before the journal is updated. After a
  * crash between the two steps, the replica is still marked as stopped and the command can be repeated. */
-static int move_aside(const struct repair *r, uint64_t group_id)
+static int move_aside(const struct repair_run *r, uint64_t group_id)
 {
     char from[FORMAT_PATH_MAX], groups[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX], name[64];
     snprintf(name, sizeof name, "discarded-%016" PRIx64 "-%" PRId64, group_id, env_wall_ms(r->env));
@@ -148,7 +148,7 @@ static int move_aside(const struct repair *r, uint64_t group_id)
 
 static void discard_if_stopped(void *data, uint64_t group_id)
 {
-    struct repair *r = data;
+    struct repair_run *r = data;
     if (r->status != 0 || mark_of(r, group_id) != JOURNAL_MARK_CONTRADICTED)
         return;
     r->status = move_aside(r, group_id);
@@ -159,7 +159,7 @@ static void discard_if_stopped(void *data, uint64_t group_id)
     r->count++;
 }
 
-static int discard_stopped_replicas(struct repair *r)
+static int discard_stopped_replicas(struct repair_run *r)
 {
     if (mark_of(r, METADATA_GROUP_ID) == JOURNAL_MARK_CONTRADICTED) {
         snprintf(
@@ -189,7 +189,7 @@ static int discard_stopped_replicas(struct repair *r)
 }
 
 /* Peers compare generations only within a directory id, and the node chooses a new one if it has none. */
-static int accept_restored_copy(struct repair *r)
+static int accept_restored_copy(struct repair_run *r)
 {
     const char *directory = r->config->data_dir;
     struct address_book book;
@@ -223,15 +223,15 @@ static void on_journal_durable(void *data, uint64_t sequence)
 
 static void on_journal_failed(void *data, int status)
 {
-    ((struct repair *)data)->status = status;
+    ((struct repair_run *)data)->status = status;
 }
 
 static void on_journal_closed(void *data)
 {
-    ((struct repair *)data)->is_closed = true;
+    ((struct repair_run *)data)->is_closed = true;
 }
 
-static int sync_journal(struct repair *r)
+static int sync_journal(struct repair_run *r)
 {
     while (journal_durable(r->journal) < r->sequence && r->status == 0 &&
            !journal_waits_for_space(r->journal))
@@ -245,7 +245,7 @@ static int sync_journal(struct repair *r)
     return rv;
 }
 
-static int run_on_journal(struct repair *r, struct logger *logger)
+static int run_on_journal(struct repair_run *r, struct logger *logger)
 {
     const struct journal_options options = {.env = r->env,
                                             .logger = logger,
@@ -273,7 +273,7 @@ static int64_t wall_ms(void *data)
     return env_wall_ms(data);
 }
 
-static int repair_directory(struct repair *r)
+static int repair_directory(struct repair_run *r)
 {
     const struct node_config *c = r->config;
     int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->message,
@@ -291,7 +291,7 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
                        char *message, size_t message_size)
 {
     struct node_config complete = *config;
-    struct repair r = {.env = env,
+    struct repair_run r = {.env = env,
                        .config = &complete,
                        .command = command,
                        .message = message,

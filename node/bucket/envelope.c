@@ -5,8 +5,8 @@
  * The header's own checksum distinguishes a key that this node lacks from a corrupt key id. The nonce is the
  * frame's number and the header is authenticated, as in the STREAM construction of Hoang, Reyhanitabar,
  * Rogaway and Vizar. */
-#include "node/bucket/envelope.h"
 #include "node/base/assert.h"
+#include "node/bucket/envelope.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -30,7 +30,7 @@ enum {
 };
 _Static_assert(HEADER_SIZE + TAG_SIZE == ENVELOPE_OVERHEAD_BYTES, "the overhead is the header and the tag");
 
-struct frame {
+struct envelope_frame {
     uint64_t number;
     unsigned char *header; /* The content and the tag follow it. */
     size_t size;           /* Of the content. */
@@ -54,7 +54,7 @@ static EVP_CIPHER_CTX *create_cipher(const uint8_t key[SECRET_KEY_SIZE], const u
 }
 
 /* Transforms `in` into the frame's content, and writes or checks the tag. */
-static bool run_cipher(EVP_CIPHER_CTX *cipher, bool encrypts, struct frame f, const unsigned char *in)
+static bool run_cipher(EVP_CIPHER_CTX *cipher, bool encrypts, struct envelope_frame f, const unsigned char *in)
 {
     unsigned char nonce[NONCE_SIZE] = {0}, *content = f.header + HEADER_SIZE, *tag = content + f.size;
     int written;
@@ -67,7 +67,7 @@ static bool run_cipher(EVP_CIPHER_CTX *cipher, bool encrypts, struct frame f, co
            (!encrypts || EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_GET_TAG, TAG_SIZE, tag) == 1);
 }
 
-static void compute_unencrypted_tag(const char *name, struct frame f, unsigned char tag[TAG_SIZE])
+static void compute_unencrypted_tag(const char *name, struct envelope_frame f, unsigned char tag[TAG_SIZE])
 {
     store_be64(tag, f.number);
     store_be32(tag + 8, crc32c(0, name, strlen(name)));
@@ -87,7 +87,7 @@ void envelope_seal(const struct envelope_keys *k, const char *name, const uint8_
     const unsigned char *in = content.size > 0 ? content.data : out;
     size_t left = content.size;
     for (uint64_t number = 0; number == 0 || left > 0; number++) {
-        struct frame f = {number, out + number * ENVELOPE_FRAME_BYTES,
+        struct envelope_frame f = {number, out + number * ENVELOPE_FRAME_BYTES,
                           min_size(left, ENVELOPE_CONTENT_BYTES)};
         left -= f.size;
         memcpy(f.header, MAGIC, KEY_ID_AT);
@@ -108,7 +108,7 @@ void envelope_seal(const struct envelope_keys *k, const char *name, const uint8_
 }
 
 /* Returns NULL and completes the frame, or returns the reason why its header is corrupt. */
-static const char *parse_header(struct frame *f, size_t available, bool *is_last)
+static const char *parse_header(struct envelope_frame *f, size_t available, bool *is_last)
 {
     if (available < ENVELOPE_OVERHEAD_BYTES)
         return "it is truncated";
@@ -140,7 +140,7 @@ static const char *select_key(const struct envelope_keys *k, const char *name, c
     return "it is encrypted with another key; add that key to archive-key-file";
 }
 
-static bool open_frame(EVP_CIPHER_CTX *cipher, const char *name, struct frame f)
+static bool open_frame(EVP_CIPHER_CTX *cipher, const char *name, struct envelope_frame f)
 {
     unsigned char expected[TAG_SIZE];
     if (cipher != NULL)
@@ -154,7 +154,7 @@ int envelope_open(const struct envelope_keys *k, const char *name, uint64_t firs
 {
     EVP_CIPHER_CTX *cipher = NULL;
     unsigned char common[SIZE_AT]; /* The part of the header that all frames share. */
-    struct frame f = {first_frame, frames.data, 0};
+    struct envelope_frame f = {first_frame, frames.data, 0};
     *r = (struct envelope_result){0};
     if ((r->reason = parse_header(&f, frames.size, &r->has_end)) != NULL)
         return ERR_CORRUPT;
@@ -173,7 +173,7 @@ int envelope_open(const struct envelope_keys *k, const char *name, uint64_t firs
         left -= f.size + ENVELOPE_OVERHEAD_BYTES;
         if (left == 0)
             break;
-        f = (struct frame){f.number + 1, f.header + ENVELOPE_FRAME_BYTES, 0};
+        f = (struct envelope_frame){f.number + 1, f.header + ENVELOPE_FRAME_BYTES, 0};
         r->reason = parse_header(&f, left, &r->has_end);
     }
     EVP_CIPHER_CTX_free(cipher);

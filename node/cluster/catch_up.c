@@ -17,7 +17,7 @@ enum {
     APPLY_WAIT_MS = PEER_WAIT_MS * 3 / 4, /* Leaves time for the response to reach the peer. */
 };
 
-struct waiter {
+struct catch_up_waiter {
     struct list node;
     struct cluster *cluster;
     struct cluster_op *op; /* Either a local operation or a peer's call. */
@@ -26,9 +26,9 @@ struct waiter {
     uint64_t deadline_ns;
 };
 
-static struct waiter *add_waiter(struct cluster *c, struct list *list, uint64_t timeout_ms)
+static struct catch_up_waiter *add_waiter(struct cluster *c, struct list *list, uint64_t timeout_ms)
 {
-    struct waiter *w = memory_zalloc(sizeof *w);
+    struct catch_up_waiter *w = memory_zalloc(sizeof *w);
     w->cluster = c;
     w->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(list, &w->node);
@@ -36,9 +36,9 @@ static struct waiter *add_waiter(struct cluster *c, struct list *list, uint64_t 
     return w;
 }
 
-static struct waiter *first_waiter(const struct list *list)
+static struct catch_up_waiter *first_waiter(const struct list *list)
 {
-    return LIST_ITEM(list_first(list), struct waiter, node);
+    return LIST_ITEM(list_first(list), struct catch_up_waiter, node);
 }
 
 /* The peer need not wait any longer, because this node stops routing until it has applied the version. */
@@ -55,7 +55,7 @@ static void respond(struct cluster *c, struct rpc_call *call, uint64_t version)
     id_set_close(&holders);
 }
 
-static void complete(struct waiter *w, int status)
+static void complete(struct catch_up_waiter *w, int status)
 {
     struct cluster_op *op = w->op;
     if (op == NULL)
@@ -97,7 +97,7 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
     } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
         respond(c, call, body->version);
     } else {
-        struct waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
+        struct catch_up_waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
         w->call = call;
         w->version = body->version;
     }
@@ -114,7 +114,7 @@ static void on_version(void *data, int status, const Flotilla__ControllerRespons
         return;
     }
     while (!list_empty(&c->catch_up.sent)) {
-        struct waiter *w = first_waiter(&c->catch_up.sent);
+        struct catch_up_waiter *w = first_waiter(&c->catch_up.sent);
         w->version = response->version;
         list_remove(&w->node);
         list_push(&c->catch_up.applying, &w->node);
@@ -139,7 +139,7 @@ bool cluster_definitions_are_complete(const struct cluster *c)
 
 void cluster_complete_definitions(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
-    struct waiter *w = add_waiter(c, &c->catch_up.completing, CATCH_UP_TIMEOUT_MS);
+    struct catch_up_waiter *w = add_waiter(c, &c->catch_up.completing, CATCH_UP_TIMEOUT_MS);
     cluster_op_begin(op, c->env, cb);
     w->op = op;
     w->version = metadata_version(c->metadata_log.metadata);
@@ -151,7 +151,7 @@ static void check_completing(struct cluster *c)
     struct catch_up *u = &c->catch_up;
     bool is_done = u->peers != NULL && peer_wait_is_done(u->peers);
     while (!list_empty(&u->completing)) {
-        struct waiter *w = first_waiter(&u->completing);
+        struct catch_up_waiter *w = first_waiter(&u->completing);
         bool is_complete = w->version <= c->queues.completed_version;
         if (!is_complete && w->deadline_ns > env_now_ns(c->env))
             break;
@@ -180,7 +180,7 @@ void catch_up_step(struct cluster *c)
     u->is_slow &= routing_lease_is_behind(c);
     /* No callback adds a waiter to `applying`. */
     for (struct list *node = list_first(&u->applying), *next; node != &u->applying; node = next) {
-        struct waiter *w = LIST_ITEM(node, struct waiter, node);
+        struct catch_up_waiter *w = LIST_ITEM(node, struct catch_up_waiter, node);
         next = node->next;
         u->is_slow |= w->call != NULL && w->version > version && w->deadline_ns <= now;
         if (w->version <= version || w->deadline_ns <= now)

@@ -102,7 +102,7 @@ struct transfer_all {
     void *data;
 };
 
-struct leadership {
+struct known_leadership {
     struct env_timer timer;
     struct env_timer transfer_all_timer;
     struct list transfers; /* Leadership transfers that are in flight. */
@@ -309,7 +309,7 @@ struct cluster {
     struct reconciler reconciler;
     struct role_state role;
     struct replica_mover mover;
-    struct leadership leadership;
+    struct known_leadership leadership;
     struct controller controller;
     struct balancer *balancer;
     struct membership membership;

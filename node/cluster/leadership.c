@@ -27,7 +27,7 @@ static const uint64_t failed_pause_ns = 3000 * NS_PER_MS;
 
 /* A leadership transfer in flight. It is allocated separately because its callback can fire after the cluster
  * has closed. */
-struct transfer {
+struct requested_transfer {
     struct list node;
     struct cluster *cluster; /* NULL after the cluster has closed. */
     uint64_t raft_group_id;
@@ -45,7 +45,7 @@ static struct leader_state *find_leader_state(struct cluster *c, uint64_t raft_g
 
 static void on_transferred(void *data, int status)
 {
-    struct transfer *t = data;
+    struct requested_transfer *t = data;
     struct cluster *c = t->cluster;
     uint64_t id = t->raft_group_id;
     list_remove(&t->node);
@@ -73,7 +73,7 @@ static void on_transferred(void *data, int status)
 
 bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target)
 {
-    struct transfer *t = memory_zalloc(sizeof *t);
+    struct requested_transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
     t->raft_group_id = raft_group_id(group);
     list_push(&c->leadership.transfers, &t->node);
@@ -281,7 +281,7 @@ static void check_all(struct cluster *c)
 
 void leadership_step(struct cluster *c)
 {
-    struct leadership *l = &c->leadership;
+    struct known_leadership *l = &c->leadership;
     bool draining = cluster_node_draining(c, c->self.id);
     if (!l->needs_check && draining == l->was_draining) {
         return;
@@ -317,12 +317,12 @@ void leadership_start(struct cluster *c)
 
 void leadership_stop(struct cluster *c)
 {
-    struct leadership *l = &c->leadership;
+    struct known_leadership *l = &c->leadership;
     env_timer_stop(c->env, &l->timer);
     env_timer_stop(c->env, &l->transfer_all_timer);
     l->transfer_all.is_active = false;
     while (!list_empty(&l->transfers)) {
-        struct transfer *t = LIST_ITEM(list_first(&l->transfers), struct transfer, node);
+        struct requested_transfer *t = LIST_ITEM(list_first(&l->transfers), struct requested_transfer, node);
         list_remove(&t->node);
         t->cluster = NULL;
     }

@@ -70,17 +70,17 @@ struct raft_group {
     struct election election;
     struct follower_reads follower_reads;
 
-    struct leader leader;
+    struct raft_leader leader;
     struct followers followers;
     struct proposals proposals;
     struct reads reads;
     struct transfer transfer;
-    struct change change;
+    struct membership_change change;
     struct pin pin;
 
     struct repair repair;
     struct uninitialized uninitialized;
-    struct survey survey;
+    struct replica_survey survey;
     struct takeover takeover;
     struct contradiction contradiction;
     struct fetched_suffix fetched;

@@ -22,7 +22,7 @@ static struct engine_time monotonic_time(struct env *env)
     return (struct engine_time){.now_ms = env_clock_ns(env) / 1000000u};
 }
 
-struct engine_time coordinator_time(const struct coordinator *c)
+struct engine_time coordinator_time(const struct group_coordinator *c)
 {
     struct engine_time time = monotonic_time(c->service->options.env);
     time.wall_ms = partition_time_ms(c->state->partition);
@@ -33,7 +33,7 @@ struct engine_time coordinator_time(const struct coordinator *c)
 
 static void on_timer(struct env_timer *timer);
 
-static const struct engine_topics *refresh_topics(struct coordinator *c)
+static const struct engine_topics *refresh_topics(struct group_coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     uint64_t version = 0;
@@ -45,7 +45,7 @@ static const struct engine_topics *refresh_topics(struct coordinator *c)
     return topics;
 }
 
-static void run(struct coordinator *c)
+static void run(struct group_coordinator *c)
 {
     struct engine_time time = coordinator_time(c);
     uint64_t next_ms = engine_run(c->engine, refresh_topics(c), time);
@@ -61,15 +61,15 @@ static void run(struct coordinator *c)
 
 static void on_timer(struct env_timer *timer)
 {
-    run(container_of(timer, struct coordinator, timer));
+    run(container_of(timer, struct group_coordinator, timer));
 }
 
 static void on_task(struct env_task *task)
 {
-    run(container_of(task, struct coordinator, task));
+    run(container_of(task, struct group_coordinator, task));
 }
 
-void coordinator_run_soon(struct coordinator *c)
+void coordinator_run_soon(struct group_coordinator *c)
 {
     env_defer(c->service->options.env, &c->task, on_task);
 }
@@ -81,14 +81,14 @@ struct pending_write {
     struct outbox_req outbox;
     struct engine_transition *transition;
     struct groups *service;
-    struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
+    struct group_coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct list node;
 };
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
 {
     struct pending_write *f = container_of(outbox, struct pending_write, outbox);
-    struct coordinator *c = f->coordinator;
+    struct group_coordinator *c = f->coordinator;
     if (status != 0 && c != NULL)
         LOG(f->service->options.logger, LOG_DEBUG, "failed to replicate a consumer group transition",
             "error=%s reason=\"%s\"", error_name(status), message != NULL ? message : "");
@@ -112,7 +112,7 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
 
 static void replicate(void *data, struct engine_transition *transition)
 {
-    struct coordinator *c = data;
+    struct group_coordinator *c = data;
     struct pending_write *f = memory_zalloc(sizeof(*f));
     f->transition = transition;
     f->service = c->service;
@@ -128,25 +128,25 @@ static void replicate(void *data, struct engine_transition *transition)
 
 static void respond(void *data, void *request, int status, const char *message, int64_t epoch)
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     o->respond(o->data, request, status, message, epoch);
 }
 
 static bool push(void *data, struct engine_connection *connection, const struct engine_push *p)
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     return o->push(o->data, connection, p);
 }
 
 static void polled(void *data, struct engine_poll *poll, int status, const char *message)
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     o->polled(o->data, poll, status, message);
 }
 
 static void log_event(void *data, const struct engine_log_event *n)
 {
-    struct coordinator *c = data;
+    struct group_coordinator *c = data;
     groups_log_event(c->service, n);
     if (n->change == MEMBER_JOINED)
         coordinator_convert_classic(c, n->group);
@@ -155,37 +155,37 @@ static void log_event(void *data, const struct engine_log_event *n)
 /* Returns true if the time slice is used up. env_now_ns is the cached start of the loop iteration. */
 static bool should_yield(void *data)
 {
-    struct env *env = ((struct coordinator *)data)->service->options.env;
+    struct env *env = ((struct group_coordinator *)data)->service->options.env;
     return env_clock_ns(env) > env_now_ns(env) + TIME_SLICE_NS;
 }
 
 static Flotilla__ClassicValue *copy_classic(void *data, const char *group)
 {
-    return classic_copy_group(classic_coordinator_groups(((struct coordinator *)data)->classic), group);
+    return classic_copy_group(classic_coordinator_groups(((struct group_coordinator *)data)->classic), group);
 }
 
 static bool classic_fits(void *data, const char *group, const Flotilla__ClassicValue *value)
 {
-    const struct coordinator *c = data;
+    const struct group_coordinator *c = data;
     return classic_has_capacity_for(classic_coordinator_groups(c->classic), group, value,
                                     c->converting_bytes);
 }
 
 static const char *topic_name(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     return o->topic_name(o->data, topic_id);
 }
 
 static void joined(void *data, void *request, const struct classic_joined *response)
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     o->classic.joined(o->data, request, response);
 }
 
 static void synced(void *data, void *request, const struct classic_synced *response)
 {
-    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    const struct groups_options *o = &((struct group_coordinator *)data)->service->options;
     o->classic.synced(o->data, request, response);
 }
 
@@ -205,7 +205,7 @@ static const struct engine_effects effects = {.replicate = replicate,
 
 static void on_expiry(struct env_timer *timer)
 {
-    struct coordinator *c = container_of(timer, struct coordinator, expiry);
+    struct group_coordinator *c = container_of(timer, struct group_coordinator, expiry);
     coordinator_expire(c);
     env_timer_start(c->service->options.env, timer, c->service->options.expiry_check_ms * 1000000u,
                     on_expiry);
@@ -218,7 +218,7 @@ void coordinator_start(struct group_state *state, uint64_t term)
     /* Restart for the new term, because another node may have led in between. */
     coordinator_stop(state);
     struct groups *service = state->service;
-    struct coordinator *c = memory_zalloc(sizeof(*c));
+    struct group_coordinator *c = memory_zalloc(sizeof(*c));
     c->service = service;
     c->state = state;
     c->term = term;
@@ -241,7 +241,7 @@ void coordinator_start(struct group_state *state, uint64_t term)
 
 void coordinator_stop(struct group_state *state)
 {
-    struct coordinator *c = state->coordinator;
+    struct group_coordinator *c = state->coordinator;
     if (c == NULL)
         return;
     struct env *env = c->service->options.env;
@@ -262,17 +262,17 @@ void coordinator_stop(struct group_state *state)
     free(c);
 }
 
-struct engine *coordinator_engine(struct coordinator *c)
+struct engine *coordinator_engine(struct group_coordinator *c)
 {
     return c->engine;
 }
 
-struct classic_coordinator *coordinator_classic(struct coordinator *c)
+struct classic_coordinator *coordinator_classic(struct group_coordinator *c)
 {
     return c->classic;
 }
 
-struct coordinator *coordinator_of(struct partition *p)
+struct group_coordinator *coordinator_of(struct partition *p)
 {
     struct group_state *state = partition_state(p);
     return state != NULL ? state->coordinator : NULL;
@@ -280,14 +280,14 @@ struct coordinator *coordinator_of(struct partition *p)
 
 /* ---- events ---- */
 
-void coordinator_join(struct coordinator *c, struct engine_join *join)
+void coordinator_join(struct group_coordinator *c, struct engine_join *join)
 {
     join->mixed = classic_has_members(classic_coordinator_groups(c->classic), join->group);
     engine_join(c->engine, join, coordinator_time(c));
     coordinator_run_soon(c);
 }
 
-int coordinator_heartbeat(struct coordinator *c, const char *group, const char *member_id, int64_t epoch,
+int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id, int64_t epoch,
                           struct partition_set *owned)
 {
     bool reports = owned != NULL;
@@ -297,31 +297,31 @@ int coordinator_heartbeat(struct coordinator *c, const char *group, const char *
     return status;
 }
 
-void coordinator_leave(struct coordinator *c, const char *group, const char *member_id,
+void coordinator_leave(struct group_coordinator *c, const char *group, const char *member_id,
                        const char *instance_id, void *request)
 {
     engine_leave(c->engine, group, member_id, instance_id, request, coordinator_time(c));
     coordinator_run_soon(c);
 }
 
-void coordinator_poll(struct coordinator *c, const char *group, struct engine_poll *poll)
+void coordinator_poll(struct group_coordinator *c, const char *group, struct engine_poll *poll)
 {
     if (engine_poll(c->engine, group, poll, coordinator_time(c)))
         coordinator_run_soon(c);
 }
 
-int coordinator_check_poller(const struct coordinator *c, const char *group, const char *member_id,
+int coordinator_check_poller(const struct group_coordinator *c, const char *group, const char *member_id,
                              int64_t epoch)
 {
     return engine_check_poller(c->engine, group, member_id, epoch);
 }
 
-bool coordinator_has_classic_member(const struct coordinator *c, const char *group, const char *member_id)
+bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group, const char *member_id)
 {
     return engine_has_classic_member(c->engine, group, member_id);
 }
 
-bool coordinator_is_converting(const struct coordinator *c, const char *group)
+bool coordinator_is_converting(const struct group_coordinator *c, const char *group)
 {
     return engine_is_converting(c->engine, group);
 }
@@ -334,6 +334,6 @@ void groups_connection_lost(struct groups *g, struct engine_connection *connecti
         return;
     LIST_FOR_EACH (node, &g->coordinators) {
         /* Recompute the deadlines, because the grace period may end before the timer fires. */
-        coordinator_run_soon(LIST_ITEM(node, struct coordinator, node));
+        coordinator_run_soon(LIST_ITEM(node, struct group_coordinator, node));
     }
 }

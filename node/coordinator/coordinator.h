@@ -1,6 +1,6 @@
 /* The consumer group coordinators of one node.
  *
- * A node has one struct coordinator for each partition of __consumer_offsets that it leads, and one struct
+ * A node has one struct group_coordinator for each partition of __consumer_offsets that it leads, and one struct
  * groups that they all share. A coordinator drives the partition's two group state machines (native/engine.h
  * and classic/classic.h) with the node's clock, appends their records to the partition's log, and delivers
  * their responses.
@@ -18,7 +18,7 @@
 #include "node/coordinator/subscriptions.h"
 
 struct groups;
-struct coordinator;
+struct group_coordinator;
 
 /* What node/cluster/role.h reports. A zeroed struct stands for a primary that has never been restored. */
 struct groups_role {
@@ -65,23 +65,23 @@ const struct partition_state_machine *groups_state_machine(const struct groups *
 const struct groups_stats *groups_stats(const struct groups *g);
 
 /* Returns the partition's coordinator, or NULL if this replica is not a leader that is ready to serve. */
-struct coordinator *coordinator_of(struct partition *p);
+struct group_coordinator *coordinator_of(struct partition *p);
 /* Returns the part of the coordinator that manages Kafka (classic) groups. */
-struct classic_coordinator *coordinator_classic(struct coordinator *c);
-struct engine_time coordinator_time(const struct coordinator *c);
+struct classic_coordinator *coordinator_classic(struct group_coordinator *c);
+struct engine_time coordinator_time(const struct group_coordinator *c);
 
 /* These functions call their counterparts in engine.h. */
-void coordinator_join(struct coordinator *c, struct engine_join *join);
-int coordinator_heartbeat(struct coordinator *c, const char *group, const char *member_id, int64_t epoch,
+void coordinator_join(struct group_coordinator *c, struct engine_join *join);
+int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id, int64_t epoch,
                           struct partition_set *owned);
-void coordinator_leave(struct coordinator *c, const char *group, const char *member_id,
+void coordinator_leave(struct group_coordinator *c, const char *group, const char *member_id,
                        const char *instance_id, void *request);
-void coordinator_poll(struct coordinator *c, const char *group, struct engine_poll *poll);
-int coordinator_check_poller(const struct coordinator *c, const char *group, const char *member_id,
+void coordinator_poll(struct group_coordinator *c, const char *group, struct engine_poll *poll);
+int coordinator_check_poller(const struct group_coordinator *c, const char *group, const char *member_id,
                              int64_t epoch);
-bool coordinator_has_classic_member(const struct coordinator *c, const char *group, const char *member_id);
+bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group, const char *member_id);
 /* Returns true while the group changes between Kafka's protocols. Its requests must wait until then. */
-bool coordinator_is_converting(const struct coordinator *c, const char *group);
+bool coordinator_is_converting(const struct group_coordinator *c, const char *group);
 /* Marks all members that used the connection as disconnected, which starts their grace period. */
 void groups_connection_lost(struct groups *g, struct engine_connection *connection);
 
@@ -100,14 +100,14 @@ struct coordinator_delete_req {
     struct outbox_req outbox;
     struct env_task task;
     int status;
-    struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
+    struct group_coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct list node;                /* Link in coordinator->deletions. */
     char *group;
     struct partition_set offsets;
     bool entire_group;
     bool complete; /* True if the batch in flight is the last one. */
 };
-void coordinator_delete(struct coordinator *c, const char *group, const struct partition_set *offsets,
+void coordinator_delete(struct group_coordinator *c, const char *group, const struct partition_set *offsets,
                         struct coordinator_delete_req *req,
                         void (*cb)(struct coordinator_delete_req *req, int status));
 
@@ -123,16 +123,16 @@ struct group_info {
     const struct consumer_group *group; /* The native group with its members, or NULL. */
 };
 /* Visits each group for which coordinator_knows_group is true, exactly once. */
-void coordinator_each_group(const struct coordinator *c, void (*each)(void *data, const char *name),
+void coordinator_each_group(const struct group_coordinator *c, void (*each)(void *data, const char *name),
                             void *data);
 /* Fills `info`. Returns false if the group has neither native state nor offsets. */
-bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
+bool coordinator_find_group(const struct group_coordinator *c, const char *name, struct group_info *info);
 /* Returns the fraction of the limit on the coordinator's groups that is in use. */
-double coordinator_fullness(const struct coordinator *c);
+double coordinator_fullness(const struct group_coordinator *c);
 /* Returns true if the group exists, or has classic members that are still joining. */
-bool coordinator_knows_group(const struct coordinator *c, const char *name);
+bool coordinator_knows_group(const struct group_coordinator *c, const char *name);
 /* Returns true if the group exists, and its current or last members were the engine's. */
-bool coordinator_is_native(const struct coordinator *c, const char *name);
+bool coordinator_is_native(const struct group_coordinator *c, const char *name);
 /* The subscriptions of a group's members, which decide whether an offset may be deleted. */
 struct group_subscriptions {
     struct subscriptions topics; /* Empty if the group has no members or does not exist. */
@@ -140,15 +140,15 @@ struct group_subscriptions {
     bool not_consumers;          /* True if the protocol type is not "consumer", so `topics` is unknown. */
 };
 /* Collects the group's subscriptions. The caller must close `out->topics` before the group changes. */
-void coordinator_subscriptions(const struct coordinator *c, const char *group,
+void coordinator_subscriptions(const struct group_coordinator *c, const char *group,
                                struct group_subscriptions *out);
-uint64_t coordinator_heartbeat_age_ms(const struct coordinator *c, const char *group, const char *member_id);
+uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group, const char *member_id);
 
 /* Appends the offsets and the classic groups to the log again, in the background, unless the log still has
  * all of them. A Kafka client that starts at the log start offset expects that, as of a compacted topic. */
-void coordinator_repeat_state(struct coordinator *c);
+void coordinator_repeat_state(struct group_coordinator *c);
 
 /* Runs an expiry pass immediately, in addition to the periodic ones. */
-void coordinator_expire(struct coordinator *c);
+void coordinator_expire(struct group_coordinator *c);
 
 #endif

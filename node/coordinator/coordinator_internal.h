@@ -18,7 +18,7 @@ struct groups {
     unsigned log_lines, log_suppressed;
 };
 
-struct coordinator {
+struct group_coordinator {
     struct groups *service;
     struct group_state *state;
     struct engine *engine;
@@ -36,19 +36,19 @@ struct coordinator {
 };
 
 /* Runs the engine at the end of this loop iteration, so it handles all of the iteration's events together. */
-void coordinator_run_soon(struct coordinator *c);
-void coordinator_stop_repetition(struct coordinator *c);
+void coordinator_run_soon(struct group_coordinator *c);
+void coordinator_stop_repetition(struct group_coordinator *c);
 
 /* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
-void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records);
+void coordinator_delete_group_state(struct group_coordinator *c, const char *group, struct group_records *records);
 /* Deletes the state of an empty classic group whose name a native group has taken. The offsets remain. */
-void coordinator_convert_classic(struct coordinator *c, const char *group);
+void coordinator_convert_classic(struct group_coordinator *c, const char *group);
 /* Returns true if the set includes the topic, or if this node does not know the topic's name. */
-bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
+bool coordinator_is_subscribed(const struct group_coordinator *c, const struct subscriptions *topics,
                                const uint8_t topic_id[TOPIC_ID_SIZE]);
 /* Detaches the deletion requests from a stopping coordinator. Each request ends when its current batch
  * completes. */
-void coordinator_detach_deletions(struct coordinator *c);
+void coordinator_detach_deletions(struct group_coordinator *c);
 
 /* Counts and logs a membership change. */
 void groups_log_event(struct groups *g, const struct engine_log_event *n);

@@ -39,7 +39,7 @@ static void add_tombstone(const char *group, Flotilla__GroupRecord kind, struct 
     group_records_add(records, &key, NULL);
 }
 
-static void delete_classic_state(struct coordinator *c, const char *group, struct group_records *records)
+static void delete_classic_state(struct group_coordinator *c, const char *group, struct group_records *records)
 {
     if (classic_table_find(&c->state->classic, group) != NULL)
         add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
@@ -53,7 +53,7 @@ static void on_converted(struct outbox_req *req, int status, const char *message
     free(req);
 }
 
-void coordinator_convert_classic(struct coordinator *c, const char *group)
+void coordinator_convert_classic(struct group_coordinator *c, const char *group)
 {
     struct group_records records;
     if (classic_has_members(classic_coordinator_groups(c->classic), group))
@@ -65,7 +65,7 @@ void coordinator_convert_classic(struct coordinator *c, const char *group)
     group_records_close(&records);
 }
 
-void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records)
+void coordinator_delete_group_state(struct group_coordinator *c, const char *group, struct group_records *records)
 {
     if (group_table_find(&c->state->groups, group) != NULL)
         add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);
@@ -79,7 +79,7 @@ static bool is_known(const struct group_state *state, const char *group)
            offsets_table_has_group(state->offsets, group);
 }
 
-static bool has_members(const struct coordinator *c, const char *group)
+static bool has_members(const struct group_coordinator *c, const char *group)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, group);
     return classic_has_members(classic_coordinator_groups(c->classic), group) ||
@@ -88,7 +88,7 @@ static bool has_members(const struct coordinator *c, const char *group)
 
 static bool is_in_use(const struct coordinator_delete_req *req)
 {
-    const struct coordinator *c = req->coordinator;
+    const struct group_coordinator *c = req->coordinator;
     struct group_subscriptions group;
     if (!has_members(c, req->group))
         return false;
@@ -112,7 +112,7 @@ static void end_soon(struct coordinator_delete_req *req, int status)
  * the previous batch. */
 static void delete_batch(struct coordinator_delete_req *req)
 {
-    struct coordinator *c = req->coordinator;
+    struct group_coordinator *c = req->coordinator;
     struct group_records records;
     if (is_in_use(req)) {
         end_soon(req, ERR_GROUP_NOT_EMPTY);
@@ -129,7 +129,7 @@ static void delete_batch(struct coordinator_delete_req *req)
     group_records_close(&records);
 }
 
-void coordinator_delete(struct coordinator *c, const char *group, const struct partition_set *offsets,
+void coordinator_delete(struct group_coordinator *c, const char *group, const struct partition_set *offsets,
                         struct coordinator_delete_req *req,
                         void (*cb)(struct coordinator_delete_req *req, int status))
 {
@@ -147,7 +147,7 @@ void coordinator_delete(struct coordinator *c, const char *group, const struct p
         end_soon(req, ERR_UNKNOWN_GROUP);
 }
 
-void coordinator_detach_deletions(struct coordinator *c)
+void coordinator_detach_deletions(struct group_coordinator *c)
 {
     while (!list_empty(&c->deletions)) {
         struct coordinator_delete_req *req =

@@ -11,7 +11,7 @@
 enum { ORPHAN_AGE_MS = 10 * 60 * 1000 };
 
 struct expiry {
-    struct coordinator *coordinator;
+    struct group_coordinator *coordinator;
     struct group_records records;
     const char *group;
     int64_t unused_before_ms; /* Unused offsets that were committed before this time expire. */
@@ -63,7 +63,7 @@ static void on_expired(struct outbox_req *req, int status, const char *message)
 
 /* Returns true if the group has members or pending changes, or had members at or after `since_ms`. For a
  * group that never had members, only the commit times count. */
-static bool is_in_use(const struct coordinator *c, const char *name, int64_t since_ms)
+static bool is_in_use(const struct group_coordinator *c, const char *name, int64_t since_ms)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
     return !engine_is_idle(c->engine, name) || classic_coordinator_keeps(c->classic, name, since_ms) ||
@@ -82,7 +82,7 @@ static void log_expiry(const struct expiry *x, bool entire_group)
 
 static void submit(struct expiry *x, bool entire_group)
 {
-    struct coordinator *c = x->coordinator;
+    struct group_coordinator *c = x->coordinator;
     log_expiry(x, entire_group);
     c->service->stats.expired_offsets += x->records.count;
     if (entire_group)
@@ -105,7 +105,7 @@ static void expire_group(void *data, const char *name)
     group_records_close(&x.records);
 }
 
-void coordinator_expire(struct coordinator *c)
+void coordinator_expire(struct group_coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     int64_t now_ms = coordinator_time(c).wall_ms, retention_ms = (int64_t)o->offsets_retention_ms;

@@ -15,7 +15,7 @@ enum { LOG_LINES_PER_S = 50 };
 /* ---- metrics ---- */
 
 struct group_counts {
-    const struct coordinator *coordinator;
+    const struct group_coordinator *coordinator;
     size_t groups, members;
 };
 
@@ -31,7 +31,7 @@ static struct group_counts count_groups(const struct groups *g)
 {
     struct group_counts counts = {0};
     LIST_FOR_EACH (node, &g->coordinators) {
-        const struct coordinator *c = counts.coordinator = LIST_ITEM(node, struct coordinator, node);
+        const struct group_coordinator *c = counts.coordinator = LIST_ITEM(node, struct group_coordinator, node);
         counts.groups += HASH_COUNT(c->state->groups.groups);
         counts.members += engine_member_count(c->engine);
         classic_each(classic_coordinator_groups(c->classic), count_classic, &counts);
@@ -54,7 +54,7 @@ static double read_reconciling(void *data)
     const struct groups *g = data;
     size_t count = 0;
     LIST_FOR_EACH (node, &g->coordinators) {
-        const struct coordinator *c = LIST_ITEM(node, struct coordinator, node);
+        const struct group_coordinator *c = LIST_ITEM(node, struct group_coordinator, node);
         for (const struct consumer_group *stored = c->state->groups.groups; stored != NULL;
              stored = stored->hh.next)
             count += !consumer_group_is_stable(stored);
@@ -224,7 +224,7 @@ static struct group_info describe(const char *name, const struct consumer_group 
     return info;
 }
 
-static bool has_classic_state(const struct coordinator *c, const char *name)
+static bool has_classic_state(const struct group_coordinator *c, const char *name)
 {
     struct classic_view view;
     if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
@@ -236,7 +236,7 @@ static bool has_classic_state(const struct coordinator *c, const char *name)
 /* A name can be in the native table, among the classic groups and in the table of offsets. It is listed from
  * the first of these that has it. */
 struct listing {
-    const struct coordinator *coordinator;
+    const struct group_coordinator *coordinator;
     void (*each)(void *data, const char *name);
     void *data;
 };
@@ -259,7 +259,7 @@ static void list_with_offsets(void *data, const char *name)
         list_unless_native(l, name);
 }
 
-void coordinator_each_group(const struct coordinator *c, void (*each)(void *data, const char *name),
+void coordinator_each_group(const struct group_coordinator *c, void (*each)(void *data, const char *name),
                             void *data)
 {
     struct listing l = {c, each, data};
@@ -270,14 +270,14 @@ void coordinator_each_group(const struct coordinator *c, void (*each)(void *data
     offsets_table_each_group(c->state->offsets, list_with_offsets, &l);
 }
 
-bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info)
+bool coordinator_find_group(const struct group_coordinator *c, const char *name, struct group_info *info)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
     *info = describe(name, g);
     return g != NULL || offsets_table_has_group(c->state->offsets, name);
 }
 
-double coordinator_fullness(const struct coordinator *c)
+double coordinator_fullness(const struct group_coordinator *c)
 {
     size_t count =
         max_size(HASH_COUNT(c->state->groups.groups), offsets_table_group_count(c->state->offsets));
@@ -286,13 +286,13 @@ double coordinator_fullness(const struct coordinator *c)
     return count_max != 0 ? (double)count / count_max : 0;
 }
 
-bool coordinator_knows_group(const struct coordinator *c, const char *name)
+bool coordinator_knows_group(const struct group_coordinator *c, const char *name)
 {
     return group_table_find(&c->state->groups, name) != NULL ||
            offsets_table_has_group(c->state->offsets, name) || has_classic_state(c, name);
 }
 
-bool coordinator_is_native(const struct coordinator *c, const char *name)
+bool coordinator_is_native(const struct group_coordinator *c, const char *name)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
     return g != NULL && (g->members != NULL || !has_classic_state(c, name));
@@ -300,7 +300,7 @@ bool coordinator_is_native(const struct coordinator *c, const char *name)
 
 /* Adds the topics that the regular expressions of the group select. Every partition of a selected topic is in
  * the target of some member, so no expression needs to be matched again. */
-static void add_targets(const struct coordinator *c, const struct consumer_group *g,
+static void add_targets(const struct group_coordinator *c, const struct consumer_group *g,
                         struct subscriptions *out)
 {
     const struct groups_options *o = &c->service->options;
@@ -310,7 +310,7 @@ static void add_targets(const struct coordinator *c, const struct consumer_group
                 subscriptions_add_topic(out, o->topic_name(o->data, m->share.target.items[i].topic_id));
 }
 
-static void add_native_subscriptions(const struct coordinator *c, const struct consumer_group *g,
+static void add_native_subscriptions(const struct group_coordinator *c, const struct consumer_group *g,
                                      struct group_subscriptions *out)
 {
     bool has_regex = false;
@@ -339,7 +339,7 @@ static void add_classic_subscriptions(const struct classic_view *view, struct gr
                                   view->members[i].subscription.size);
 }
 
-void coordinator_subscriptions(const struct coordinator *c, const char *group,
+void coordinator_subscriptions(const struct group_coordinator *c, const char *group,
                                struct group_subscriptions *out)
 {
     const struct consumer_group *native = group_table_find(&c->state->groups, group);
@@ -354,7 +354,7 @@ void coordinator_subscriptions(const struct coordinator *c, const char *group,
     }
 }
 
-bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
+bool coordinator_is_subscribed(const struct group_coordinator *c, const struct subscriptions *topics,
                                const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct groups_options *o = &c->service->options;
@@ -362,7 +362,7 @@ bool coordinator_is_subscribed(const struct coordinator *c, const struct subscri
     return name == NULL || subscriptions_include(topics, name);
 }
 
-uint64_t coordinator_heartbeat_age_ms(const struct coordinator *c, const char *group, const char *member_id)
+uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group, const char *member_id)
 {
     return engine_heartbeat_age_ms(c->engine, group, member_id, coordinator_time(c));
 }

@@ -15,7 +15,7 @@ enum {
 };
 
 struct repetition {
-    struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
+    struct group_coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct {
         char *name;
         bool is_classic; /* True for the group's members, and false for its offsets. */
@@ -114,7 +114,7 @@ static void step(struct repetition *r)
         end(r);
 }
 
-void coordinator_repeat_state(struct coordinator *c)
+void coordinator_repeat_state(struct group_coordinator *c)
 {
     struct group_state *state = c->state;
     if (c->repetition != NULL || partition_start_offset(state->partition) <= c->repeated_offset)
@@ -130,7 +130,7 @@ void coordinator_repeat_state(struct coordinator *c)
     step(r);
 }
 
-void coordinator_stop_repetition(struct coordinator *c)
+void coordinator_stop_repetition(struct group_coordinator *c)
 {
     if (c->repetition != NULL)
         c->repetition->coordinator = NULL;

@@ -3,7 +3,7 @@
 #include "node/coordinator/coordinator_internal.h"
 #include "node/coordinator/space.h"
 
-struct space_usage coordinator_space(const struct coordinator *c, enum group_space space)
+struct space_usage coordinator_space(const struct group_coordinator *c, enum group_space space)
 {
     const struct classic *classic = classic_coordinator_groups(c->classic);
     switch (space) {
@@ -19,7 +19,7 @@ struct space_usage coordinator_space(const struct coordinator *c, enum group_spa
     }
 }
 
-size_t coordinator_group_bytes(const struct coordinator *c, enum group_space space, const char *group)
+size_t coordinator_group_bytes(const struct group_coordinator *c, enum group_space space, const char *group)
 {
     if (space == SPACE_OFFSETS)
         return offsets_table_group_bytes(c->state->offsets, group);
@@ -34,7 +34,7 @@ size_t coordinator_group_bytes(const struct coordinator *c, enum group_space spa
     return bytes;
 }
 
-uint64_t coordinator_group_creator(const struct coordinator *c, enum group_space space, const char *group)
+uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group_space space, const char *group)
 {
     if (space == SPACE_OFFSETS)
         return offsets_table_group_creator(c->state->offsets, group);
@@ -47,7 +47,7 @@ uint64_t coordinator_group_creator(const struct coordinator *c, enum group_space
 }
 
 struct created_sum {
-    const struct coordinator *coordinator;
+    const struct group_coordinator *coordinator;
     enum group_space space;
     uint64_t creator;
     size_t total;
@@ -55,7 +55,7 @@ struct created_sum {
 
 static void visit_space(struct created_sum *sum, void (*each)(void *data, const char *group))
 {
-    const struct coordinator *c = sum->coordinator;
+    const struct group_coordinator *c = sum->coordinator;
     if (sum->space == SPACE_OFFSETS)
         offsets_table_each_group(c->state->offsets, each, sum);
     else if (sum->space == SPACE_NATIVE_MEMBERS)
@@ -79,7 +79,7 @@ static void count_group(void *data, const char *group)
     }
 }
 
-size_t coordinator_created_groups(const struct coordinator *c, uint64_t creator)
+size_t coordinator_created_groups(const struct group_coordinator *c, uint64_t creator)
 {
     struct created_sum sum = {c, SPACE_OFFSETS, creator, 0};
     for (; sum.space <= SPACE_CLASSIC_MEMBERS; sum.space++)
@@ -94,7 +94,7 @@ static void add_group_bytes(void *data, const char *group)
         sum->total += coordinator_group_bytes(sum->coordinator, sum->space, group);
 }
 
-size_t coordinator_created_bytes(const struct coordinator *c, enum group_space space, uint64_t creator)
+size_t coordinator_created_bytes(const struct group_coordinator *c, enum group_space space, uint64_t creator)
 {
     struct created_sum sum = {c, space, creator, 0};
     if (space != SPACE_CLASSIC_MEMORY) {
@@ -102,13 +102,13 @@ size_t coordinator_created_bytes(const struct coordinator *c, enum group_space s
         return sum.total;
     }
     LIST_FOR_EACH (node, &c->service->coordinators) {
-        sum.coordinator = LIST_ITEM(node, struct coordinator, node);
+        sum.coordinator = LIST_ITEM(node, struct group_coordinator, node);
         visit_space(&sum, add_group_bytes);
     }
     return sum.total;
 }
 
-size_t coordinator_member_growth(const struct coordinator *c, const char *group, const char *member_id,
+size_t coordinator_member_growth(const struct group_coordinator *c, const char *group, const char *member_id,
                                  char *const *topics, size_t topic_count)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, group);
@@ -122,7 +122,7 @@ size_t coordinator_member_growth(const struct coordinator *c, const char *group,
     return after > before ? after - before : 0;
 }
 
-size_t coordinator_commit_growth(const struct coordinator *c, const char *group,
+size_t coordinator_commit_growth(const struct group_coordinator *c, const char *group,
                                  const struct offset_commit *commits, size_t count)
 {
     size_t bytes = 0;

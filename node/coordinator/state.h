@@ -16,7 +16,7 @@ struct group_state {
     struct classic_table classic;
     struct outbox outbox;
     struct list commits;                 /* Offset commits that are in the outbox or being replicated. */
-    struct coordinator *coordinator;     /* NULL unless this replica is a ready leader. */
+    struct group_coordinator *coordinator;     /* NULL unless this replica is a ready leader. */
     int64_t history;                     /* The members belong to this history; see restored.c. */
     struct history_write *history_write; /* NULL unless the leader is storing a new history. */
 };
@@ -34,7 +34,7 @@ bool offsets_commit_in_flight(const struct group_state *state, const char *group
 /* These three functions are defined in coordinator.c. */
 void coordinator_start(struct group_state *state, uint64_t term);
 void coordinator_stop(struct group_state *state);
-struct engine *coordinator_engine(struct coordinator *c);
+struct engine *coordinator_engine(struct group_coordinator *c);
 
 /* Returns the key of an offset's record, which points to the arguments. Defined in offsets.c. */
 Flotilla__GroupKey offsets_key(const char *group, const uint8_t *topic_id, uint32_t partition);

@@ -1,9 +1,9 @@
 /* Implements the watchdog of the event loop. */
-#include "node/env/watchdog.h"
 #include "node/base/log_limit.h"
 #include "node/env/activity.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
+#include "node/env/watchdog.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include "proto/util/units.h"
@@ -33,7 +33,7 @@ enum {
     FIELDS_SIZE = 720,
 };
 
-struct sample {
+struct watchdog_sample {
     char activity[ACTIVITY_SIZE];
     char user[USER_SIZE];
     void *frames[FRAMES_MAX];
@@ -52,7 +52,7 @@ struct watchdog {
     _Atomic uint64_t cpu_before_ns; /* The loop's CPU time shortly before it. */
     /* The iteration that `sample` is from. The thread clears it and then sends the signal. */
     _Atomic uint64_t sampled_ns;
-    struct sample sample;
+    struct watchdog_sample sample;
 
     /* Only the loop uses the remaining fields. */
     struct logger *logger;
@@ -95,7 +95,7 @@ static void on_signal(int number, siginfo_t *info, void *context)
     if (w == NULL || w->busy_since_ns == 0 || w->sampled_ns != 0)
         return;
     int saved = errno;
-    struct sample *s = &w->sample;
+    struct watchdog_sample *s = &w->sample;
     s->activity[0] = s->user[0] = '\0';
     for (const struct activity *a = w->env->activity; a != NULL; a = a->outer) {
         append(s->activity, sizeof(s->activity), " in ", a->kind);
@@ -127,7 +127,7 @@ static void describe_frame(const void *frame, char *out, size_t size)
 
 static void describe(const struct watchdog *w, uint64_t since_ns, uint64_t cpu_ns, char out[FIELDS_SIZE])
 {
-    const struct sample none = {0}, *s = w->sampled_ns == since_ns ? &w->sample : &none;
+    const struct watchdog_sample none = {0}, *s = w->sampled_ns == since_ns ? &w->sample : &none;
     char activity[ACTIVITY_SIZE], user[USER_SIZE], stack[320] = "", frame[48];
     for (int i = HANDLER_FRAMES; i < s->frame_count; i++) {
         describe_frame(s->frames[i], frame, sizeof(frame));

@@ -29,7 +29,7 @@ enum {
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
 
-struct range_key {
+struct lag_range_key {
     uint64_t raft_group_id;
     uint64_t queue_id; /* As in struct group_position. */
     uint64_t client;   /* As in struct position_owner. */
@@ -37,7 +37,7 @@ struct range_key {
 
 /* The range of a partition for which a series exists. */
 struct lag_watermark {
-    struct range_key key;
+    struct lag_range_key key;
     int64_t start, end;         /* See measure_range. `end` is -1 if they are unknown. */
     struct fetch_origin origin; /* That of the client, on the leader. */
     uint32_t source;            /* The partition's live leader, or 0. */
@@ -62,7 +62,7 @@ struct lag_series {
 
 /* ---- high watermarks ---- */
 
-static struct lag_watermark *find_watermark(const struct consumer_lag *lag, struct range_key key)
+static struct lag_watermark *find_watermark(const struct consumer_lag *lag, struct lag_range_key key)
 {
     struct lag_watermark *w;
     HASH_FIND(hh, lag->watermarks, &key, sizeof(key), w);
@@ -81,7 +81,7 @@ static struct partition *find_led_replica(const struct service *s, uint64_t raft
  *
  * A follower's values are not used, because they stay unchanged without a leader, and because each replica
  * applies the retention by itself. */
-static bool measure_range(const struct service *s, struct range_key key, int64_t *start, int64_t *end)
+static bool measure_range(const struct service *s, struct lag_range_key key, int64_t *start, int64_t *end)
 {
     const struct partition *p = find_led_replica(s, key.raft_group_id);
     if (p == NULL)
@@ -104,7 +104,7 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
 {
     const struct service *s = lag->service;
     const struct partition_meta *partition = &position->topic->partitions[position->partition];
-    const struct range_key key = {partition->raft_group_id, position->queue_id, position->owner.client};
+    const struct lag_range_key key = {partition->raft_group_id, position->queue_id, position->owner.client};
     struct lag_watermark *w = find_watermark(lag, key);
     if (w == NULL) {
         w = memory_zalloc(sizeof(*w));
@@ -161,7 +161,7 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
                     m->n_clients == count && m->n_origins == count && m->n_are_initial == count;
     for (size_t i = 0; is_valid && i < count; i++) {
         struct lag_watermark *w =
-            find_watermark(lag, (struct range_key){m->group_ids[i], m->queue_ids[i], m->clients[i]});
+            find_watermark(lag, (struct lag_range_key){m->group_ids[i], m->queue_ids[i], m->clients[i]});
         if (w == NULL || w->source != node_id)
             continue;
         w->start = m->start_offsets[i];
@@ -223,7 +223,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     response.start_offsets = memory_alloc((m->n_group_ids + 1) * sizeof(*response.start_offsets));
     for (size_t i = 0; i < m->n_group_ids && i < m->n_queue_ids && i < m->n_clients; i++) {
-        const struct range_key key = {m->group_ids[i], m->queue_ids[i], m->clients[i]};
+        const struct lag_range_key key = {m->group_ids[i], m->queue_ids[i], m->clients[i]};
         int64_t start, end;
         if (!measure_range(lag->service, key, &start, &end))
             continue;

@@ -68,13 +68,13 @@ enum { GAUGE_TABLE(X) GAUGES };
 enum { COUNTER_TABLE(X) COUNTERS };
 #undef X
 
-struct series_key {
+struct queue_series_key {
     uint64_t queue_id;
     uint64_t log_id;
 };
 
 struct queue_series {
-    struct series_key key;
+    struct queue_series_key key;
     uint64_t generation; /* The last refresh that found the partition. */
     struct queue_obstacles obstacles;
     double gauges[GAUGES];
@@ -119,7 +119,7 @@ static struct queue_series *series_create(struct queue_manager *manager, const s
     char labels[LABELS_SIZE];
     struct metrics *m = manager->options.metrics;
     struct queue_series *series = memory_zalloc(sizeof *series);
-    series->key = (struct series_key){q->id, log->id};
+    series->key = (struct queue_series_key){q->id, log->id};
     HASH_ADD(hh, manager->metrics.series, key, sizeof series->key, series);
     ++*series_count(&manager->metrics, log->id);
     format_labels(labels, q, log);
@@ -241,7 +241,7 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     struct manager_metrics *metrics = &walk->manager->metrics;
     const struct queue_meta *q = metadata_queue_by_id(manager_metadata(walk->manager), queue_id);
     const struct known_queue *k = manager_find_queue(walk->manager, queue_id);
-    const struct series_key key = {queue_id, walk->log->id};
+    const struct queue_series_key key = {queue_id, walk->log->id};
     struct queue_series *series;
     if (q == NULL || k == NULL)
         return;
@@ -312,7 +312,7 @@ void queue_manager_each_figures(const struct queue_manager *manager, queue_figur
 const struct queue_figures *queue_manager_find_figures(const struct queue_manager *manager, uint64_t queue_id,
                                                     uint64_t log_id)
 {
-    const struct series_key key = {queue_id, log_id};
+    const struct queue_series_key key = {queue_id, log_id};
     const struct queue_series *series;
     HASH_FIND(hh, manager->metrics.series, &key, sizeof key, series);
     return series != NULL ? &series->figures : NULL;

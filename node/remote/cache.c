@@ -24,7 +24,7 @@ enum {
     LISTINGS_PART = 8, /* Listings outlast all blocks while they use less than this part of the budget. */
 };
 
-struct download {
+struct block_download {
     struct remote_store *store; /* NULL if the store was destroyed during the job. */
     struct range_entry *entry;
     struct bucket_req req;
@@ -193,7 +193,7 @@ static bool make_room(struct remote_store *s, uint64_t bytes, bool is_prefetch)
 
 static void end_download(struct remote_store *s, struct range_entry *e)
 {
-    struct download *d = e->download;
+    struct block_download *d = e->download;
     e->download = NULL;
     s->cache.downloads--;
     d->store = NULL;
@@ -202,7 +202,7 @@ static void end_download(struct remote_store *s, struct range_entry *e)
         free(d);
 }
 
-static void succeed(struct download *d)
+static void succeed(struct block_download *d)
 {
     struct remote_store *s = d->store;
     struct range_entry *e = d->entry;
@@ -226,7 +226,7 @@ static void fail_queue(struct remote_store *s, const char *message)
 
 /* The envelope withholds corrupt bytes, so this takes them for zeros: a chunk of one block without batches.
  */
-static void accept_corruption(struct download *d)
+static void accept_corruption(struct block_download *d)
 {
     if (d->range.kind == RANGE_LISTING) {
         struct remote_part block = d->range.part;
@@ -237,7 +237,7 @@ static void accept_corruption(struct download *d)
     succeed(d);
 }
 
-static void fail(struct download *d)
+static void fail(struct block_download *d)
 {
     struct remote_store *s = d->store;
     struct range_entry *e = d->entry;
@@ -254,7 +254,7 @@ static void fail(struct download *d)
 }
 
 /* Keeps the failure that tells the most. An object is missing only if every archive lacks it. */
-static void note_failure(struct download *d, int status, const char *message)
+static void note_failure(struct block_download *d, int status, const char *message)
 {
     if (d->status == 0 || (d->status == ERR_NOT_FOUND && status != ERR_NOT_FOUND)) {
         d->status = status;
@@ -264,7 +264,7 @@ static void note_failure(struct download *d, int status, const char *message)
 
 static void on_downloaded(struct bucket_req *req, int status);
 
-static void try_next_source(struct download *d)
+static void try_next_source(struct block_download *d)
 {
     const struct remote_part *part = &d->range.part;
     char name[BUCKET_NAME_SIZE], reason[BUCKET_MESSAGE_SIZE - 100], message[BUCKET_MESSAGE_SIZE];
@@ -298,7 +298,7 @@ static void index_batches(struct range_content *c)
 
 static void verify(struct env_work *job)
 {
-    struct download *d = container_of(job, struct download, job);
+    struct block_download *d = container_of(job, struct block_download, job);
     struct range_content *c = &d->content;
     const struct remote_part *part = &d->range.part;
     d->verdict = 0;
@@ -314,7 +314,7 @@ static void verify(struct env_work *job)
 
 static void on_verified(struct env_work *job)
 {
-    struct download *d = container_of(job, struct download, job);
+    struct block_download *d = container_of(job, struct block_download, job);
     char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
     d->has_job = false;
     if (d->store == NULL) {
@@ -336,7 +336,7 @@ static void on_verified(struct env_work *job)
 
 static void on_downloaded(struct bucket_req *req, int status)
 {
-    struct download *d = container_of(req, struct download, req);
+    struct block_download *d = container_of(req, struct block_download, req);
     if (status != 0) {
         note_failure(d, status, req->message);
         try_next_source(d);
@@ -350,8 +350,8 @@ static void on_downloaded(struct bucket_req *req, int status)
 static void start_download(struct remote_store *s, struct range_entry *e)
 {
     struct range_cache *c = &s->cache;
-    struct download *d = e->download = memory_alloc(sizeof *d);
-    *d = (struct download){.store = s, .entry = e, .successes = c->successes, .range = e->range};
+    struct block_download *d = e->download = memory_alloc(sizeof *d);
+    *d = (struct block_download){.store = s, .entry = e, .successes = c->successes, .range = e->range};
     e->state = RANGE_LOADING;
     list_remove(&e->node);
     list_push(&c->loading, &e->node);

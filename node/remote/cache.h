@@ -57,7 +57,7 @@ struct range_entry {
     uint64_t used_ms; /* For a FAILED entry, the time of the failure. */
     uint64_t held_until_ms;
     bool is_prefetched; /* No request has needed it yet. */
-    struct download *download;
+    struct block_download *download;
 };
 
 /* Keeps an entry in the cache. It starts out zeroed. */

@@ -39,7 +39,7 @@ struct remote_operation {
 
     struct decode_job job; /* It may outlive the store. */
     bool has_job;
-    struct scan scan;
+    struct remote_scan scan;
     size_t first_position;
 
     size_t count;
@@ -189,7 +189,7 @@ void remote_req_stop(struct remote_req *req)
 /* Returns the block's batches that end above the offset. */
 static struct slice batches_above(const struct range_content *c, int64_t offset)
 {
-    const struct scan all = {.batches = c->bytes};
+    const struct remote_scan all = {.batches = c->bytes};
     size_t low = 0, high = c->batch_count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -291,7 +291,7 @@ static void on_scanned(struct decode_job *job)
 
 static void enter_block(struct remote_operation *op)
 {
-    op->scan = (struct scan){.batches = batches_above(&op->pin.entry->content, op->first_offset),
+    op->scan = (struct remote_scan){.batches = batches_above(&op->pin.entry->content, op->first_offset),
                              .from_offset = op->first_offset,
                              .limit_offset = op->limit_offset};
     if (op->goal == GOAL_BATCHES && (op->first_position = scan_first_batch(&op->scan, NULL)) != SIZE_MAX) {

@@ -1,8 +1,8 @@
-#include "node/remote/scan.h"
 #include "node/base/assert.h"
+#include "node/remote/scan.h"
 #include "proto/util/minmax.h"
 
-bool scan_header(const struct scan *s, size_t position, struct batch_header *header)
+bool scan_header(const struct remote_scan *s, size_t position, struct batch_header *header)
 {
     size_t left = s->batches.size - position;
     if (left == 0)
@@ -18,7 +18,7 @@ struct batch_match {
     bool is_unreadable;
 };
 
-static struct batch_match match_records(const struct scan *s, struct decode_job *job, size_t position,
+static struct batch_match match_records(const struct remote_scan *s, struct decode_job *job, size_t position,
                                         const struct batch_header *h, int64_t target_ms)
 {
     struct batch_match m = {-1, -1, -1, false};
@@ -42,7 +42,7 @@ static struct batch_match match_records(const struct scan *s, struct decode_job 
     return m;
 }
 
-size_t scan_first_batch(const struct scan *s, struct decode_job *job)
+size_t scan_first_batch(const struct remote_scan *s, struct decode_job *job)
 {
     struct batch_header h;
     size_t at = 0;
@@ -60,7 +60,7 @@ size_t scan_first_batch(const struct scan *s, struct decode_job *job)
     return at;
 }
 
-void scan_find_timestamp(struct scan *s, struct decode_job *job, int64_t target_ms)
+void scan_find_timestamp(struct remote_scan *s, struct decode_job *job, int64_t target_ms)
 {
     struct batch_header h;
     s->offset = -1;
@@ -75,7 +75,7 @@ void scan_find_timestamp(struct scan *s, struct decode_job *job, int64_t target_
     }
 }
 
-void scan_greatest_timestamp(struct scan *s, struct decode_job *job)
+void scan_greatest_timestamp(struct remote_scan *s, struct decode_job *job)
 {
     struct batch_header h;
     s->timestamp_ms = -1;

@@ -80,7 +80,7 @@ enum tunnel_frame {
     TUNNEL_UNREACHABLE = 6, /* From the relay itself: it has no direct link to `source`. */
 };
 
-struct route {
+struct rpc_route {
     /* The search for a relay, which runs while the link is down or owes a response. */
     bool is_waiting;
     uint64_t waiting_since_ms;
@@ -173,7 +173,7 @@ struct rpc_peer {
     struct env_stream *stream;
     uint32_t relay; /* The node through which `stream` leads; 0 for a direct connection. */
     enum handover handover;
-    struct route route;
+    struct rpc_route route;
     /* The nodes whose frames this node has relayed to the peer since the link came up. */
     struct id_set relayed_sources;
     /* The context that `stream` references, or NULL for plain text. */

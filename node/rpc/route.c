@@ -57,14 +57,14 @@ static bool is_enabled(const struct rpc *rpc)
 }
 
 /* Between distant nodes, every ping takes longer than SILENCE_MS. */
-static uint64_t silence_limit_ms(const struct route *r)
+static uint64_t silence_limit_ms(const struct rpc_route *r)
 {
     return SILENCE_MS + r->last_wait_ms;
 }
 
 static bool is_silent(const struct rpc_peer *p)
 {
-    const struct route *r = &p->route;
+    const struct rpc_route *r = &p->route;
     return r->is_waiting && env_now_ms(env_of(p)) - r->waiting_since_ms >= silence_limit_ms(r);
 }
 
@@ -83,7 +83,7 @@ static bool adds_path(const struct rpc_peer *relay, const struct rpc_peer *p)
 
 static bool can_relay(const struct rpc_peer *relay, const struct rpc_peer *p)
 {
-    const struct route *r = &p->route;
+    const struct rpc_route *r = &p->route;
     bool is_excluded = relay->id == r->excluded_relay && env_now_ms(env_of(p)) < r->excluded_until_ms;
     return relay != p && peer_is_direct(relay) && !is_silent(relay) && (!is_excluded || r->is_confirming) &&
            adds_path(relay, p);
@@ -93,7 +93,7 @@ static bool can_relay(const struct rpc_peer *relay, const struct rpc_peer *p)
 static void send_echoes(struct rpc_peer *p)
 {
     struct rpc *rpc = p->rpc;
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     r->asked_count = 0;
     for (unsigned i = 0; i < rpc->peer_count && r->asked_count < ROUTE_ASKED_MAX; i++) {
         struct rpc_peer *relay = rpc->index[(rpc->options.node_id + p->id + r->cursor++) % rpc->peer_count];
@@ -111,7 +111,7 @@ static void confirm_exit(struct rpc_peer *p)
 static void on_round(struct env_timer *timer)
 {
     struct rpc_peer *p = container_of(timer, struct rpc_peer, route.timer);
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     r->candidate = 0;
     r->asked_count = 0;
     start_timer(p, ROUND_INTERVAL_MS, on_round);
@@ -128,7 +128,7 @@ static void on_round(struct env_timer *timer)
 
 void route_await_response(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     if (r->is_waiting || !is_enabled(p->rpc))
         return;
     r->is_waiting = true;
@@ -138,7 +138,7 @@ void route_await_response(struct rpc_peer *p)
 
 void route_end_wait(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     r->is_waiting = r->is_confirming = false;
     r->candidate = 0;
     env_timer_stop(env_of(p), &r->timer);
@@ -146,7 +146,7 @@ void route_end_wait(struct rpc_peer *p)
 
 void route_peer_responded(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     if (r->is_waiting)
         r->last_wait_ms = min_u64(env_now_ms(env_of(p)) - r->waiting_since_ms, ROUND_TRIP_MAX_MS);
     route_end_wait(p);
@@ -154,7 +154,7 @@ void route_peer_responded(struct rpc_peer *p)
 
 static void use_candidate(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     uint32_t relay = r->candidate;
     r->candidate = 0;
     start_timer(p, ROUND_INTERVAL_MS, on_round);
@@ -179,7 +179,7 @@ static void on_grace_step(struct env_timer *timer)
 
 void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     uint64_t now_ms = env_now_ms(env_of(p));
     if (!r->is_waiting || sent_ms < r->waiting_since_ms || sent_ms > now_ms ||
         (p->relay != 0 && p->state != PEER_UP))
@@ -202,7 +202,7 @@ void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms)
 
 void route_peer_not_reached(struct rpc_peer *p, uint32_t relay)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     for (unsigned i = 0; i < r->asked_count; i++) {
         if (r->asked[i] != relay)
             continue;
@@ -215,7 +215,7 @@ void route_peer_not_reached(struct rpc_peer *p, uint32_t relay)
 
 void route_confirm_exit(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     if (!is_enabled(p->rpc)) {
         peer_report_dead(p);
     } else if (!r->is_confirming && !r->is_firewalled) {
@@ -252,7 +252,7 @@ static bool is_too_slow(const struct rpc_peer *p, uint64_t probe_ms)
 
 static void record_probe(struct rpc_peer *p, int status, uint64_t probe_ms)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     r->direct_status = status;
     if (p->target == TARGET_KNOWN)
         r->is_firewalled = status == ERR_CONNECTION_REFUSED;
@@ -314,7 +314,7 @@ static void on_probe_due(struct env_timer *timer)
 
 static void stop_probing(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     env_timer_stop(env_of(p), &r->probe_timer);
     if (r->probe != NULL)
         rpc_join_cancel(&r->probe->request);
@@ -326,7 +326,7 @@ static void stop_probing(struct rpc_peer *p)
 
 void route_link_up(struct rpc_peer *p)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     route_end_wait(p);
     stop_probing(p);
     r->is_rejected = false;
@@ -348,7 +348,7 @@ void route_link_up(struct rpc_peer *p)
 
 void route_connection_failed(struct rpc_peer *p, int status)
 {
-    struct route *r = &p->route;
+    struct rpc_route *r = &p->route;
     r->is_rejected = false;
     if (p->relay == 0) {
         r->direct_status = status;

@@ -95,28 +95,28 @@ static struct value parse_binary(struct parser *p)
 
 /* ---- tuples ---- */
 
-struct operation {
+struct term_operation {
     const char *atom;
-    struct expression *(*parse_operands)(struct parser *p, const struct operation *op);
+    struct expression *(*parse_operands)(struct parser *p, const struct term_operation *op);
     enum expression_kind kind;
     unsigned types; /* Those that the operands may have. */
     unsigned orders;
     bool is_negated;
 };
 
-static struct expression *parse_identifier(struct parser *p, const struct operation *op)
+static struct expression *parse_identifier(struct parser *p, const struct term_operation *op)
 {
     struct expression *e = expression_make(p->arena, op->kind, NULL, NULL);
     e->value = parse_binary(p);
     return e;
 }
 
-static struct expression *parse_one(struct parser *p, const struct operation *op)
+static struct expression *parse_one(struct parser *p, const struct term_operation *op)
 {
     return expression_make(p->arena, op->kind, parse_term(p, op->types), NULL);
 }
 
-static struct expression *parse_two(struct parser *p, const struct operation *op)
+static struct expression *parse_two(struct parser *p, const struct term_operation *op)
 {
     struct expression *e = parse_one(p, op);
     expect(p, ",");
@@ -125,7 +125,7 @@ static struct expression *parse_two(struct parser *p, const struct operation *op
     return e;
 }
 
-static struct expression *parse_sum_or_sign(struct parser *p, const struct operation *op)
+static struct expression *parse_sum_or_sign(struct parser *p, const struct term_operation *op)
 {
     struct expression *first = parse_term(p, op->types);
     if (accept(p, ","))
@@ -134,7 +134,7 @@ static struct expression *parse_sum_or_sign(struct parser *p, const struct opera
     return expression_make(p->arena, op->kind, zero, first);
 }
 
-static struct expression *parse_between(struct parser *p, const struct operation *op)
+static struct expression *parse_between(struct parser *p, const struct term_operation *op)
 {
     struct expression *tested = parse_term(p, op->types);
     expect(p, ",");
@@ -143,7 +143,7 @@ static struct expression *parse_between(struct parser *p, const struct operation
     return expression_between(p->arena, tested, low, parse_term(p, op->types));
 }
 
-static struct expression *parse_in(struct parser *p, const struct operation *op)
+static struct expression *parse_in(struct parser *p, const struct term_operation *op)
 {
     struct expression *e = parse_one(p, op);
     const struct expression **link = &e->right;
@@ -158,7 +158,7 @@ static struct expression *parse_in(struct parser *p, const struct operation *op)
     return e;
 }
 
-static struct expression *parse_like(struct parser *p, const struct operation *op)
+static struct expression *parse_like(struct parser *p, const struct term_operation *op)
 {
     struct expression *tested = parse_term(p, op->types);
     expect(p, ",");
@@ -177,7 +177,7 @@ static struct expression *parse_like(struct parser *p, const struct operation *o
     return e != NULL ? e : fail(p, pattern_at, "a pattern that does not end with its escape character");
 }
 
-static const struct operation operations[] = {
+static const struct term_operation operations[] = {
     {"ident", parse_identifier, .kind = EXPRESSION_PROPERTY},
     {"not", parse_one, EXPRESSION_NOT, .types = TYPE_CONDITION},
     {"and", parse_two, EXPRESSION_AND, .types = TYPE_CONDITION},
@@ -205,7 +205,7 @@ static const struct operation operations[] = {
 static struct expression *parse_tuple(struct parser *p)
 {
     for (size_t i = 0; i < sizeof operations / sizeof *operations; i++) {
-        const struct operation *op = &operations[i];
+        const struct term_operation *op = &operations[i];
         if (!accept_atom(p, op->atom))
             continue;
         expect(p, ",");

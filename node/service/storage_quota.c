@@ -43,7 +43,7 @@ struct sized_log {
     UT_hash_handle hh;
 };
 
-struct recipient {
+struct quota_recipient {
     uint32_t node_id;
     uint64_t session; /* The process that has every change up to the tick `sent`. */
     uint64_t sent;
@@ -56,7 +56,7 @@ struct storage_quotas {
     struct service *service;
     struct account *accounts;
     struct sized_log *logs;
-    struct recipient *recipients;
+    struct quota_recipient *recipients;
     uint64_t listed_version, listings, ticks;
     struct env_timer timer;
     bool is_hurried;
@@ -209,7 +209,7 @@ static void update(struct storage_quotas *q, struct sized_log *log)
 
 static void on_reported(struct rpc_request *req, int status, const struct rpc_received *response)
 {
-    struct recipient *r = container_of(req, struct recipient, request);
+    struct quota_recipient *r = container_of(req, struct quota_recipient, request);
     (void)response;
     r->is_sending = false;
     if (r->is_abandoned)
@@ -221,7 +221,7 @@ static void on_reported(struct rpc_request *req, int status, const struct rpc_re
 static void report_to(struct storage_quotas *q, uint32_t node_id)
 {
     struct rpc *rpc = q->service->rpc;
-    struct recipient *r;
+    struct quota_recipient *r;
     struct bytes rows = {0};
     HASH_FIND(hh, q->recipients, &node_id, sizeof node_id, r);
     if (r == NULL) {
@@ -307,7 +307,7 @@ void storage_quotas_review(struct service *s)
     if (q == NULL)
         return;
     /* Another node may have dropped its sizes while a quota was briefly absent. */
-    for (struct recipient *r = q->recipients; r != NULL; r = r->hh.next)
+    for (struct quota_recipient *r = q->recipients; r != NULL; r = r->hh.next)
         r->sent = 0;
     if (!env_timer_running(&q->timer))
         start_timer(q, 0);
@@ -437,7 +437,7 @@ void storage_quotas_start(struct service *s)
 void storage_quotas_stop(struct service *s)
 {
     struct storage_quotas *q = s->storage_quotas;
-    struct recipient *r, *next;
+    struct quota_recipient *r, *next;
     s->storage_quotas = NULL;
     rpc_set_request_handler(s->rpc, RPC_REQUEST_LOG_SIZES, NULL, NULL);
     env_timer_stop(s->env, &q->timer);

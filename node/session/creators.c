@@ -45,7 +45,7 @@ static void remove_entry(struct creator *c, struct created *e)
     free(e);
 }
 
-static void sweep(struct creator *c, const char *user, const struct creation *creation, uint64_t now_ms)
+static void sweep(struct creator *c, const char *user, const struct charged_creation *creation, uint64_t now_ms)
 {
     uint64_t stored = 0;
     for (struct created *e = c->entries, *next; e != NULL; e = next) {
@@ -63,7 +63,7 @@ static void sweep(struct creator *c, const char *user, const struct creation *cr
 }
 
 /* Virtual hosts come and go, and no further creation sweeps the entries of one that is gone. */
-static void evict_unused(struct sessions *s, const struct creation *creation)
+static void evict_unused(struct sessions *s, const struct charged_creation *creation)
 {
     struct creator *c, *next;
     HASH_ITER (hh, s->creators, c, next) {
@@ -79,7 +79,7 @@ static void evict_unused(struct sessions *s, const struct creation *creation)
     }
 }
 
-static struct creator *creator_of(const struct session *session, const struct creation *creation)
+static struct creator *creator_of(const struct session *session, const struct charged_creation *creation)
 {
     char id[sizeof(session->user) + 40];
     size_t size = (size_t)snprintf(id, sizeof(id), "%d %" PRIu64 " %s", (int)creation->kind, creation->table,
@@ -99,7 +99,7 @@ static struct creator *creator_of(const struct session *session, const struct cr
 
 /* A user who holds three quarters of the free space leaves a third of its holdings. */
 static bool leaves_metadata_space(const struct sessions *s, const struct creator *c,
-                                  const struct creation *creation)
+                                  const struct charged_creation *creation)
 {
     if (creation->kind != CREATES_DEFINITION && creation->kind != CREATES_SCHEMA)
         return true;
@@ -110,7 +110,7 @@ static bool leaves_metadata_space(const struct sessions *s, const struct creator
 }
 
 static bool is_within_share(const struct sessions *s, const struct creator *c,
-                            const struct creation *creation)
+                            const struct charged_creation *creation)
 {
     uint64_t used = (uint64_t)(creation->used * SCALE), own = c->held + c->inherited;
     /* These entries can be of any size, and are mostly part of `used` already. */
@@ -136,7 +136,7 @@ const char *creators_requester(const struct session *session)
     return creators_apply(session) && !session_is_admin(session) ? session->user : NULL;
 }
 
-bool creators_admit(const struct session *session, const struct creation *creation)
+bool creators_admit(const struct session *session, const struct charged_creation *creation)
 {
     if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
         return true;

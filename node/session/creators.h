@@ -27,7 +27,7 @@ enum creation_kind {
 };
 
 /* An entry that a request would add to a table. */
-struct creation {
+struct charged_creation {
     enum creation_kind kind;
     /* The Raft group that replicates the table, or 0 for the metadata log. A routing cost has a hash of its
      * virtual host. */
@@ -54,6 +54,6 @@ uint64_t creators_tag(const struct session *session);
 /* Returns the value for cluster_op.requester: the session's user, or NULL if no share limits it. */
 const char *creators_requester(const struct session *session);
 /* Returns false if the entry exceeds the user's share. A table that is full must reject the entry itself. */
-bool creators_admit(const struct session *session, const struct creation *creation);
+bool creators_admit(const struct session *session, const struct charged_creation *creation);
 
 #endif

@@ -48,14 +48,14 @@ bool transaction_may_move(enum transaction_state from, enum transaction_state to
 }
 
 /* One application of an event. */
-struct step {
+struct machine_step {
     struct transaction *t;
     struct transaction_event *event;
     struct transaction_context *context;
     struct transaction_result result;
 };
 
-static void move(struct step *s, enum transaction_state to)
+static void move(struct machine_step *s, enum transaction_state to)
 {
     ASSERT(transaction_may_move(s->t->state, to));
     s->t->state = to;
@@ -63,14 +63,14 @@ static void move(struct step *s, enum transaction_state to)
     s->result.changed = true;
 }
 
-static void reject(struct step *s, int status, const char *message)
+static void reject(struct machine_step *s, int status, const char *message)
 {
     s->result.status = status;
     s->result.message = message;
 }
 
 /* Returns true, and makes the event wait, if the last transaction is still ending. */
-static bool awaits_markers(struct step *s)
+static bool awaits_markers(struct machine_step *s)
 {
     if (transaction_is_ending(s->t))
         s->result.progress = TRANSACTION_AWAIT_MARKERS;
@@ -79,7 +79,7 @@ static bool awaits_markers(struct step *s)
 
 /* ---- identities ---- */
 
-static bool is_current(const struct step *s)
+static bool is_current(const struct machine_step *s)
 {
     const struct producer_identity *named = &s->event->producer, *current = &s->t->producer;
     return named->id >= 0 && named->id == current->id &&
@@ -87,13 +87,13 @@ static bool is_current(const struct step *s)
             (SABOTAGED(s->context->accepts_zombies) && named->epoch < current->epoch));
 }
 
-static bool is_previous(const struct step *s)
+static bool is_previous(const struct machine_step *s)
 {
     const struct producer_identity *named = &s->event->producer, *previous = &s->t->previous;
     return named->id >= 0 && named->id == previous->id && named->epoch == previous->epoch;
 }
 
-static void reject_as_fenced(struct step *s)
+static void reject_as_fenced(struct machine_step *s)
 {
     reject(s, ERR_FENCED_PRODUCER,
            is_previous(s) ? "the transaction has ended or timed out; initialize the producer again"
@@ -101,7 +101,7 @@ static void reject_as_fenced(struct step *s)
 }
 
 /* Returns true if the event names the current identity, and rejects it otherwise. */
-static bool check_producer(struct step *s)
+static bool check_producer(struct machine_step *s)
 {
     if (is_current(s))
         return true;
@@ -113,7 +113,7 @@ static bool check_producer(struct step *s)
 }
 
 /* Works like check_producer, for an event that continues or commits a transaction. */
-static bool check_writer(struct step *s)
+static bool check_writer(struct machine_step *s)
 {
     if (!check_producer(s))
         return false;
@@ -125,7 +125,7 @@ static bool check_writer(struct step *s)
 
 /* Replaces the identity with the next one. Returns false, and changes nothing, if the event must wait for a
  * producer id. */
-static bool advance_identity(struct step *s)
+static bool advance_identity(struct machine_step *s)
 {
     struct transaction *t = s->t;
     if (transaction_exists(t) && t->producer.epoch < PRODUCER_EPOCH_LAST &&
@@ -145,7 +145,7 @@ static bool advance_identity(struct step *s)
 
 /* ---- decisions ---- */
 
-static void decide(struct step *s, enum transaction_outcome outcome, struct producer_identity marked)
+static void decide(struct machine_step *s, enum transaction_outcome outcome, struct producer_identity marked)
 {
     if (s->t->state == TRANSACTION_ONGOING)
         s->result.outcome = outcome;
@@ -155,7 +155,7 @@ static void decide(struct step *s, enum transaction_outcome outcome, struct prod
 
 /* Decides under a higher epoch, so the markers fence the producer in each partition. Returns false if the
  * event must wait for a producer id. */
-static bool decide_and_fence(struct step *s, enum transaction_outcome outcome, bool may_recover)
+static bool decide_and_fence(struct machine_step *s, enum transaction_outcome outcome, bool may_recover)
 {
     struct producer_identity fenced = s->t->producer;
     if (!advance_identity(s))
@@ -171,7 +171,7 @@ static bool was_decided(const struct transaction *t, bool commits)
                    : t->state == TRANSACTION_PREPARE_ABORT || t->state == TRANSACTION_COMPLETE_ABORT;
 }
 
-static void repeat_end(struct step *s)
+static void repeat_end(struct machine_step *s)
 {
     if (was_decided(s->t, s->event->commits))
         return;
@@ -181,17 +181,17 @@ static void repeat_end(struct step *s)
                                             : "the transaction was committed");
 }
 
-static enum transaction_outcome requested_outcome(const struct step *s)
+static enum transaction_outcome requested_outcome(const struct machine_step *s)
 {
     return s->event->commits ? OUTCOME_COMMITTED : OUTCOME_ABORTED_BY_PRODUCER;
 }
 
-static bool check_ender(struct step *s)
+static bool check_ender(struct machine_step *s)
 {
     return s->event->commits ? check_writer(s) : check_producer(s);
 }
 
-static void end_v1(struct step *s)
+static void end_v1(struct machine_step *s)
 {
     if (!check_ender(s))
         return;
@@ -204,7 +204,7 @@ static void end_v1(struct step *s)
 /* The Java client's sender thread checks for unsent batches before it locks the queue of requests. Just after
  * an init or an end, it can therefore send a commit ahead of that transaction's first batch. It sends the
  * batches before it retries, but treats an invalid state as fatal (decision 63). */
-static void reject_empty_commit(struct step *s)
+static void reject_empty_commit(struct machine_step *s)
 {
     enum { OVERTAKING_MS = 1000 };
     if (llabs(s->context->now_ms - s->t->update_time_ms) < OVERTAKING_MS)
@@ -213,7 +213,7 @@ static void reject_empty_commit(struct step *s)
         reject(s, ERR_INVALID_TRANSACTION_STATE, "no transaction has begun");
 }
 
-static void end_v2(struct step *s)
+static void end_v2(struct machine_step *s)
 {
     if (is_previous(s) && s->t->state != TRANSACTION_EMPTY) {
         /* Kafka Streams recovers from a timeout only if its commit is fenced (KAFKA-20785). */
@@ -232,7 +232,7 @@ static void end_v2(struct step *s)
         (void)decide_and_fence(s, requested_outcome(s), true);
 }
 
-static void abort_for_operator(struct step *s)
+static void abort_for_operator(struct machine_step *s)
 {
     if (s->event->has_decided)
         (void)awaits_markers(s);
@@ -244,7 +244,7 @@ static void abort_for_operator(struct step *s)
         s->event->has_decided = awaits_markers(s);
 }
 
-static void complete(struct step *s)
+static void complete(struct machine_step *s)
 {
     struct transaction *t = s->t;
     if (!transaction_is_ending(t))
@@ -258,7 +258,7 @@ static void complete(struct step *s)
 
 /* ---- init ---- */
 
-static void init(struct step *s)
+static void init(struct machine_step *s)
 {
     struct transaction *t = s->t;
     bool names_producer = s->event->producer.id >= 0;
@@ -326,7 +326,7 @@ static uint64_t *merge_partitions(const struct transaction *t, const struct tran
     return merged;
 }
 
-static void add(struct step *s)
+static void add(struct machine_step *s)
 {
     enum { SMALL_TRANSACTION_PARTITIONS = 16 };
     struct transaction *t = s->t;
@@ -366,7 +366,7 @@ static void add(struct step *s)
     move(s, TRANSACTION_ONGOING);
 }
 
-static void verify(struct step *s)
+static void verify(struct machine_step *s)
 {
     if (check_writer(s) && !awaits_markers(s) && !has_partitions(s->t, s->event))
         reject(s, ERR_INVALID_TRANSACTION_STATE, "the partition was not added to the transaction");
@@ -374,20 +374,20 @@ static void verify(struct step *s)
 
 /* ---- events ---- */
 
-static void time_out(struct step *s)
+static void time_out(struct machine_step *s)
 {
     if (s->t->state == TRANSACTION_ONGOING)
         (void)decide_and_fence(s, OUTCOME_ABORTED_BY_TIMEOUT, true);
 }
 
-static void expire(struct step *s)
+static void expire(struct machine_step *s)
 {
     s->result.changed = transaction_exists(s->t) && !transaction_is_unfinished(s->t);
     if (s->result.changed)
         transaction_close(s->t);
 }
 
-static void end(struct step *s)
+static void end(struct machine_step *s)
 {
     if (s->event->raises_epoch && !SABOTAGED(s->context->keeps_epoch))
         end_v2(s);
@@ -398,7 +398,7 @@ static void end(struct step *s)
 struct transaction_result transaction_step(struct transaction *t, struct transaction_event *event,
                                            struct transaction_context *context)
 {
-    static void (*const handlers[])(struct step * s) = {
+    static void (*const handlers[])(struct machine_step * s) = {
         [TRANSACTION_EVENT_INIT] = init,
         [TRANSACTION_EVENT_ADD] = add,
         [TRANSACTION_EVENT_VERIFY] = verify,
@@ -408,7 +408,7 @@ struct transaction_result transaction_step(struct transaction *t, struct transac
         [TRANSACTION_EVENT_MARKERS_WRITTEN] = complete,
         [TRANSACTION_EVENT_EXPIRE] = expire,
     };
-    struct step s = {.t = t, .event = event, .context = context};
+    struct machine_step s = {.t = t, .event = event, .context = context};
     handlers[event->kind](&s);
     s.result.producer = t->producer;
     return s.result;

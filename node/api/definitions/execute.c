@@ -178,7 +178,7 @@ static bool add_changes(json_t *arguments, const struct step *step)
 {
     bool is_topic = step->definition->kind == KIND_TOPIC;
     json_t *settings = json_object();
-    for (const struct change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++) {
+    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++) {
         bool is_replicas = strcmp(c->name, "replicas") == 0;
         if ((is_replicas && step->action == STEP_CHANGE) || managed_is_property(c->name))
             continue;
@@ -247,7 +247,7 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
     }
     const struct step *step = step_of(task);
     json_t *settings = json_object();
-    for (const struct change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++)
+    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++)
         if (exchange_setting_exists(c->name))
             json_object_set_new(settings, c->name,
                                 c->new_value != NULL ? json_string(c->new_value) : json_null());
@@ -344,7 +344,7 @@ static void continue_user(struct apply_task *task, int error, json_t *body)
         apply_job_warn(task->job, definitions_format(&task->job->current, "user \"%s\": %s", d->name,
                                                      json_string_value(difference)));
     while (error == 0 && (size_t)task->position < step->change_count) {
-        const struct change *c = &step->changes[task->position++];
+        const struct property_change *c = &step->changes[task->position++];
         if (!permission_is_name(c->name))
             continue;
         json_t *arguments = json_loads(c->new_value, 0, NULL);

@@ -41,7 +41,7 @@ struct apply_job {
 
     struct definitions wanted, current;
     struct definitions hidden; /* For pruning: those that the user may not see. They only protect others. */
-    struct plan plan;
+    struct apply_plan plan;
     struct mistakes mistakes;
     json_t *mistake_list, *warnings;
     json_t *vhosts, *subjects; /* What remains to be read. */

@@ -21,7 +21,7 @@ struct planner {
     char title[DEFINITION_TEXT_SIZE];
 };
 
-static void push_change(struct step *step, struct change change)
+static void push_change(struct step *step, struct property_change change)
 {
     step->changes =
         memory_checked(reallocarray(step->changes, step->change_count + 1, sizeof(*step->changes)));
@@ -33,7 +33,7 @@ static void add_change(struct planner *p, const char *name)
     const struct definition *d = p->step->definition;
     push_change(
         p->step,
-        (struct change){name, p->old != NULL ? definition_get(p->old, name) : NULL, definition_get(d, name),
+        (struct property_change){name, p->old != NULL ? definition_get(p->old, name) : NULL, definition_get(d, name),
                         definition_hides(d, name) || (p->old != NULL && definition_hides(p->old, name))});
 }
 
@@ -276,7 +276,7 @@ static void add_schema_change(struct planner *p)
     const char *old =
         p->old != NULL ? definitions_format(p->current, "version %d", p->old->schema.version) : NULL;
     push_change(p->step,
-                (struct change){"schema", old, path != NULL ? path : "(the text in the file)", false});
+                (struct property_change){"schema", old, path != NULL ? path : "(the text in the file)", false});
 }
 
 static void compare_schema(struct planner *p)
@@ -328,7 +328,7 @@ static void check_dependencies(struct planner *p)
 
 /* ---- the plan ---- */
 
-struct step *apply_plan_add(struct plan *plan, enum step_action action, const struct definition *d)
+struct step *apply_plan_add(struct apply_plan *plan, enum step_action action, const struct definition *d)
 {
     if (plan->count == plan->capacity) {
         plan->capacity = 2 * plan->capacity + 16;
@@ -378,13 +378,13 @@ static void make_step(struct planner *p, struct step *step)
     step->action = step->change_count > 0 ? STEP_CHANGE : STEP_UNCHANGED;
 }
 
-void apply_plan_make(struct plan *plan, struct definitions *wanted, struct definitions *current,
+void apply_plan_make(struct apply_plan *plan, struct definitions *wanted, struct definitions *current,
                      struct mistakes *mistakes)
 {
     struct planner p = {.wanted = wanted, .current = current, .mistakes = mistakes};
     for (size_t i = 0; i < wanted->count; i++)
         managed_inherit(wanted, wanted->items[i], definitions_find(current, wanted->items[i]));
-    *plan = (struct plan){0};
+    *plan = (struct apply_plan){0};
     /* The schemas come first, each after those to which it refers. */
     for (unsigned depth = 0; depth <= SCHEMA_DEPTH_LIMIT; depth++) {
         for (size_t i = 0; i < wanted->count; i++) {
@@ -399,7 +399,7 @@ void apply_plan_make(struct plan *plan, struct definitions *wanted, struct defin
     }
 }
 
-void apply_plan_defer_own_password(struct plan *plan, const char *user)
+void apply_plan_defer_own_password(struct apply_plan *plan, const char *user)
 {
     for (size_t i = 0; user != NULL && i + 1 < plan->count; i++) {
         struct step step = plan->steps[i];
@@ -423,7 +423,7 @@ static void check_webhook(const struct definition *d, const char *hosts, struct 
                     : verdict.reason);
 }
 
-void apply_plan_check(const struct plan *plan, size_t node_count, const char *webhook_hosts,
+void apply_plan_check(const struct apply_plan *plan, size_t node_count, const char *webhook_hosts,
                       struct mistakes *mistakes)
 {
     for (size_t i = 0; i < plan->count; i++) {
@@ -445,7 +445,7 @@ void apply_plan_check(const struct plan *plan, size_t node_count, const char *we
     }
 }
 
-void apply_plan_close(struct plan *plan)
+void apply_plan_close(struct apply_plan *plan)
 {
     for (size_t i = 0; i < plan->count; i++)
         free(plan->steps[i].changes);

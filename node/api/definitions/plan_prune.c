@@ -158,7 +158,7 @@ static unsigned rank_of(const struct definition *d)
     return d->kind == KIND_SCHEMA ? RANKS - 1 - d->schema.depth : 2;
 }
 
-void apply_plan_prune(struct plan *plan, const struct definitions *wanted, struct definitions *current,
+void apply_plan_prune(struct apply_plan *plan, const struct definitions *wanted, struct definitions *current,
                       const struct definitions *hidden)
 {
     struct pruner p = {wanted, current,

@@ -125,7 +125,7 @@ static int compare_steps(const void *left, const void *right)
     return is_removal(a) ? -order : order;
 }
 
-void policy_steps_order(struct plan *plan)
+void policy_steps_order(struct apply_plan *plan)
 {
     for (size_t start = 0, end; start < plan->count; start = end) {
         struct step *first = &plan->steps[start];

@@ -15,6 +15,6 @@ void policy_definition_check(struct mistakes *m, struct definitions *set, struct
 json_t *policy_definition_arguments(const struct definition *d, bool has_body);
 /* Makes a plan set the policies of higher priority first, and delete them last. A broad policy then does not
  * reach, in between, the queues that another one exempts from it. */
-void policy_steps_order(struct plan *plan);
+void policy_steps_order(struct apply_plan *plan);
 
 #endif

@@ -132,9 +132,9 @@ static void make_plan(struct apply_job *job)
 const struct apply_stage stage_plan = {.compute = make_plan};
 
 /* Returns the change with placeholders for its secrets. */
-static struct change printable(const struct step *step, size_t index)
+static struct property_change printable(const struct step *step, size_t index)
 {
-    struct change c = step->changes[index];
+    struct property_change c = step->changes[index];
     if (c.is_secret && step->action == STEP_CHANGE)
         c.old_value = "(hidden)";
     if (c.is_secret && c.new_value != NULL)
@@ -176,7 +176,7 @@ static void hash_step(crypto_generichash_state *state, const struct step *step)
     hash_properties(state, d->properties, d->kind == KIND_BINDING ? d->property_count : 0);
     hash_properties(state, d->schema.references, step->action != STEP_DELETE ? d->schema.reference_count : 0);
     for (size_t i = 0; i < step->change_count; i++) {
-        const struct change c = printable(step, i);
+        const struct property_change c = printable(step, i);
         hash_text(state, c.name);
         hash_text(state, c.old_value);
         hash_text(state, c.new_value);
@@ -185,7 +185,7 @@ static void hash_step(crypto_generichash_state *state, const struct step *step)
 }
 
 /* Writes the digest of the steps that are due, and returns their number. */
-static size_t digest_of(const struct plan *plan, char digest[APPLY_DIGEST_SIZE])
+static size_t digest_of(const struct apply_plan *plan, char digest[APPLY_DIGEST_SIZE])
 {
     crypto_generichash_state state;
     unsigned char hash[APPLY_DIGEST_SIZE / 2];
@@ -237,7 +237,7 @@ static json_t *describe_step(const struct step *step)
     char label[DEFINITION_TEXT_SIZE];
     json_t *changes = json_array();
     for (size_t i = 0; i < step->change_count; i++) {
-        const struct change c = printable(step, i);
+        const struct property_change c = printable(step, i);
         json_array_append_new(changes,
                               json_pack("{so so* so*}", "setting", value_of_text(c.name), "old",
                                         optional_text(c.old_value), "new", optional_text(c.new_value)));
@@ -263,7 +263,7 @@ static void reject_document(struct apply_job *job)
 
 static void report(struct apply_job *job)
 {
-    const struct plan *plan = job->mistakes.count == 0 ? &job->plan : &(struct plan){0};
+    const struct apply_plan *plan = job->mistakes.count == 0 ? &job->plan : &(struct apply_plan){0};
     if (job->mistakes.count > 0 && !job->is_dry_run) {
         reject_document(job);
         return;

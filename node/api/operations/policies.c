@@ -118,14 +118,14 @@ static void list_policies(struct api_call *call)
 }
 
 /* The objects that have a policy. */
-struct holders {
+struct policy_targets {
     const struct policy *policy;
     json_t *queues, *exchanges, *conflicts;
 };
 
 static void add_queue(void *data, const struct queue_meta *q)
 {
-    struct holders *h = data;
+    struct policy_targets *h = data;
     struct policy_outcome outcome;
     if (q->policy != h->policy && q->operator_policy != h->policy)
         return;
@@ -141,7 +141,7 @@ static void add_queue(void *data, const struct queue_meta *q)
 
 static void add_exchange(void *data, const struct exchange_meta *e)
 {
-    struct holders *h = data;
+    struct policy_targets *h = data;
     if (e->policy == h->policy && json_array_size(h->exchanges) < API_PAGE_MAX)
         json_array_append_new(h->exchanges, value_of_text(e->name));
 }
@@ -165,7 +165,7 @@ static void on_found(struct definition_req *req, int status)
     const struct policy *p = found_policy(req, status);
     if (p == NULL)
         return;
-    struct holders h = {p, json_array(), json_array(), json_array()};
+    struct policy_targets h = {p, json_array(), json_array(), json_array()};
     json_t *result = api_summarize_policy(p);
     view_each_queue(call->session, p->vhost, add_queue, &h);
     view_each_exchange(call->session, p->vhost, add_exchange, &h);

@@ -34,7 +34,7 @@ enum {
 
 static void begin_round(struct env_timer *timer);
 
-static void send_to(struct coordinator *c, uint32_t node_id, Flotilla__Archive__Request *request,
+static void send_to(struct backup_coordinator *c, uint32_t node_id, Flotilla__Archive__Request *request,
                     uint64_t timeout_ms, backup_call_cb cb)
 {
     request->round = c->round.id;
@@ -43,9 +43,9 @@ static void send_to(struct coordinator *c, uint32_t node_id, Flotilla__Archive__
     calls_send(c->backup, node_id, request, timeout_ms, cb, c);
 }
 
-static struct participant *participant(struct coordinator *c, uint32_t node_id)
+static struct cut_participant *participant(struct backup_coordinator *c, uint32_t node_id)
 {
-    struct participant *p = c->round.participants;
+    struct cut_participant *p = c->round.participants;
     while (p->node_id != node_id)
         p++;
     return p;
@@ -53,17 +53,17 @@ static struct participant *participant(struct coordinator *c, uint32_t node_id)
 
 /* ---- ending a round ---- */
 
-static void clear_round(struct coordinator *c)
+static void clear_round(struct backup_coordinator *c)
 {
     cut_plan_destroy(c->round.plan);
     for (unsigned i = 0; i < c->round.count; i++) {
         flotilla__archive__response__free_unpacked(c->round.participants[i].report, NULL);
         flotilla__archive__response__free_unpacked(c->round.participants[i].uploaded, NULL);
     }
-    c->round = (struct round){0};
+    c->round = (struct cut_attempt){0};
 }
 
-void coordinator_publish_status(struct coordinator *c)
+void coordinator_publish_status(struct backup_coordinator *c)
 {
     const Flotilla__Archive__Header *h = c->catalog.header;
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
@@ -106,7 +106,7 @@ void coordinator_publish_status(struct coordinator *c)
 
 /* A repair must not wait for a restore point, which the crash that has caused the damage can prevent. After a
  * restart of the backup, a spare can outlive the Location. */
-static void check_spares(struct coordinator *c)
+static void check_spares(struct backup_coordinator *c)
 {
     const struct archive_meta *meta = metadata_archive(metadata(c));
     if ((meta->remote.len == 0 && meta->restarted_ms == 0) || meta->role != ROLE_PRIMARY ||
@@ -117,7 +117,7 @@ static void check_spares(struct coordinator *c)
     spare_keeper_poll(c->spares, adopter_is_copying(c->backup->adopter));
 }
 
-void coordinator_end_round(struct coordinator *c, uint64_t pause_ms)
+void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms)
 {
     coordinator_publish_status(c);
     check_spares(c);
@@ -125,7 +125,7 @@ void coordinator_end_round(struct coordinator *c, uint64_t pause_ms)
     env_timer_start(c->env, &c->timer, pause_ms * NS_PER_MS, begin_round);
 }
 
-void coordinator_note_failure(struct coordinator *c, const char *format, ...)
+void coordinator_note_failure(struct backup_coordinator *c, const char *format, ...)
 {
     va_list arguments;
     if (c->round.failure[0] != '\0')
@@ -137,12 +137,12 @@ void coordinator_note_failure(struct coordinator *c, const char *format, ...)
 
 void coordinator_stop_remote_sweep(void *data)
 {
-    struct coordinator *c = data;
+    struct backup_coordinator *c = data;
     remote_sweep_destroy(c->remote_sweep);
     c->remote_sweep = NULL;
 }
 
-void coordinator_fail_round(struct coordinator *c, const char *reason)
+void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
 {
     char quoted[3 * BUCKET_MESSAGE_SIZE];
     coordinator_note_failure(c, "%s", reason);
@@ -163,7 +163,7 @@ void coordinator_fail_round(struct coordinator *c, const char *reason)
 static void on_state_changed(struct cluster_op *op)
 {
     struct state_change *change = container_of(op, struct state_change, op);
-    struct coordinator *c = change->coordinator;
+    struct backup_coordinator *c = change->coordinator;
     if (c != NULL) {
         c->change = NULL;
         if (op->status != 0)
@@ -174,7 +174,7 @@ static void on_state_changed(struct cluster_op *op)
     free(change);
 }
 
-void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remote)
+void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote)
 {
     struct archive_meta wanted = *metadata_archive(metadata(c));
     if (wanted.revision != c->round.meta.revision) {
@@ -190,12 +190,12 @@ void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remo
     cluster_set_archive(options(c)->cluster, &c->change->op, &wanted, on_state_changed);
 }
 
-void coordinator_store_meta(struct coordinator *c)
+void coordinator_store_meta(struct backup_coordinator *c)
 {
     coordinator_store_meta_with(c, metadata_archive(metadata(c))->remote);
 }
 
-void coordinator_change_role(struct coordinator *c, enum cluster_role role)
+void coordinator_change_role(struct backup_coordinator *c, enum cluster_role role)
 {
     c->round.meta.role = role;
     coordinator_store_meta(c);
@@ -205,7 +205,7 @@ void coordinator_change_role(struct coordinator *c, enum cluster_role role)
 
 static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
 {
-    struct coordinator *c = data;
+    struct backup_coordinator *c = data;
     const Flotilla__Archive__Uploaded *uploaded = response != NULL ? response->uploaded : NULL;
     participant(c, node_id)->uploaded = response;
     if (uploaded != NULL)
@@ -217,7 +217,7 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
         coordinator_finish_cut(c);
 }
 
-static void start_uploads(struct coordinator *c)
+static void start_uploads(struct backup_coordinator *c)
 {
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     cut_plan_choose_ranges(c->round.plan, &c->policy, REWRITE_MIN_BYTES + 2 * c->appended_bytes);
@@ -236,7 +236,7 @@ static void start_uploads(struct coordinator *c)
 
 /* ---- holding and releasing ---- */
 
-static void judge_reports(struct coordinator *c)
+static void judge_reports(struct backup_coordinator *c)
 {
     c->stale_groups = (uint32_t)cut_plan_accept_images(c->round.plan);
     bool needs_more_time = c->stale_groups > 0 && c->round.has_late_node;
@@ -253,7 +253,7 @@ static void judge_reports(struct coordinator *c)
 
 static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
 {
-    struct coordinator *c = data;
+    struct backup_coordinator *c = data;
     participant(c, node_id)->report = response;
     c->round.has_late_node |= status == ERR_TIMED_OUT;
     if (response != NULL && response->report != NULL) {
@@ -267,11 +267,11 @@ static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Arch
 /* A node that has not confirmed its hold may have begun it too late, so its report does not count. */
 static void release_nodes(struct env_timer *timer)
 {
-    struct coordinator *c = container_of(timer, struct coordinator, timer);
+    struct backup_coordinator *c = container_of(timer, struct backup_coordinator, timer);
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_RELEASE;
     while (c->round.released < c->round.count) {
-        const struct participant *p = &c->round.participants[c->round.released++];
+        const struct cut_participant *p = &c->round.participants[c->round.released++];
         send_to(c, p->node_id, &request, REPORT_TIMEOUT_MS, p->is_holding ? on_reported : NULL);
         if (env_sabotaged(c->env, SABOTAGE_CUT_STAGGERED) && c->round.released < c->round.count) {
             env_timer_start(c->env, timer, 100 * NS_PER_MS, release_nodes);
@@ -292,7 +292,7 @@ static void add_partitions(void *plan, const struct topic_meta *topic)
  * that this node has yet to apply can have no record from before that instant. */
 static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
 {
-    struct coordinator *c = data;
+    struct backup_coordinator *c = data;
     flotilla__archive__response__free_unpacked(response, NULL);
     participant(c, node_id)->is_holding = status == 0;
     c->round.has_late_node |= status == ERR_TIMED_OUT;
@@ -312,7 +312,7 @@ static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archi
     release_nodes(&c->timer);
 }
 
-void coordinator_hold_nodes(struct coordinator *c)
+void coordinator_hold_nodes(struct backup_coordinator *c)
 {
     struct cluster *cluster = options(c)->cluster;
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
@@ -332,7 +332,7 @@ void coordinator_hold_nodes(struct coordinator *c)
 
 static void begin_round(struct env_timer *timer)
 {
-    struct coordinator *c = container_of(timer, struct coordinator, timer);
+    struct backup_coordinator *c = container_of(timer, struct backup_coordinator, timer);
     env_random_bytes(c->env, &c->round.id, sizeof c->round.id);
     c->round.id |= 1;
     c->round.began_ms = env_now_ms(c->env);
@@ -358,9 +358,9 @@ static void begin_round(struct env_timer *timer)
     }
 }
 
-struct coordinator *coordinator_create(struct backup *b, uint64_t term)
+struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
 {
-    struct coordinator *c = memory_zalloc(sizeof *c);
+    struct backup_coordinator *c = memory_zalloc(sizeof *c);
     c->backup = b;
     c->env = b->options.env;
     c->term = term;
@@ -378,18 +378,18 @@ struct coordinator *coordinator_create(struct backup *b, uint64_t term)
     return c;
 }
 
-uint64_t coordinator_term(const struct coordinator *c)
+uint64_t coordinator_term(const struct backup_coordinator *c)
 {
     return c->term;
 }
 
-void coordinator_hurry(struct coordinator *c)
+void coordinator_hurry(struct backup_coordinator *c)
 {
     if (c->round.id == 0 && c->failed_rounds == 0)
         env_timer_start(c->env, &c->timer, 0, begin_round);
 }
 
-void coordinator_destroy(struct coordinator *c)
+void coordinator_destroy(struct backup_coordinator *c)
 {
     env_timer_stop(c->env, &c->timer);
     calls_stop_pending(c->backup);

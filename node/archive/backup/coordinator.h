@@ -11,7 +11,7 @@ enum {
     LEADERLESS_ROUNDS = 3,
 };
 
-struct participant {
+struct cut_participant {
     uint32_t node_id;
     bool is_holding;
     Flotilla__Archive__Response *report, *uploaded;
@@ -20,15 +20,15 @@ struct participant {
 /* A change of the metadata, which cannot be canceled. */
 struct state_change {
     struct cluster_op op;
-    struct coordinator *coordinator; /* NULL after coordinator_destroy. */
+    struct backup_coordinator *coordinator; /* NULL after coordinator_destroy. */
 };
 
-struct round {
+struct cut_attempt {
     uint64_t id; /* Also that of its cut. */
     uint64_t began_ms;
     int64_t time_ms;          /* The cluster's time at the hold. */
     struct archive_meta meta; /* As of the round's start, without the job and the Location. */
-    struct participant participants[CLUSTER_NODES_MAX];
+    struct cut_participant participants[CLUSTER_NODES_MAX];
     unsigned count, released, pending;
     bool has_late_node, is_read_only;
     struct cut_plan *plan;
@@ -39,7 +39,7 @@ struct round {
     uint64_t damaged_cut; /* The newest cut, if it cannot be loaded. */
 };
 
-struct coordinator {
+struct backup_coordinator {
     struct backup *backup;
     struct env *env;
     uint64_t term;
@@ -48,7 +48,7 @@ struct coordinator {
     struct history_req history;
     struct bucket_req request;
     struct state_change *change;
-    struct round round;
+    struct cut_attempt round;
 
     uint64_t hold_ms;
     unsigned failed_rounds; /* Since the last restore point. */
@@ -69,12 +69,12 @@ struct coordinator {
     char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
 };
 
-static inline const struct backup_options *options(const struct coordinator *c)
+static inline const struct backup_options *options(const struct backup_coordinator *c)
 {
     return &c->backup->options;
 }
 
-static inline const struct metadata *metadata(const struct coordinator *c)
+static inline const struct metadata *metadata(const struct backup_coordinator *c)
 {
     return cluster_metadata(options(c)->cluster);
 }
@@ -82,23 +82,23 @@ static inline const struct metadata *metadata(const struct coordinator *c)
 /* ---- coordinator.c ---- */
 
 /* While the bucket cannot be read, the figures stay those of the previous status. */
-void coordinator_publish_status(struct coordinator *c);
+void coordinator_publish_status(struct backup_coordinator *c);
 /* Publishes the status, and begins the next round after the pause. */
-void coordinator_end_round(struct coordinator *c, uint64_t pause_ms);
+void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms);
 /* Keeps only the round's first failure. */
-__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct coordinator *c, const char *format,
+__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct backup_coordinator *c, const char *format,
                                                                     ...);
 void coordinator_stop_remote_sweep(void *data);
 /* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log nothing. */
-void coordinator_fail_round(struct coordinator *c, const char *reason);
+void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
 /* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
-void coordinator_store_meta_with(struct coordinator *c, ProtobufCBinaryData remote);
+void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote);
 /* Does the same with the current Location. */
-void coordinator_store_meta(struct coordinator *c);
+void coordinator_store_meta(struct backup_coordinator *c);
 /* Ends the round by storing the role. */
-void coordinator_change_role(struct coordinator *c, enum cluster_role role);
+void coordinator_change_role(struct backup_coordinator *c, enum cluster_role role);
 /* Continues a round whose archive has been checked. */
-void coordinator_hold_nodes(struct coordinator *c);
+void coordinator_hold_nodes(struct backup_coordinator *c);
 
 /* ---- coordinator_check.c ---- */
 
@@ -107,31 +107,31 @@ void coordinator_on_probed(struct bucket_req *req, int status);
 
 /* ---- coordinator_cut.c ---- */
 
-void coordinator_fail_for_stale_groups(struct coordinator *c, const char *cause);
+void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause);
 /* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
-void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Header *previous);
+void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archive__Header *previous);
 /* Ends a demotion with a cut that is not final. It changes nothing, so it needs no partition's leader. */
-void coordinator_revoke_final_cut(struct coordinator *c);
+void coordinator_revoke_final_cut(struct backup_coordinator *c);
 /* Writes the cut of `round.plan` if it has news, and ends the round. */
-void coordinator_finish_cut(struct coordinator *c);
+void coordinator_finish_cut(struct backup_coordinator *c);
 
 /* ---- coordinator_location.c ---- */
 
 /* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
-bool coordinator_extend_location(struct coordinator *c);
+bool coordinator_extend_location(struct backup_coordinator *c);
 /* Returns true, and ends the round, if the Location is removed. The catalog must be a current restore point, unless
  * the operator has given up the archive. A running copy may be writing remote objects. */
-bool coordinator_remove_location(struct coordinator *c);
+bool coordinator_remove_location(struct backup_coordinator *c);
 /* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
  * must be a current restore point. */
-bool coordinator_reduce_location(struct coordinator *c);
-bool coordinator_has_own_location(const struct coordinator *c);
-bool coordinator_can_read_location(struct coordinator *c);
+bool coordinator_reduce_location(struct backup_coordinator *c);
+bool coordinator_has_own_location(const struct backup_coordinator *c);
+bool coordinator_can_read_location(struct backup_coordinator *c);
 /* Returns true if a new archive would lack remote records that the operator has not given up. An acceptance
  * ends with the next restart, and once the new archive has a cut. */
-bool coordinator_would_lose_records(const struct coordinator *c);
+bool coordinator_would_lose_records(const struct backup_coordinator *c);
 /* The next one is due at the env_now_ms `next_ms`. */
-void coordinator_stop_inventory(struct coordinator *c, uint64_t next_ms);
-void coordinator_look_for_lost_records(struct coordinator *c);
+void coordinator_stop_inventory(struct backup_coordinator *c, uint64_t next_ms);
+void coordinator_look_for_lost_records(struct backup_coordinator *c);
 
 #endif

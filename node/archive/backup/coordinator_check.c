@@ -11,14 +11,14 @@ enum {
 };
 
 /* Returns the value of archive_meta.location for this node's URL. */
-static uint64_t location(const struct coordinator *c)
+static uint64_t location(const struct backup_coordinator *c)
 {
     const char *url = options(c)->config->url;
     return (uint64_t)1 << 32 | crc32c(0, url, strlen(url));
 }
 
 /* A copy of this cluster's disks has the same owner. No earlier controller had this term or a later one. */
-static bool is_foreign(const struct coordinator *c, const Flotilla__Archive__Header *h)
+static bool is_foreign(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
 {
     if (h->owner != c->round.meta.owner || h->restarted_ms > c->round.meta.restarted_ms)
         return true;
@@ -27,7 +27,7 @@ static bool is_foreign(const struct coordinator *c, const Flotilla__Archive__Hea
 }
 
 /* Returns true if this cluster may write the cut that follows `h`. Otherwise it ends the round. */
-static bool check_owner(struct coordinator *c, const Flotilla__Archive__Header *h)
+static bool check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
 {
     if (archive_has_superseded(h, c->round.meta.owner) && !env_sabotaged(c->env, SABOTAGE_FENCE_IGNORED)) {
         LOG(options(c)->logger, LOG_ERROR,
@@ -52,7 +52,7 @@ static bool check_owner(struct coordinator *c, const Flotilla__Archive__Header *
 }
 
 /* An unreadable cut after `readable` may be a promotion, which only the operator may override. */
-static void replace_damaged_cuts(struct coordinator *c, Flotilla__Archive__Header *readable)
+static void replace_damaged_cuts(struct backup_coordinator *c, Flotilla__Archive__Header *readable)
 {
     char name[BUCKET_NAME_SIZE];
     if (readable->number < c->round.damaged_cut && readable->restarted_ms == c->round.meta.restarted_ms) {
@@ -74,7 +74,7 @@ static void replace_damaged_cuts(struct coordinator *c, Flotilla__Archive__Heade
 /* Receives the newest cut that can be read, which tells whose archive the damaged ones belong to. */
 static void on_readable_cut(struct history_req *req, int status)
 {
-    struct coordinator *c = req->data;
+    struct backup_coordinator *c = req->data;
     if (status == ERR_CORRUPT && req->bad_cut > 1) {
         history_load(req, options(c)->bucket,
                      (struct history_query){.target = HISTORY_NEWEST_CUT, .number = req->bad_cut}, NULL,
@@ -86,7 +86,7 @@ static void on_readable_cut(struct history_req *req, int status)
     }
 }
 
-static void start_archive(struct coordinator *c)
+static void start_archive(struct backup_coordinator *c)
 {
     c->confirmed_ms = 0;
     c->anchor_cut = 0;
@@ -108,7 +108,7 @@ static void start_archive(struct coordinator *c)
     coordinator_start_over(c, &(Flotilla__Archive__Header)FLOTILLA__ARCHIVE__HEADER__INIT);
 }
 
-static void continue_archive(struct coordinator *c, const Flotilla__Archive__Header *newest)
+static void continue_archive(struct backup_coordinator *c, const Flotilla__Archive__Header *newest)
 {
     c->anchor_cut = newest->number;
     if (newest->restarted_ms != c->round.meta.restarted_ms) {
@@ -125,7 +125,7 @@ static void continue_archive(struct coordinator *c, const Flotilla__Archive__Hea
 
 static void on_newest_cut(struct history_req *req, int status)
 {
-    struct coordinator *c = req->data;
+    struct backup_coordinator *c = req->data;
     c->damaged_rounds = status == ERR_CORRUPT ? c->damaged_rounds + 1 : 0;
     if (status == ERR_NOT_FOUND) {
         start_archive(c);
@@ -144,7 +144,7 @@ static void on_newest_cut(struct history_req *req, int status)
 
 static void on_cut_of_unwritable_bucket(struct history_req *req, int status)
 {
-    struct coordinator *c = req->data;
+    struct backup_coordinator *c = req->data;
     if (status != 0 || check_owner(c, req->found))
         coordinator_fail_round(c, "");
 }
@@ -152,7 +152,7 @@ static void on_cut_of_unwritable_bucket(struct history_req *req, int status)
 /* A cluster that is idle, or cannot write, lists the cuts too. It would not notice a promotion otherwise. */
 void coordinator_on_probed(struct bucket_req *req, int status)
 {
-    struct coordinator *c = req->data;
+    struct backup_coordinator *c = req->data;
     if (status != 0) {
         coordinator_note_failure(c, "%s", req->message);
         coordinator_publish_status(c); /* The listing may take as long to fail. */

@@ -14,7 +14,7 @@ enum {
     GAPS_MAX = 32,
 };
 
-static uint64_t period_ms(const struct coordinator *c)
+static uint64_t period_ms(const struct backup_coordinator *c)
 {
     const struct archive_config *config = options(c)->config;
     return max_u64(min_u64(config->window_ms / PERIODS_PER_WINDOW, PERIOD_MAX_MS), config->interval_ms);
@@ -23,7 +23,7 @@ static uint64_t period_ms(const struct coordinator *c)
 /* ---- completing a round ---- */
 
 /* The sweep is repeated while the boundary stays, because an abandoned upload can arrive late. */
-static void sweep_remote_objects(struct coordinator *c)
+static void sweep_remote_objects(struct backup_coordinator *c)
 {
     uint64_t boundary = c->sweeper.swept_boundary, now_ms = env_now_ms(c->env);
     if (c->remote_sweep != NULL || boundary == 0 || c->sweeper.is_running ||
@@ -37,7 +37,7 @@ static void sweep_remote_objects(struct coordinator *c)
                                        coordinator_stop_remote_sweep, c});
 }
 
-static void maintain_bucket(struct coordinator *c)
+static void maintain_bucket(struct backup_coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
     int64_t window_start_ms = now_ms - (int64_t)options(c)->config->window_ms;
@@ -53,7 +53,7 @@ static void maintain_bucket(struct coordinator *c)
         sweeper_start(&c->sweeper, window_start_ms);
 }
 
-void coordinator_fail_for_stale_groups(struct coordinator *c, const char *cause)
+void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause)
 {
     const struct partition_meta *partition = NULL;
     const struct topic_meta *topic =
@@ -65,7 +65,7 @@ void coordinator_fail_for_stale_groups(struct coordinator *c, const char *cause)
 }
 
 /* The archive has everything that this round could add. */
-static void complete_round(struct coordinator *c)
+static void complete_round(struct backup_coordinator *c)
 {
     uint64_t elapsed_ms = env_now_ms(c->env) - c->round.began_ms;
     uint64_t interval_ms = options(c)->config->interval_ms;
@@ -102,7 +102,7 @@ static void complete_round(struct coordinator *c)
 
 static void on_cut_written(struct bucket_req *req, int status)
 {
-    struct coordinator *c = req->data;
+    struct backup_coordinator *c = req->data;
     if (status != 0) {
         catalog_clear(&c->catalog); /* It has a cut that the bucket may lack. */
         c->round.failure[0] = '\0';
@@ -119,7 +119,7 @@ static void on_cut_written(struct bucket_req *req, int status)
         coordinator_end_round(c, 0);
 }
 
-static void write_cut(struct coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
+static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
 {
     char name[BUCKET_NAME_SIZE];
     struct slice content = is_full ? slice_none() : archive_pack(&cut->base);
@@ -139,7 +139,7 @@ static void write_cut(struct coordinator *c, Flotilla__Archive__Cut *cut, bool i
 }
 
 /* The result points into `previous`. */
-static Flotilla__Archive__Header next_header(struct coordinator *c, const Flotilla__Archive__Header *previous)
+static Flotilla__Archive__Header next_header(struct backup_coordinator *c, const Flotilla__Archive__Header *previous)
 {
     Flotilla__Archive__Header h = *previous;
     h.format = ARCHIVE_FORMAT;
@@ -159,7 +159,7 @@ static Flotilla__Archive__Header next_header(struct coordinator *c, const Flotil
     return h;
 }
 
-void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Header *previous)
+void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archive__Header *previous)
 {
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     c->round.time_ms = cluster_time_ms(options(c)->cluster);
@@ -173,7 +173,7 @@ void coordinator_start_over(struct coordinator *c, const Flotilla__Archive__Head
     write_cut(c, &cut, true);
 }
 
-void coordinator_revoke_final_cut(struct coordinator *c)
+void coordinator_revoke_final_cut(struct backup_coordinator *c)
 {
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     Flotilla__Archive__Header h = next_header(c, c->catalog.header);
@@ -183,7 +183,7 @@ void coordinator_revoke_final_cut(struct coordinator *c)
 
 /* A node that has missed the demotion could become a leader and accept writes, so each must have reported
  * once. */
-static bool is_final(const struct coordinator *c)
+static bool is_final(const struct backup_coordinator *c)
 {
     bool all_reported = true;
     for (unsigned i = 0; i < c->round.count; i++)
@@ -192,7 +192,7 @@ static bool is_final(const struct coordinator *c)
 }
 
 /* `gaps` and `gap` receive what the header points to. */
-static void make_restore_point(const struct coordinator *c, Flotilla__Archive__Header *h,
+static void make_restore_point(const struct backup_coordinator *c, Flotilla__Archive__Header *h,
                         Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
     int64_t window_start_ms = h->time_ms - (int64_t)options(c)->config->window_ms;
@@ -216,13 +216,13 @@ static void make_restore_point(const struct coordinator *c, Flotilla__Archive__H
 
 /* A copy is the only topic that has records when it is created. If the cut has its creation, but not its
  * partitions, a restore would take it for empty. */
-static bool may_lack_copy(const struct coordinator *c)
+static bool may_lack_copy(const struct backup_coordinator *c)
 {
     const Flotilla__CloneJob *job = metadata_clone_job(metadata(c));
     return c->round.copy_id != 0 && (job->id != c->round.copy_id || job->state == CLONE_DONE);
 }
 
-void coordinator_finish_cut(struct coordinator *c)
+void coordinator_finish_cut(struct backup_coordinator *c)
 {
     if (may_lack_copy(c)) {
         coordinator_end_round(c, 0);

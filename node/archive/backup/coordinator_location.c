@@ -12,7 +12,7 @@ enum {
 
 /* ---- the Location of the remote objects ---- */
 
-static bool needs_location(const struct coordinator *c)
+static bool needs_location(const struct backup_coordinator *c)
 {
     LIST_FOR_EACH (node, &c->catalog.groups)
         if (!remote_log_is_empty(&LIST_ITEM(node, struct catalog_group, node)->remote))
@@ -20,7 +20,7 @@ static bool needs_location(const struct coordinator *c)
     return location_is_wanted(metadata(c));
 }
 
-bool coordinator_extend_location(struct coordinator *c)
+bool coordinator_extend_location(struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
     const struct location_access *access = &c->backup->access;
@@ -35,7 +35,7 @@ bool coordinator_extend_location(struct coordinator *c)
     return extends;
 }
 
-bool coordinator_remove_location(struct coordinator *c)
+bool coordinator_remove_location(struct backup_coordinator *c)
 {
     if (metadata_archive(metadata(c))->remote.len == 0 || metadata_running_clone_job(metadata(c)) != NULL ||
         needs_location(c))
@@ -45,7 +45,7 @@ bool coordinator_remove_location(struct coordinator *c)
 }
 
 /* A running copy of a topic may have written objects with an earlier key, which no catalog has yet. */
-static enum key_agreement compare_keys(const struct coordinator *c)
+static enum key_agreement compare_keys(const struct backup_coordinator *c)
 {
     enum key_agreement keys = c->round.copy_id == 0 ? KEYS_AGREE : KEYS_UNKNOWN;
     for (unsigned i = 0; i < c->round.count; i++) {
@@ -58,7 +58,7 @@ static enum key_agreement compare_keys(const struct coordinator *c)
     return keys;
 }
 
-bool coordinator_reduce_location(struct coordinator *c)
+bool coordinator_reduce_location(struct backup_coordinator *c)
 {
     struct bytes packed = {0};
     bool reduces = metadata_archive(metadata(c))->revision == c->round.meta.revision &&
@@ -70,7 +70,7 @@ bool coordinator_reduce_location(struct coordinator *c)
 }
 
 /* A restored cluster has none before its first cut. */
-bool coordinator_has_own_location(const struct coordinator *c)
+bool coordinator_has_own_location(const struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
     bool has_url = l->url[0] != '\0';
@@ -79,7 +79,7 @@ bool coordinator_has_own_location(const struct coordinator *c)
 }
 
 /* A controller with the wrong settings would begin a second archive, which lacks the remote objects. */
-bool coordinator_can_read_location(struct coordinator *c)
+bool coordinator_can_read_location(struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
     bool is_readable = location_is_readable(l, &c->backup->access, c->round.failure, sizeof c->round.failure);
@@ -89,7 +89,7 @@ bool coordinator_can_read_location(struct coordinator *c)
 
 /* ---- the loss of the remote objects ---- */
 
-bool coordinator_would_lose_records(const struct coordinator *c)
+bool coordinator_would_lose_records(const struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
     bool is_accepted =
@@ -98,7 +98,7 @@ bool coordinator_would_lose_records(const struct coordinator *c)
     return !is_accepted && coordinator_has_own_location(c) && location_is_wanted(metadata(c));
 }
 
-void coordinator_stop_inventory(struct coordinator *c, uint64_t next_ms)
+void coordinator_stop_inventory(struct backup_coordinator *c, uint64_t next_ms)
 {
     inventory_destroy(c->inventory);
     c->inventory = NULL;
@@ -107,7 +107,7 @@ void coordinator_stop_inventory(struct coordinator *c, uint64_t next_ms)
 
 static void on_inventory(void *data, int status, uint64_t raft_group_id, const char *name)
 {
-    struct coordinator *c = data;
+    struct backup_coordinator *c = data;
     const struct partition_meta *partition = NULL;
     const struct topic_meta *topic = metadata_topic_by_group(metadata(c), raft_group_id, &partition);
     uint64_t now_ms = env_now_ms(c->env);
@@ -124,7 +124,7 @@ static void on_inventory(void *data, int status, uint64_t raft_group_id, const c
 
 /* A loss is reported until the objects are back, or no remote log needs them. While archives are inherited,
  * the adopter reports what is missing. */
-void coordinator_look_for_lost_records(struct coordinator *c)
+void coordinator_look_for_lost_records(struct backup_coordinator *c)
 {
     if (c->inventory != NULL || env_now_ms(c->env) < c->next_inventory_ms)
         return;

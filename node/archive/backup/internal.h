@@ -29,7 +29,7 @@ struct backup {
     struct agent *agent;
     struct guard *guard;
     struct adopter *adopter;           /* It may have to finish a write after the coordinator is gone. */
-    struct coordinator *coordinator;   /* NULL unless this node is the controller. */
+    struct backup_coordinator *coordinator;   /* NULL unless this node is the controller. */
     Flotilla__Archive__Status *status; /* Never NULL. */
     uint64_t expected_since_ms;        /* The env_now_ms since which the cluster should have a backup. */
     struct list calls;                 /* Of struct backup_call. */
@@ -91,11 +91,11 @@ void backup_upload_stop(struct upload *u);
 
 /* ---- coordinator.c ---- */
 
-struct coordinator *coordinator_create(struct backup *b, uint64_t term);
-uint64_t coordinator_term(const struct coordinator *c);
+struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term);
+uint64_t coordinator_term(const struct backup_coordinator *c);
 /* Begins the next round now, unless one is running or the last one has failed. */
-void coordinator_hurry(struct coordinator *c);
-void coordinator_destroy(struct coordinator *c);
+void coordinator_hurry(struct backup_coordinator *c);
+void coordinator_destroy(struct backup_coordinator *c);
 
 /* ---- sweep.c ---- */
 

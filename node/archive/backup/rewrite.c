@@ -8,7 +8,7 @@ enum {
     REFRESH_FINAL_EXTENTS = 16, /* The size of one run of a compacted log, in units of final_bytes. */
 };
 
-struct run {
+struct extent_run {
     size_t from, to; /* It is empty if they are equal. */
     uint32_t level;
 };
@@ -90,7 +90,7 @@ bool rewrite_is_sound(const struct catalog_group *g, size_t from, size_t to,
 }
 
 /* Selects the least cleaned extents, but first those that prevent the replacement of later ones. */
-static struct run choose_least_cleaned(const struct rewrite_policy *p, const struct catalog_group *g,
+static struct extent_run choose_least_cleaned(const struct rewrite_policy *p, const struct catalog_group *g,
                                        size_t first, const Flotilla__Archive__Image *leader)
 {
     size_t from = first;
@@ -98,7 +98,7 @@ static struct run choose_least_cleaned(const struct rewrite_policy *p, const str
          i++)
         if (g->extents[i].cleaned_offset < g->extents[from].cleaned_offset)
             from = i;
-    struct run run = {from, from, 0};
+    struct extent_run run = {from, from, 0};
     for (uint64_t bytes = 0; run.to < g->extent_count && bytes < REFRESH_FINAL_EXTENTS * p->final_bytes &&
                              g->extents[run.to].cleaned_offset < leader->cleaned_offset;)
         bytes += g->extents[run.to++].size;
@@ -108,7 +108,7 @@ static struct run choose_least_cleaned(const struct rewrite_policy *p, const str
 /* A log that frees removed records has no cleaned offset, and shows it only by its size. The extents that
  * were uploaded first have had the most time to lose records. The first extent does not count, because the
  * log may start inside it. */
-static struct run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
+static struct extent_run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
                                 const Flotilla__Archive__Image *leader)
 {
     size_t from = first;
@@ -118,7 +118,7 @@ static struct run choose_oldest(const struct rewrite_policy *p, const struct cat
         if (g->extents[i].object_ms < g->extents[from].object_ms)
             from = i;
     }
-    struct run run = {from, from, 0};
+    struct extent_run run = {from, from, 0};
     if (bytes <= 2 * leader->size_bytes)
         return run;
     for (bytes = 0; run.to < g->extent_count && bytes < REFRESH_FINAL_EXTENTS * p->final_bytes;)
@@ -129,10 +129,10 @@ static struct run choose_oldest(const struct rewrite_policy *p, const struct cat
 /* ---- choosing ---- */
 
 /* Returns the first run of small extents that is long or large enough. */
-static struct run choose_small(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
+static struct extent_run choose_small(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
                                bool mixes_levels)
 {
-    struct run run = {first, first, 0};
+    struct extent_run run = {first, first, 0};
     uint64_t bytes = 0;
     for (size_t i = first; i < g->extent_count; i++) {
         const Flotilla__Archive__Extent *e = &g->extents[i];
@@ -148,12 +148,12 @@ static struct run choose_small(const struct rewrite_policy *p, const struct cata
             bytes >= 2 * p->final_bytes)
             return run;
     }
-    return (struct run){0};
+    return (struct extent_run){0};
 }
 
-static struct run choose_emptied(const struct rewrite_policy *p, const struct catalog_group *g, size_t first)
+static struct extent_run choose_emptied(const struct rewrite_policy *p, const struct catalog_group *g, size_t first)
 {
-    struct run run = {first, first, 0};
+    struct extent_run run = {first, first, 0};
     while (run.from < g->extent_count && !rewrite_empties(p, &g->extents[run.from]))
         run.from++;
     run.to = run.from;
@@ -165,15 +165,15 @@ static struct run choose_emptied(const struct rewrite_policy *p, const struct ca
     return run;
 }
 
-static bool is_usable(const struct catalog_group *g, struct run run, const Flotilla__Archive__Image *leader)
+static bool is_usable(const struct catalog_group *g, struct extent_run run, const Flotilla__Archive__Image *leader)
 {
     return run.from < run.to && rewrite_is_sound(g, run.from, run.to, leader);
 }
 
-static struct run choose_run(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
+static struct extent_run choose_run(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
                              const Flotilla__Archive__Image *leader)
 {
-    struct run run = choose_small(p, g, first, false);
+    struct extent_run run = choose_small(p, g, first, false);
     if (is_usable(g, run, leader))
         return run;
     run = choose_small(p, g, first, true);
@@ -186,7 +186,7 @@ static struct run choose_run(const struct rewrite_policy *p, const struct catalo
         return run;
     run = leader->cleaned_offset > 0 ? choose_least_cleaned(p, g, first, leader)
                                      : choose_oldest(p, g, first, leader);
-    return is_usable(g, run, leader) ? run : (struct run){0};
+    return is_usable(g, run, leader) ? run : (struct extent_run){0};
 }
 
 uint64_t rewrite_choose(const struct rewrite_policy *p, const struct catalog_group *g,
@@ -196,7 +196,7 @@ uint64_t rewrite_choose(const struct rewrite_policy *p, const struct catalog_gro
     uint64_t bytes = 0;
     while (first < g->extent_count && g->extents[first].last_index < leader->first_index)
         first++;
-    struct run run = first < g->extent_count ? choose_run(p, g, first, leader) : (struct run){0};
+    struct extent_run run = first < g->extent_count ? choose_run(p, g, first, leader) : (struct extent_run){0};
     if (run.from == run.to)
         return 0;
     const Flotilla__Archive__Extent *front = &g->extents[run.from], *back = &g->extents[run.to - 1];

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-struct definition {
+struct clone_definition {
     const struct metadata *archived, *current;
     const struct catalog *catalog;
     const struct clone_query *query;
@@ -20,12 +20,12 @@ struct definition {
     bool has_archive; /* Of the current cluster. */
 };
 
-static void *allocate(struct definition *d, size_t size)
+static void *allocate(struct clone_definition *d, size_t size)
 {
     return memory_checked(arena_alloc(d->arena, size));
 }
 
-static char *copy_text(struct definition *d, const char *text)
+static char *copy_text(struct clone_definition *d, const char *text)
 {
     return memory_checked(arena_strndup(d->arena, text != NULL ? text : "", text != NULL ? strlen(text) : 0));
 }
@@ -33,7 +33,7 @@ static char *copy_text(struct definition *d, const char *text)
 /* ---- settings ---- */
 
 /* These two clear the list. */
-static Flotilla__TopicConfigRecord **topic_records(struct definition *d, struct settings *s, size_t *count)
+static Flotilla__TopicConfigRecord **topic_records(struct clone_definition *d, struct settings *s, size_t *count)
 {
     Flotilla__TopicConfigRecord **list = allocate(d, s->count * sizeof *list);
     for (size_t i = 0; i < s->count; i++) {
@@ -46,7 +46,7 @@ static Flotilla__TopicConfigRecord **topic_records(struct definition *d, struct 
     return list;
 }
 
-static Flotilla__QueueSettingRecord **queue_records(struct definition *d, struct settings *s, size_t *count)
+static Flotilla__QueueSettingRecord **queue_records(struct clone_definition *d, struct settings *s, size_t *count)
 {
     Flotilla__TopicConfigRecord **texts = topic_records(d, s, count);
     Flotilla__QueueSettingRecord **list = allocate(d, *count * sizeof *list);
@@ -59,7 +59,7 @@ static Flotilla__QueueSettingRecord **queue_records(struct definition *d, struct
 }
 
 /* Under its former name, the manager's clients find the object again. */
-static Flotilla__Management *define_management(struct definition *d, const char *former_name,
+static Flotilla__Management *define_management(struct clone_definition *d, const char *former_name,
                                                const struct management *source)
 {
     const struct management copy =
@@ -93,7 +93,7 @@ static const char *default_of(const struct metadata *m, const struct topic_confi
 }
 
 /* Without a Location, no partition of the archived cluster had remote records. */
-static bool uses_remote_storage(const struct definition *d, const struct topic_meta *source)
+static bool uses_remote_storage(const struct clone_definition *d, const struct topic_meta *source)
 {
     bool uses = source->config.wants_remote_storage;
     for (uint32_t i = 0; i < source->partition_count; i++) {
@@ -104,7 +104,7 @@ static bool uses_remote_storage(const struct definition *d, const struct topic_m
            (d->has_archive || metadata_archive(d->archived)->remote.len > 0);
 }
 
-static int define_topic_settings(struct definition *d, const struct topic_meta *source)
+static int define_topic_settings(struct clone_definition *d, const struct topic_meta *source)
 {
     struct settings kept = settings_copy(&source->settings), omitted = {0};
     const struct topic_config *config = &source->config;
@@ -171,7 +171,7 @@ static bool is_omitted(const struct queue_setting *s)
     return strcmp(s->name, "dead-letter") == 0 && strcmp(s->value, "exchange") == 0;
 }
 
-static int define_queue_settings(struct definition *d, const struct queue_meta *source)
+static int define_queue_settings(struct clone_definition *d, const struct queue_meta *source)
 {
     struct settings kept = {0}, omitted = {0};
     int rc = 0;
@@ -192,7 +192,7 @@ static int define_queue_settings(struct definition *d, const struct queue_meta *
 /* ---- partitions ---- */
 
 /* `wanted_replicas` tells the controller the replication factor. */
-static Flotilla__TopicRecord *define_partitions(struct definition *d, const struct topic_meta *source)
+static Flotilla__TopicRecord *define_partitions(struct clone_definition *d, const struct topic_meta *source)
 {
     Flotilla__TopicRecord *topic = allocate(d, sizeof *topic);
     flotilla__topic_record__init(topic);
@@ -211,7 +211,7 @@ static Flotilla__TopicRecord *define_partitions(struct definition *d, const stru
     return topic;
 }
 
-static int define_topic(struct definition *d, const struct topic_meta *source)
+static int define_topic(struct clone_definition *d, const struct topic_meta *source)
 {
     Flotilla__CloneJob *job = d->job;
     const struct topic_meta *coordinators = metadata_topic(d->archived, TRANSACTIONS_TOPIC);
@@ -229,7 +229,7 @@ static int define_topic(struct definition *d, const struct topic_meta *source)
     return define_topic_settings(d, source);
 }
 
-static int define_queue(struct definition *d, const struct queue_meta *source, int64_t now_ms)
+static int define_queue(struct clone_definition *d, const struct queue_meta *source, int64_t now_ms)
 {
     Flotilla__QueueRecord *queue = d->job->queue = allocate(d, sizeof *queue);
     flotilla__queue_record__init(queue);
@@ -271,7 +271,7 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
                     const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
                     Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
 {
-    struct definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
+    struct clone_definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
                            o->bucket != NULL};
     const struct queue_meta *queue =
         query->vhost != NULL ? metadata_queue(archived, query->vhost, query->source) : NULL;

@@ -21,7 +21,7 @@
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 5000, POLLS_PER_INTERVAL = 4, POLL_MAX_MS = 5000 };
 
-struct follower {
+struct archive_follower {
     struct restore *restore;
     struct env *env;
     struct staging_state staging; /* As on disk. */
@@ -57,23 +57,23 @@ struct follower {
     void *closed_data;
 };
 
-static const struct restore_options *options(const struct follower *f)
+static const struct restore_options *options(const struct archive_follower *f)
 {
     return &f->restore->options;
 }
 
-static uint64_t host_version(const struct follower *f)
+static uint64_t host_version(const struct archive_follower *f)
 {
     return metadata_version(restore_metadata(f->restore));
 }
 
-static bool seals(const struct follower *f)
+static bool seals(const struct archive_follower *f)
 {
     return job_phase(f->job) == RESTORE_FILLING;
 }
 
 /* A pass may outlast the step for which it began. */
-static bool is_job_current(const struct follower *f)
+static bool is_job_current(const struct archive_follower *f)
 {
     const cluster_job *current = restore_active_job(f->restore);
     return current != NULL && current->id == f->job->id && current->step == f->job->step;
@@ -81,21 +81,21 @@ static bool is_job_current(const struct follower *f)
 
 /* ---- ending a pass ---- */
 
-static void end_pass(struct follower *f, uint64_t pause_ms)
+static void end_pass(struct archive_follower *f, uint64_t pause_ms)
 {
     f->is_running = false;
     f->next_pass_ms = env_now_ms(f->env) + pause_ms;
     restore_wake(f->restore);
 }
 
-static void succeed(struct follower *f, uint64_t pause_ms)
+static void succeed(struct archive_follower *f, uint64_t pause_ms)
 {
     f->failures = 0;
     f->failure[0] = '\0';
     end_pass(f, pause_ms);
 }
 
-static void retry(struct follower *f, const char *message)
+static void retry(struct archive_follower *f, const char *message)
 {
     char quoted[2 * BUCKET_MESSAGE_SIZE];
     snprintf(f->failure, sizeof f->failure, "%s", message);
@@ -107,14 +107,14 @@ static void retry(struct follower *f, const char *message)
 }
 
 /* A standby never stops, because a replicated bucket may receive the object later. */
-static void stop(struct follower *f, uint64_t bad_cut, const char *message)
+static void stop(struct archive_follower *f, uint64_t bad_cut, const char *message)
 {
     f->report.is_stopped = !f->job->is_standby;
     f->report.bad_cut = bad_cut;
     retry(f, message);
 }
 
-static void fail_read(struct follower *f, int status, uint64_t bad_cut, const char *message)
+static void fail_read(struct archive_follower *f, int status, uint64_t bad_cut, const char *message)
 {
     if (fetch_status_is_damage(status) || status == ERR_UNSUPPORTED_VERSION)
         stop(f, bad_cut, message);
@@ -124,7 +124,7 @@ static void fail_read(struct follower *f, int status, uint64_t bad_cut, const ch
 
 /* ---- releasing ---- */
 
-static void destroy(struct follower *f)
+static void destroy(struct archive_follower *f)
 {
     void (*closed)(void *data) = f->closed;
     void *data = f->closed_data;
@@ -135,7 +135,7 @@ static void destroy(struct follower *f)
 
 static void release_next(void *data)
 {
-    struct follower *f = data;
+    struct archive_follower *f = data;
     struct filler *filler = f->filler;
     struct journal *journal = f->journal;
     if (filler != NULL) {
@@ -163,7 +163,7 @@ static void release_next(void *data)
 }
 
 /* Abandons the pass, and frees all that passes use. */
-static void release(struct follower *f)
+static void release(struct archive_follower *f)
 {
     history_close(&f->history);
     archived_metadata_stop(&f->load);
@@ -177,13 +177,13 @@ static void release(struct follower *f)
 
 static void change_staging(struct env_work *work)
 {
-    struct follower *f = container_of(work, struct follower, work);
+    struct archive_follower *f = container_of(work, struct archive_follower, work);
     f->work_status = staging_change(f->env, data_dir_path(options(f)->data_dir), f->staging, f->wanted);
 }
 
 static void on_staging_changed(struct env_work *work)
 {
-    struct follower *f = container_of(work, struct follower, work);
+    struct archive_follower *f = container_of(work, struct archive_follower, work);
     char message[200];
     f->is_blocked = false;
     if (f->work_status == 0)
@@ -204,7 +204,7 @@ static void on_staging_changed(struct env_work *work)
     }
 }
 
-static void set_staging(struct follower *f, enum staging_step step, uint64_t job_id, uint64_t version)
+static void set_staging(struct archive_follower *f, enum staging_step step, uint64_t job_id, uint64_t version)
 {
     f->wanted = (struct staging_state){step, {job_id, version}};
     f->is_blocked = true;
@@ -214,7 +214,7 @@ static void set_staging(struct follower *f, enum staging_step step, uint64_t job
 /* ---- filling and sealing ---- */
 
 /* Returns true after ending the pass. */
-static bool has_failed(struct follower *f, const struct fill_result *result)
+static bool has_failed(struct archive_follower *f, const struct fill_result *result)
 {
     if (result->status == 0)
         return false;
@@ -227,14 +227,14 @@ static bool has_failed(struct follower *f, const struct fill_result *result)
 
 static void on_metadata_sealed(void *data, const struct fill_result *result)
 {
-    struct follower *f = data;
+    struct archive_follower *f = data;
     if (!has_failed(f, result))
         set_staging(f, STAGING_SEALED, f->job->id, f->plan.version);
 }
 
 static void on_sealed(void *data, const struct fill_result *result)
 {
-    struct follower *f = data;
+    struct archive_follower *f = data;
     if (!has_failed(f, result))
         filler_seal_snapshot(f->filler, &f->plan.metadata, f->plan.snapshot.data, f->plan.snapshot.size,
                              on_metadata_sealed, f);
@@ -242,7 +242,7 @@ static void on_sealed(void *data, const struct fill_result *result)
 
 /* An idle primary writes no cut, so a node that has the newest one is current however old that is. If the
  * newest cut is no restore point, the primary has data that the node cannot use. */
-static void note_caught_up(struct follower *f)
+static void note_caught_up(struct archive_follower *f)
 {
     const Flotilla__Archive__Header *h = f->catalog.header;
     int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : h->restore_point_ms;
@@ -255,7 +255,7 @@ static void note_caught_up(struct follower *f)
 
 static void on_filled(void *data, const struct fill_result *result)
 {
-    struct follower *f = data;
+    struct archive_follower *f = data;
     struct fill_progress progress = filler_progress(f->filler);
     f->report.done_bytes = progress.done_bytes;
     f->report.total_bytes = progress.total_bytes;
@@ -271,7 +271,7 @@ static void on_filled(void *data, const struct fill_result *result)
     }
 }
 
-static void fill(struct follower *f)
+static void fill(struct archive_follower *f)
 {
     char message[BUCKET_MESSAGE_SIZE];
     /* The seal must combine a version of the metadata with the job of that version. */
@@ -291,7 +291,7 @@ static void fill(struct follower *f)
 
 static void on_metadata_loaded(struct archived_metadata_req *req, int status)
 {
-    struct follower *f = req->data;
+    struct archive_follower *f = req->data;
     if (status != 0) {
         fail_read(f, status, req->bad_cut, req->message);
         return;
@@ -303,7 +303,7 @@ static void on_metadata_loaded(struct archived_metadata_req *req, int status)
     fill(f);
 }
 
-static void load_metadata(struct follower *f)
+static void load_metadata(struct archive_follower *f)
 {
     const struct catalog_group *log = catalog_group(&f->catalog, METADATA_GROUP_ID);
     if (f->archived != NULL && log != NULL && log->last_index == f->archived_index &&
@@ -317,7 +317,7 @@ static void load_metadata(struct follower *f)
 }
 
 /* The primary is fenced only once all nodes are nearly ready to replace it. */
-static bool may_claim(struct follower *f)
+static bool may_claim(struct archive_follower *f)
 {
     return job_phase(f->job) == RESTORE_CLAIMING && is_job_current(f) && changes_may_advance(f->restore) &&
            reports_are_complete(f->restore, f->job, 0);
@@ -325,14 +325,14 @@ static bool may_claim(struct follower *f)
 
 static void on_claimed(struct claim *claim, int status, const char *message)
 {
-    struct follower *f = container_of(claim, struct follower, claim);
+    struct archive_follower *f = container_of(claim, struct archive_follower, claim);
     if (status != 0)
         retry(f, message);
     else
         succeed(f, 0);
 }
 
-static void start_claim(struct follower *f)
+static void start_claim(struct archive_follower *f)
 {
     claim_stop(&f->claim);
     f->claim = (struct claim){.restore = f->restore,
@@ -346,7 +346,7 @@ static void start_claim(struct follower *f)
 
 static void on_catalog_loaded(struct history_req *req, int status)
 {
-    struct follower *f = req->data;
+    struct archive_follower *f = req->data;
     char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
     bool is_foreign = req->newest != NULL && !job_has_archive(f->job, req->newest);
     if (req->newest != NULL && !is_foreign)
@@ -374,10 +374,10 @@ static void on_catalog_loaded(struct history_req *req, int status)
 static void on_journal_failed(void *data, int status)
 {
     (void)status;
-    ((struct follower *)data)->has_failed_journal = true;
+    ((struct archive_follower *)data)->has_failed_journal = true;
 }
 
-static int open_filler(struct follower *f, char *message, size_t message_size)
+static int open_filler(struct archive_follower *f, char *message, size_t message_size)
 {
     const struct restore_options *o = options(f);
     char path[FORMAT_PATH_MAX];
@@ -407,7 +407,7 @@ static int open_filler(struct follower *f, char *message, size_t message_size)
     return 0;
 }
 
-static void begin_pass(struct follower *f)
+static void begin_pass(struct archive_follower *f)
 {
     char message[BUCKET_MESSAGE_SIZE];
     struct history_query query = {.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX};
@@ -428,7 +428,7 @@ static void begin_pass(struct follower *f)
     history_load(&f->history, f->bucket, query, &f->catalog, on_catalog_loaded);
 }
 
-static void adopt(struct follower *f, const cluster_job *job)
+static void adopt(struct archive_follower *f, const cluster_job *job)
 {
     struct slice packed = archive_pack(&job->base);
     if (f->report.job_id != job->id) {
@@ -446,7 +446,7 @@ static void adopt(struct follower *f, const cluster_job *job)
     f->next_pass_ms = 0;
 }
 
-static bool has_work(struct follower *f)
+static bool has_work(struct archive_follower *f)
 {
     bool is_due = env_now_ms(f->env) >= f->next_pass_ms;
     if (job_phase(f->job) == RESTORE_FAILED || f->report.is_stopped)
@@ -456,7 +456,7 @@ static bool has_work(struct follower *f)
     return is_due || (f->failures == 0 && may_claim(f));
 }
 
-void follower_review(struct follower *f)
+void follower_review(struct archive_follower *f)
 {
     const cluster_job *job = restore_active_job(f->restore);
     if (f->is_blocked || !cluster_metadata_loaded(options(f)->cluster) ||
@@ -482,7 +482,7 @@ void follower_review(struct follower *f)
 
 /* ---- accessors and life cycle ---- */
 
-node_report follower_report(const struct follower *f)
+node_report follower_report(const struct archive_follower *f)
 {
     node_report report = f->report;
     struct fill_progress progress =
@@ -500,19 +500,19 @@ node_report follower_report(const struct follower *f)
     return report;
 }
 
-struct staging_state follower_staging(const struct follower *f)
+struct staging_state follower_staging(const struct archive_follower *f)
 {
     return f->staging;
 }
 
-uint64_t follower_seen_owner(const struct follower *f)
+uint64_t follower_seen_owner(const struct archive_follower *f)
 {
     return f->seen_owner;
 }
 
-struct follower *follower_create(struct restore *r)
+struct archive_follower *follower_create(struct restore *r)
 {
-    struct follower *f = memory_zalloc(sizeof *f);
+    struct archive_follower *f = memory_zalloc(sizeof *f);
     f->restore = r;
     f->env = r->options.env;
     f->staging = r->options.staging.state;
@@ -522,7 +522,7 @@ struct follower *follower_create(struct restore *r)
     return f;
 }
 
-void follower_close(struct follower *f, void (*closed)(void *data), void *data)
+void follower_close(struct archive_follower *f, void (*closed)(void *data), void *data)
 {
     f->closed = closed;
     f->closed_data = data;

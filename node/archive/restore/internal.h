@@ -15,7 +15,7 @@ struct restore {
     struct restore_options options;
     Flotilla__Restore__Job *job; /* Never NULL. Read it with restore_job. */
     uint64_t revision;           /* That of the struct archive_meta from which `job` comes. */
-    struct follower *follower;
+    struct archive_follower *follower;
     struct id_map reports; /* The last node_report of each node, including this one. */
     struct slice sent;     /* This node's last report, packed. */
     uint64_t sent_ms;
@@ -106,17 +106,17 @@ void claim_stop(struct claim *c);
 
 /* ---- follower.c ---- */
 
-struct follower *follower_create(struct restore *r);
+struct archive_follower *follower_create(struct restore *r);
 /* Starts or abandons work, as the job requires. */
-void follower_review(struct follower *f);
+void follower_review(struct archive_follower *f);
 /* Returns a report that is valid until the next loop iteration. Its job_id is 0 if there is nothing to
  * report.
  */
-node_report follower_report(const struct follower *f);
-struct staging_state follower_staging(const struct follower *f);
+node_report follower_report(const struct archive_follower *f);
+struct staging_state follower_staging(const struct archive_follower *f);
 /* Returns the owner of the newest cut that the follower has seen, or 0. */
-uint64_t follower_seen_owner(const struct follower *f);
+uint64_t follower_seen_owner(const struct archive_follower *f);
 /* May call `closed` before it returns. */
-void follower_close(struct follower *f, void (*closed)(void *data), void *data);
+void follower_close(struct archive_follower *f, void (*closed)(void *data), void *data);
 
 #endif

@@ -11,7 +11,7 @@
 
 enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20, RECOVERY_EPOCH_STEP_BITS = 44 };
 
-struct planning {
+struct restore_planning {
     struct fill_plan *plan;
     const struct catalog *catalog;
     struct metadata *archived;
@@ -23,7 +23,7 @@ struct planning {
 /* A partition that the cut lacks is empty, and its replicas start as new ones. */
 static void add_topic(void *data, const struct topic_meta *topic)
 {
-    struct planning *p = data;
+    struct restore_planning *p = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct catalog_group *group = catalog_group(p->catalog, topic->partitions[i].raft_group_id);
         struct node_set voters = restored_replicas(p->host, topic, &topic->partitions[i]);
@@ -38,13 +38,13 @@ static void add_topic(void *data, const struct topic_meta *topic)
 /* The controller adds the other nodes, and corrects the number of voters, as it does after a join. */
 static void add_voter(void *data, const Flotilla__NodeRecord *node)
 {
-    struct planning *p = data;
+    struct restore_planning *p = data;
     if (core_of_node(node->id) == 0 &&
         (metadata_host_count(p->host) <= PARTITION_REPLICAS_MAX || p->voters.count < LARGE_CLUSTER_VOTERS))
         node_set_add(&p->voters, node->id);
 }
 
-static int prepare_seal(struct planning *p, const cluster_job *job, char *message, size_t message_size)
+static int prepare_seal(struct restore_planning *p, const cluster_job *job, char *message, size_t message_size)
 {
     Flotilla__Restore__Job result = FLOTILLA__RESTORE__JOB__INIT;
     cluster_job done = *job;
@@ -82,7 +82,7 @@ static int prepare_seal(struct planning *p, const cluster_job *job, char *messag
 int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct catalog *catalog,
                    struct metadata *archived, const cluster_job *job, char *message, size_t message_size)
 {
-    struct planning p = {.plan = plan,
+    struct restore_planning p = {.plan = plan,
                          .catalog = catalog,
                          .archived = archived,
                          .host = restore_metadata(r),

@@ -64,7 +64,7 @@ struct tracked_move {
     UT_hash_handle hh;
 };
 
-struct progress {
+struct balancer_progress {
     struct tracked_move *moves;
     struct survey *survey;
     uint64_t next_sample_ns;
@@ -75,10 +75,10 @@ struct progress {
 };
 
 /* Follows the changes of the metadata after version `since`. */
-void progress_update(struct cluster *c, struct progress *g, uint64_t since);
+void progress_update(struct cluster *c, struct balancer_progress *g, uint64_t since);
 /* Samples the sizes if that is due. `has_queue` is true if more moves are going to start. */
-void progress_step(struct cluster *c, struct progress *g, bool has_queue);
-void progress_clear(struct progress *g);
+void progress_step(struct cluster *c, struct balancer_progress *g, bool has_queue);
+void progress_clear(struct balancer_progress *g);
 /* Returns the partition of a tracked move, or NULL if the move has ended since the last update. */
 const struct partition_meta *progress_partition(const struct cluster *c, const struct tracked_move *t);
 /* For MOVE_PROBLEM_DESTINATION_DOWN, stores the node in `node_id`. */
@@ -110,7 +110,7 @@ struct balancer {
     size_t queue_head;   /* The moves before this one were started or dropped. */
     bool waits_for_slot; /* A queued move could start if fewer were in progress. */
 
-    struct progress progress;
+    struct balancer_progress progress;
     struct list reports; /* The reports that wait for a planning (report.c). */
     unsigned report_count;
     uint64_t started_total[MOVE_REASONS];

@@ -27,7 +27,7 @@ const struct partition_meta *progress_partition(const struct cluster *c, const s
 
 struct update {
     const struct metadata *metadata;
-    struct progress *progress;
+    struct balancer_progress *progress;
     uint64_t now_ns;
 };
 
@@ -56,13 +56,13 @@ static void track_topic(void *data, const struct topic_meta *topic)
             track(u, &topic->partitions[i]);
 }
 
-static void untrack(struct progress *g, struct tracked_move *t)
+static void untrack(struct balancer_progress *g, struct tracked_move *t)
 {
     HASH_DEL(g->moves, t);
     free(t);
 }
 
-void progress_update(struct cluster *c, struct progress *g, uint64_t since)
+void progress_update(struct cluster *c, struct balancer_progress *g, uint64_t since)
 {
     const struct metadata *m = c->metadata_log.metadata;
     struct tracked_move *t;
@@ -78,13 +78,13 @@ void progress_update(struct cluster *c, struct progress *g, uint64_t since)
         metadata_each_changed_topic(m, since, track_topic, &(struct update){m, g, env_now_ns(c->env)});
 }
 
-void progress_clear(struct progress *g)
+void progress_clear(struct balancer_progress *g)
 {
     while (g->moves != NULL)
         untrack(g, g->moves);
     if (g->survey != NULL)
         survey_destroy(g->survey);
-    *g = (struct progress){0};
+    *g = (struct balancer_progress){0};
 }
 
 /* ---- samples ---- */
@@ -99,7 +99,7 @@ static void note_rates(struct tracked_move *t, uint64_t total, uint64_t copied, 
     t->gain_bytes_per_second += weight * (gain - t->gain_bytes_per_second);
 }
 
-static void note_sample(struct progress *g, struct tracked_move *t, uint64_t total, uint64_t copied,
+static void note_sample(struct balancer_progress *g, struct tracked_move *t, uint64_t total, uint64_t copied,
                         uint64_t now)
 {
     if (t->sampled_ns != 0 && now > t->sampled_ns)
@@ -124,7 +124,7 @@ static const struct replica_size *find_size(const struct survey *s, uint64_t raf
     return NULL;
 }
 
-static void sample_move(const struct cluster *c, struct progress *g, struct tracked_move *t)
+static void sample_move(const struct cluster *c, struct balancer_progress *g, struct tracked_move *t)
 {
     const struct partition_meta *p = progress_partition(c, t);
     const struct replica_size *source =
@@ -149,7 +149,7 @@ static void sample_move(const struct cluster *c, struct progress *g, struct trac
 static void on_sampled(void *data)
 {
     struct cluster *c = data;
-    struct progress *g = &c->balancer->progress;
+    struct balancer_progress *g = &c->balancer->progress;
     survey_sort(g->survey);
     for (struct tracked_move *t = g->moves; t != NULL; t = t->hh.next)
         sample_move(c, g, t);
@@ -177,7 +177,7 @@ static void inquire(struct inquiry **inquiries, uint32_t node_id, uint64_t raft_
     bytes_append(&q->raft_group_ids, &raft_group_id, sizeof raft_group_id);
 }
 
-static struct inquiry *list_inquiries(const struct cluster *c, const struct progress *g)
+static struct inquiry *list_inquiries(const struct cluster *c, const struct balancer_progress *g)
 {
     struct inquiry *inquiries = NULL;
     for (const struct tracked_move *t = g->moves; t != NULL; t = t->hh.next) {
@@ -190,7 +190,7 @@ static struct inquiry *list_inquiries(const struct cluster *c, const struct prog
     return inquiries;
 }
 
-static void start_sample(struct cluster *c, struct progress *g)
+static void start_sample(struct cluster *c, struct balancer_progress *g)
 {
     struct inquiry *inquiries = list_inquiries(c, g);
     g->survey = survey_create();
@@ -206,7 +206,7 @@ static void start_sample(struct cluster *c, struct progress *g)
     survey_await(g->survey, on_sampled, c);
 }
 
-void progress_step(struct cluster *c, struct progress *g, bool has_queue)
+void progress_step(struct cluster *c, struct balancer_progress *g, bool has_queue)
 {
     uint64_t now = env_now_ns(c->env);
     if (g->moves == NULL && !has_queue)

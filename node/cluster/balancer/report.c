@@ -159,7 +159,7 @@ static void add_queue(struct report *r)
  * bytes, and small ones by the rate of moves, so the longer of the two estimates applies. */
 static void add_estimate(struct report *r)
 {
-    const struct progress *g = &r->balancer->progress;
+    const struct balancer_progress *g = &r->balancer->progress;
     uint64_t busy_ms = (env_now_ns(r->balancer->cluster->env) - g->busy_since_ns) / NS_PER_MS;
     r->message.left_ms = -1;
     if (g->busy_since_ns == 0 || busy_ms < ESTIMATE_AFTER_MS)

@@ -8,7 +8,7 @@ enum {
     RETRY_PAUSE_MS = 25,
 };
 
-struct request {
+struct forwarded_request {
     struct list node;
     /* NULL after the request has completed. The struct is then freed when the in-flight attempt ends. */
     struct cluster *cluster;
@@ -28,14 +28,14 @@ struct request {
     void *data;
 };
 
-static void request_free(struct request *r)
+static void request_free(struct forwarded_request *r)
 {
     bytes_close(&r->packed);
     free(r);
 }
 
 /* Releases the request's placement slot, so that the next request can be sent. */
-static void release_placement_slot(struct request *r)
+static void release_placement_slot(struct forwarded_request *r)
 {
     if (r->is_attempting && r->needs_placement) {
         fair_hold_set(&r->slot, 0);
@@ -44,7 +44,7 @@ static void release_placement_slot(struct request *r)
 }
 
 /* Calls the request's callback. Frees the request unless an attempt is still in flight. */
-static void complete(struct request *r, int status, const Flotilla__ControllerResponse *reply)
+static void complete(struct forwarded_request *r, int status, const Flotilla__ControllerResponse *reply)
 {
     struct cluster *c = r->cluster;
     release_placement_slot(r);
@@ -58,7 +58,7 @@ static void complete(struct request *r, int status, const Flotilla__ControllerRe
     }
 }
 
-static void give_up(struct request *r)
+static void give_up(struct forwarded_request *r)
 {
     int status = r->last_error != 0 ? r->last_error : ERR_TIMED_OUT;
     if (r->uncertain || r->is_attempting) {
@@ -70,7 +70,7 @@ static void give_up(struct request *r)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct request *r = container_of(timer, struct request, timer);
+    struct forwarded_request *r = container_of(timer, struct forwarded_request, timer);
     struct cluster *c = r->cluster;
     uint64_t now = env_now_ns(c->env);
     if (now >= r->deadline_ns) {
@@ -82,7 +82,7 @@ static void on_timer(struct env_timer *timer)
     cluster_wake(c);
 }
 
-static void wait_ns(struct request *r, uint64_t pause_ns)
+static void wait_ns(struct forwarded_request *r, uint64_t pause_ns)
 {
     uint64_t now = env_now_ns(r->cluster->env);
     uint64_t left = r->deadline_ns > now ? r->deadline_ns - now : 0;
@@ -102,7 +102,7 @@ static bool is_outcome_unknown(int error)
            error == ERR_CLOSED || error == ERR_CONNECTION_LOST;
 }
 
-static void on_attempt_failed(struct request *r, int error)
+static void on_attempt_failed(struct forwarded_request *r, int error)
 {
     r->last_error = error;
     r->uncertain = r->uncertain || is_outcome_unknown(error);
@@ -116,7 +116,7 @@ static void on_attempt_failed(struct request *r, int error)
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *reply)
 {
-    struct request *r = data;
+    struct forwarded_request *r = data;
     if (r->cluster == NULL) {
         request_free(r);
         return;
@@ -132,7 +132,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 static void on_forwarded(struct rpc_request *forward, int status, const struct rpc_received *response)
 {
-    struct request *r = forward->data;
+    struct forwarded_request *r = forward->data;
     Flotilla__ControllerResponse *reply = NULL;
     if (status == 0) {
         reply = flotilla__controller_response__unpack(NULL, response->header_size, response->header);
@@ -142,7 +142,7 @@ static void on_forwarded(struct rpc_request *forward, int status, const struct r
     flotilla__controller_response__free_unpacked(reply, NULL);
 }
 
-static void attempt(struct request *r, uint32_t controller)
+static void attempt(struct forwarded_request *r, uint32_t controller)
 {
     struct cluster *c = r->cluster;
     r->is_attempting = true;
@@ -163,7 +163,7 @@ static void attempt(struct request *r, uint32_t controller)
 
 /* Starts an attempt if one is due. A request that is waiting to retry is sent immediately if the controller
  * has changed. */
-static void step(struct request *r, uint32_t controller)
+static void step(struct forwarded_request *r, uint32_t controller)
 {
     bool is_pausing = r->is_pausing && r->tried_node == controller;
     bool has_slot = !r->needs_placement || fair_hold_room(&r->slot) > 0;
@@ -182,12 +182,12 @@ void requests_step(struct cluster *c)
 {
     uint32_t controller = cluster_controller(c);
     LIST_FOR_EACH (node, &c->requests) {
-        LIST_ITEM(node, struct request, node)->is_due = true;
+        LIST_ITEM(node, struct forwarded_request, node)->is_due = true;
     }
     /* Each visited request moves to the end of the queue. This is safe even if a callback completes other
      * requests or adds new ones, which do not have is_due set. */
     while (!list_empty(&c->requests)) {
-        struct request *r = LIST_ITEM(list_first(&c->requests), struct request, node);
+        struct forwarded_request *r = LIST_ITEM(list_first(&c->requests), struct forwarded_request, node);
         if (!r->is_due) {
             break;
         }
@@ -209,7 +209,7 @@ Flotilla__ControllerRequest request_for_command(Flotilla__MetadataCommand *comma
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   request_done_cb done, void *data)
 {
-    struct request *r = memory_zalloc(sizeof *r);
+    struct forwarded_request *r = memory_zalloc(sizeof *r);
     bytes_init(&r->packed);
     size_t size = flotilla__controller_request__get_packed_size(request);
     flotilla__controller_request__pack(request, bytes_extend(&r->packed, size));
@@ -248,7 +248,7 @@ const char *controller_failure_text(int error)
 void requests_close(struct cluster *c)
 {
     while (!list_empty(&c->requests)) {
-        struct request *r = LIST_ITEM(list_first(&c->requests), struct request, node);
+        struct forwarded_request *r = LIST_ITEM(list_first(&c->requests), struct forwarded_request, node);
         r->uncertain = r->uncertain || r->is_attempting;
         complete(r, ERR_SHUTTING_DOWN, NULL);
     }

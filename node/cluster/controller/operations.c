@@ -27,7 +27,7 @@ enum operation_kind {
     OPERATION_CHANGE_SCHEMAS,
 };
 
-struct operation {
+struct controller_operation {
     struct list node;
     struct cluster *cluster;
     struct cluster_op *op;
@@ -57,7 +57,7 @@ void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE])
 
 /* ---- finishing ---- */
 
-__attribute__((format(printf, 3, 4))) static void finish(struct operation *o, int status, const char *format,
+__attribute__((format(printf, 3, 4))) static void finish(struct controller_operation *o, int status, const char *format,
                                                          ...)
 {
     struct cluster_op *op = o->op;
@@ -110,7 +110,7 @@ static struct leadership_count leadership_of(const struct cluster *c, uint32_t n
     return count;
 }
 
-static void check_drained(struct operation *o, bool is_late)
+static void check_drained(struct controller_operation *o, bool is_late)
 {
     struct leadership_count count = leadership_of(o->cluster, o->node_id);
     o->op->still_leads = count.led;
@@ -138,7 +138,7 @@ static uint32_t count_leaderless(const struct cluster *c, const struct topic_met
 
 /* Returns true if every partition has a leader. This runs after each leader change, so to avoid quadratic
  * cost it starts at the partition that had no leader last time. */
-static bool have_leaders(struct operation *o, const struct topic_meta *topic)
+static bool have_leaders(struct controller_operation *o, const struct topic_meta *topic)
 {
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         uint32_t at = (o->leaderless + i) % topic->partition_count;
@@ -150,7 +150,7 @@ static bool have_leaders(struct operation *o, const struct topic_meta *topic)
     return true;
 }
 
-static void check_leaders(struct operation *o, bool is_late)
+static void check_leaders(struct controller_operation *o, bool is_late)
 {
     const struct topic_meta *topic = metadata_topic_by_id(o->cluster->metadata_log.metadata, o->op->topic_id);
     if (topic == NULL) {
@@ -166,7 +166,7 @@ static void check_leaders(struct operation *o, bool is_late)
     }
 }
 
-static bool changes_definitions(const struct operation *o)
+static bool changes_definitions(const struct controller_operation *o)
 {
     switch (o->kind) {
     case OPERATION_DRAIN:
@@ -183,7 +183,7 @@ static bool changes_definitions(const struct operation *o)
     }
 }
 
-static bool awaits_peers(struct operation *o)
+static bool awaits_peers(struct controller_operation *o)
 {
     if (o->peers == NULL && changes_definitions(o)) {
         o->peers = peer_wait_start(o->cluster, o->version);
@@ -192,7 +192,7 @@ static bool awaits_peers(struct operation *o)
 }
 
 /* A late node cannot fail the change, which is committed. The caller gets a remark instead. */
-static void finish_access_change(struct operation *o)
+static void finish_access_change(struct controller_operation *o)
 {
     char late[160];
     peer_wait_name_late(o->peers, late, sizeof late);
@@ -201,7 +201,7 @@ static void finish_access_change(struct operation *o)
 }
 
 /* Finishes with the status and the message that the cluster_op has already. */
-static void finish_rejected(struct operation *o)
+static void finish_rejected(struct controller_operation *o)
 {
     char reason[sizeof o->op->text];
     memcpy(reason, o->op->text, sizeof reason);
@@ -209,7 +209,7 @@ static void finish_rejected(struct operation *o)
 }
 
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
-static void check(struct operation *o, bool is_late)
+static void check(struct controller_operation *o, bool is_late)
 {
     if (metadata_version(o->cluster->metadata_log.metadata) < o->version) {
         /* A failed metadata replica will never catch up. */
@@ -260,12 +260,12 @@ static void check(struct operation *o, bool is_late)
 void operations_step(struct cluster *c)
 {
     LIST_FOR_EACH (node, &c->operations) {
-        LIST_ITEM(node, struct operation, node)->is_due = true;
+        LIST_ITEM(node, struct controller_operation, node)->is_due = true;
     }
     /* Each visited operation moves to the end of the queue. This is safe even if a callback finishes other
      * operations or starts new ones, which do not have is_due set. */
     while (!list_empty(&c->operations)) {
-        struct operation *o = LIST_ITEM(list_first(&c->operations), struct operation, node);
+        struct controller_operation *o = LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
         if (!o->is_due) {
             break;
         }
@@ -280,20 +280,20 @@ void operations_step(struct cluster *c)
 
 static void on_deadline(struct env_timer *timer)
 {
-    check(container_of(timer, struct operation, timer), true);
+    check(container_of(timer, struct controller_operation, timer), true);
 }
 
 /* ---- the controller's response ---- */
 
 /* Returns true if the error shows that an earlier attempt, whose response was lost, deleted the topic. */
-static bool is_done_already(const struct operation *o, int error, bool uncertain)
+static bool is_done_already(const struct controller_operation *o, int error, bool uncertain)
 {
     return uncertain && o->kind == OPERATION_DELETE && error == ERR_UNKNOWN_TOPIC;
 }
 
 /* Returns true if the caller will rely on the change that caused the rejection: it uses the topic that
  * exists, or checks its schema again. The operation then waits for that change. */
-static bool is_conflict(const struct operation *o, int error)
+static bool is_conflict(const struct controller_operation *o, int error)
 {
     return (o->kind == OPERATION_CREATE && error == ERR_TOPIC_EXISTS && !o->op->only_check) ||
            (o->kind == OPERATION_CHANGE_SCHEMAS && error == ERR_CONFLICT);
@@ -301,7 +301,7 @@ static bool is_conflict(const struct operation *o, int error)
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
-    struct operation *o = data;
+    struct controller_operation *o = data;
     if (status != 0) {
         finish(o, controller_failure(status), "%s", controller_failure_text(controller_failure(status)));
         return;
@@ -342,7 +342,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 void operations_close(struct cluster *c)
 {
     while (!list_empty(&c->operations)) {
-        struct operation *o = LIST_ITEM(list_first(&c->operations), struct operation, node);
+        struct controller_operation *o = LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
         if (o->kind == OPERATION_CHANGE_ACCESS && o->peers != NULL) {
             finish_access_change(o);
         } else {
@@ -356,12 +356,12 @@ void operations_close(struct cluster *c)
 
 static void on_rejected(struct env_timer *timer)
 {
-    finish_rejected(container_of(timer, struct operation, timer));
+    finish_rejected(container_of(timer, struct controller_operation, timer));
 }
 
 static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind kind, const char *name,
                   const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
-                  void (*cb)(struct cluster_op *op), struct operation *o)
+                  void (*cb)(struct cluster_op *op), struct controller_operation *o)
 {
     timeout_ms = timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS;
     if (cb != NULL) /* Otherwise this is a later phase of a pending operation. */
@@ -388,11 +388,11 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     async_submitted(&op->async);
 }
 
-static struct operation *submit_as(struct cluster *c, struct cluster_op *op, enum operation_kind kind,
+static struct controller_operation *submit_as(struct cluster *c, struct cluster_op *op, enum operation_kind kind,
                                    const Flotilla__MetadataCommand *command, uint64_t timeout_ms,
                                    void (*cb)(struct cluster_op *op))
 {
-    struct operation *o = memory_zalloc(sizeof *o);
+    struct controller_operation *o = memory_zalloc(sizeof *o);
     Flotilla__MetadataCommand identified = *command;
     if (kind == OPERATION_CHANGE_ACCESS && !env_sabotaged(c->env, SABOTAGE_ACCESS_CHANGE_REPEATED)) {
         env_random_bytes(c->env, &identified.id, sizeof identified.id);
@@ -504,7 +504,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
     begin(c, op, OPERATION_CREATE, name, &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
     free(plan.assignment);
     free(plan.management);
     changes_free(&settings);
@@ -521,7 +521,7 @@ void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, con
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
     begin(c, op, OPERATION_CREATE, name, &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
 }
 
 void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name,
@@ -538,7 +538,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
         request.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     }
     begin(c, op, OPERATION_DELETE, name, &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
 }
 
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
@@ -562,7 +562,7 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
     request.alter_topic = &plan;
     begin(c, op, OPERATION_ALTER, name, &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
     free(plan.assignment);
     free(plan.management);
     changes_free(&settings);
@@ -584,7 +584,7 @@ void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const stru
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
     request.alter_defaults = &plan;
     begin(c, op, OPERATION_AWAITED, "", &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
     changes_free(&settings);
 }
 
@@ -615,7 +615,7 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_
     Flotilla__DrainNode body = FLOTILLA__DRAIN_NODE__INIT;
     body.node_id = host_id;
     body.draining = drain;
-    struct operation *o = submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body),
+    struct controller_operation *o = submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body),
                                     op->timeout_ms, cb);
     o->node_id = host_id;
     o->drain = drain;
@@ -640,7 +640,7 @@ void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const stru
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS;
     request.change_schemas = &body;
     begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, op->timeout_ms, cb,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
     arena_close(&arena);
 }
 
@@ -652,21 +652,21 @@ void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uin
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL;
     request.raise_feature_level = &body;
     begin(c, op, OPERATION_RAISE_LEVEL, "", &request, timeout_ms, NULL,
-          memory_zalloc(sizeof(struct operation)));
+          memory_zalloc(sizeof(struct controller_operation)));
 }
 
 void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  const Flotilla__ControllerRequest *request,
                                  void (*cb)(struct cluster_op *op))
 {
-    begin(c, op, OPERATION_PLAIN, "", request, op->timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_PLAIN, "", request, op->timeout_ms, cb, memory_zalloc(sizeof(struct controller_operation)));
 }
 
 void operation_read_response(struct cluster_op *op,
                              void (*read)(void *data, const Flotilla__ControllerResponse *response),
                              void *data)
 {
-    struct operation *o = op->private_;
+    struct controller_operation *o = op->private_;
     o->read = read;
     o->read_data = data;
 }

@@ -16,12 +16,12 @@
 /* ---- tokens and lists ---- */
 
 /* A value or list item without the surrounding white space, which Kafka ignores. It is not NUL-terminated. */
-struct token {
+struct config_token {
     const char *data;
     size_t size;
 };
 
-static struct token trimmed(const char *data, size_t size)
+static struct config_token trimmed(const char *data, size_t size)
 {
     while (size > 0 && (unsigned char)data[0] <= ' ') {
         data++;
@@ -30,20 +30,20 @@ static struct token trimmed(const char *data, size_t size)
     while (size > 0 && (unsigned char)data[size - 1] <= ' ') {
         size--;
     }
-    return (struct token){data, size};
+    return (struct config_token){data, size};
 }
 
-static struct token token_of(const char *text)
+static struct config_token token_of(const char *text)
 {
     return trimmed(text, strlen(text));
 }
 
-static bool token_equal(struct token a, struct token b)
+static bool token_equal(struct config_token a, struct config_token b)
 {
     return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-static bool token_is(struct token token, const char *text)
+static bool token_is(struct config_token token, const char *text)
 {
     return token_equal(token, token_of(text));
 }
@@ -55,7 +55,7 @@ static const char *list_begin(const char *text)
 }
 
 /* Reads the next item and advances the cursor. Returns false at the end. */
-static bool list_next(const char **cursor, struct token *item)
+static bool list_next(const char **cursor, struct config_token *item)
 {
     if (*cursor == NULL) {
         return false;
@@ -66,9 +66,9 @@ static bool list_next(const char **cursor, struct token *item)
     return true;
 }
 
-static bool list_contains(const char *list, struct token wanted)
+static bool list_contains(const char *list, struct config_token wanted)
 {
-    struct token item;
+    struct config_token item;
     for (const char *cursor = list_begin(list); list_next(&cursor, &item);) {
         if (token_equal(item, wanted)) {
             return true;
@@ -83,7 +83,7 @@ static const char out_of_range[] = "out of range";
 
 static const char *parse_integer(const char *text, int64_t *value)
 {
-    struct token token = token_of(text);
+    struct config_token token = token_of(text);
     char *end;
     errno = 0;
     *value = strtoll(token.data, &end, 10);
@@ -95,7 +95,7 @@ static const char *parse_integer(const char *text, int64_t *value)
 
 static const char *parse_boolean(const char *text, int64_t *value)
 {
-    struct token token = token_of(text);
+    struct config_token token = token_of(text);
     *value = token.size == strlen("true") && strncasecmp(token.data, "true", token.size) == 0;
     bool is_false = token.size == strlen("false") && strncasecmp(token.data, "false", token.size) == 0;
     return *value || is_false ? NULL : "allowed: true, false";
@@ -103,7 +103,7 @@ static const char *parse_boolean(const char *text, int64_t *value)
 
 static const char *parse_ratio(const char *text, int64_t *value)
 {
-    struct token token = token_of(text);
+    struct config_token token = token_of(text);
     char *end;
     double ratio = strtod(token.data, &end);
     bool is_valid = token.size > 0 && end == token.data + token.size && ratio >= 0 && ratio <= 1;
@@ -113,7 +113,7 @@ static const char *parse_ratio(const char *text, int64_t *value)
 
 static const char *parse_cleanup_policy(const char *text, int64_t *cleanup)
 {
-    struct token item;
+    struct config_token item;
     *cleanup = 0;
     for (const char *cursor = list_begin(text); list_next(&cursor, &item);) {
         if (token_is(item, "delete")) {
@@ -130,7 +130,7 @@ static const char *parse_cleanup_policy(const char *text, int64_t *cleanup)
 
 static const char *parse_compression(const char *text, int64_t *compression)
 {
-    struct token token = token_of(text);
+    struct config_token token = token_of(text);
     if (token_is(token, "producer") || token_is(token, "uncompressed")) {
         *compression = token_is(token, "producer") ? TOPIC_COMPRESSION_PRODUCER : BATCH_NONE;
         return NULL;
@@ -209,7 +209,7 @@ static const char *parse_text(const char *text, int64_t *value)
     return NULL;
 }
 
-static bool is_partition_and_broker(struct token item)
+static bool is_partition_and_broker(struct config_token item)
 {
     static const char digits[] = "0123456789";
     size_t first = strspn(item.data, digits);
@@ -218,7 +218,7 @@ static bool is_partition_and_broker(struct token item)
 
 static const char *parse_replicas(const char *text, int64_t *value)
 {
-    struct token item;
+    struct config_token item;
     *value = 0;
     if (token_is(token_of(text), "*")) {
         return NULL;
@@ -233,7 +233,7 @@ static const char *parse_replicas(const char *text, int64_t *value)
 
 static const char *parse_format_version(const char *text, int64_t *value)
 {
-    struct token token = token_of(text);
+    struct config_token token = token_of(text);
     *value = 0;
     bool is_version = token.size > 0 && strspn(token.data, "0123456789.-IV") == token.size;
     return is_version ? NULL : "not a Kafka version such as 3.0-IV1";
@@ -585,7 +585,7 @@ int topic_config_compression_level(const struct topic_config *config)
 /* Appends to `list` the items of `source` that are not in `excluded`. Returns false if they do not fit. */
 static bool list_add(char list[TOPIC_CONFIG_VALUE_MAX + 1], const char *source, const char *excluded)
 {
-    struct token item;
+    struct config_token item;
     for (const char *cursor = list_begin(source); list_next(&cursor, &item);) {
         if (list_contains(excluded, item)) {
             continue;

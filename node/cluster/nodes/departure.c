@@ -6,10 +6,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-struct inspection {
+struct departure_inspection {
     const struct cluster *cluster;
     uint32_t node_id;
-    struct departure *result;
+    struct node_departure *result;
     unsigned active;
     unsigned active_up;
     uint32_t first_down; /* The first active node that is down, or 0. */
@@ -36,7 +36,7 @@ bool partition_lost_majority(const struct metadata *m, const struct partition_me
 
 static void inspect_node(void *data, const Flotilla__NodeRecord *node)
 {
-    struct inspection *in = data;
+    struct departure_inspection *in = data;
     in->may_shrink |= node->may_shrink;
     if (node->state != NODE_ACTIVE)
         return;
@@ -48,7 +48,7 @@ static void inspect_node(void *data, const Flotilla__NodeRecord *node)
 }
 
 /* Returns true if some active node that is up is not in the target yet. */
-static bool has_successor(const struct inspection *in, const struct node_set *target)
+static bool has_successor(const struct departure_inspection *in, const struct node_set *target)
 {
     unsigned taken = 0;
     for (unsigned i = 0; i < target->count; i++) {
@@ -69,7 +69,7 @@ static uint32_t down_destination(const struct cluster *c, const struct partition
     return 0;
 }
 
-static void find_obstacle(struct inspection *in, const struct topic_meta *topic,
+static void find_obstacle(struct departure_inspection *in, const struct topic_meta *topic,
                           const struct partition_meta *p)
 {
     const struct cluster *c = in->cluster;
@@ -106,8 +106,8 @@ static bool names_host(const struct partition_meta *p, uint32_t host_id)
 
 static void inspect_topic(void *data, const struct topic_meta *topic)
 {
-    struct inspection *in = data;
-    struct departure *d = in->result;
+    struct departure_inspection *in = data;
+    struct node_departure *d = in->result;
     for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
          p++) {
         if (!names_host(p, in->node_id))
@@ -121,12 +121,12 @@ static void inspect_topic(void *data, const struct topic_meta *topic)
     }
 }
 
-int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct departure *d)
+int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct node_departure *d)
 {
     const struct metadata *m = cluster_metadata(c);
     const Flotilla__NodeRecord *node = metadata_host(m, node_id);
-    struct inspection in = {.cluster = c, .node_id = node_id, .result = d};
-    *d = (struct departure){.is_leaving = node != NULL && node->state == NODE_LEAVING,
+    struct departure_inspection in = {.cluster = c, .node_id = node_id, .result = d};
+    *d = (struct node_departure){.is_leaving = node != NULL && node->state == NODE_LEAVING,
                             .is_retired = metadata_node_is_retired(m, node_id),
                             .is_voter = node != NULL && cluster_node_votes(c, node_id)};
     if (node == NULL && !d->is_retired)

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct departure {
+struct node_departure {
     bool is_leaving;
     bool is_retired;
     bool is_voter;     /* The node votes on the metadata. */

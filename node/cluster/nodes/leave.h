@@ -35,7 +35,7 @@ void cluster_remove_dead_node(struct cluster *c, struct cluster_op *op, uint32_t
 void cluster_refresh_nodes(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 
 /* Describes the node from this node's metadata, and visits every partition. Returns 0 or ERR_NOT_FOUND. */
-int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct departure *departure);
+int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct node_departure *departure);
 /* Returns true if so many of the partition's voters are retired that it can never elect a leader again. */
 bool partition_lost_majority(const struct metadata *m, const struct partition_meta *p);
 

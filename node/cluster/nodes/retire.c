@@ -8,7 +8,7 @@
 /* Limits how often all partitions are visited without a result. */
 static const uint64_t scan_pause_ns = 200 * NS_PER_MS;
 
-struct scan {
+struct retirement_scan {
     const struct cluster *cluster;
     unsigned active; /* The number of active hosts. */
     bool has_leaving;
@@ -19,7 +19,7 @@ struct scan {
 
 static void count_node(void *data, const Flotilla__NodeRecord *node)
 {
-    struct scan *scan = data;
+    struct retirement_scan *scan = data;
     scan->active += node->state == NODE_ACTIVE;
     scan->has_leaving |= node->state == NODE_LEAVING;
     scan->may_shrink |= node->may_shrink;
@@ -29,7 +29,7 @@ static void count_node(void *data, const Flotilla__NodeRecord *node)
 
 static void find_too_wide(void *data, const struct topic_meta *topic)
 {
-    struct scan *scan = data;
+    struct retirement_scan *scan = data;
     for (uint32_t i = 0; i < topic->partition_count && scan->too_wide == NULL; i++)
         if (partition_target(&topic->partitions[i]).count > scan->active)
             scan->too_wide = topic;
@@ -95,7 +95,7 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
 
 static void find_vacated(void *data, const Flotilla__NodeRecord *node)
 {
-    struct scan *scan = data;
+    struct retirement_scan *scan = data;
     if (scan->vacated == 0 && !cluster_node_votes(scan->cluster, node->id) &&
         metadata_node_is_vacated(cluster_metadata(scan->cluster), node->id))
         scan->vacated = node->id;
@@ -117,7 +117,7 @@ static void retire(struct cluster *c, uint32_t node_id)
 void departures_step(struct cluster *c)
 {
     const struct metadata *m = cluster_metadata(c);
-    struct scan scan = {.cluster = c};
+    struct retirement_scan scan = {.cluster = c};
     uint64_t now = env_now_ns(c->env);
     if (!c->metadata_log.is_ready || c->departures.is_proposing || now < c->departures.not_before_ns)
         return;

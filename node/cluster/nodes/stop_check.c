@@ -1,12 +1,12 @@
 /* Counts the logs that need a node for their majority; see stop_check.h. */
-#include "node/cluster/nodes/stop_check.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/stop_check.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
 
-struct inspection {
+struct stop_inspection {
     const struct cluster *cluster;
     uint32_t node_id;
     struct stop_check *result;
@@ -20,7 +20,7 @@ static bool can_be_relied_on(const struct cluster *c, uint64_t raft_group_id, ui
             env_sabotaged(c->env, SABOTAGE_LAGGARD_COUNTED));
 }
 
-static bool needs_node(const struct inspection *in, uint64_t raft_group_id, const struct node_set *voters)
+static bool needs_node(const struct stop_inspection *in, uint64_t raft_group_id, const struct node_set *voters)
 {
     const struct cluster *c = in->cluster;
     if (node_set_on_host(voters, in->node_id) == 0)
@@ -44,7 +44,7 @@ static bool count_log(struct stop_check *check, const struct node_set *voters)
 
 static void inspect_topic(void *data, const struct topic_meta *topic)
 {
-    const struct inspection *in = data;
+    const struct stop_inspection *in = data;
     char label[TOPIC_LABEL_SIZE];
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct node_set voters = partition_voters(&topic->partitions[i]);
@@ -56,7 +56,7 @@ static void inspect_topic(void *data, const struct topic_meta *topic)
 
 int cluster_check_stop(const struct cluster *c, uint32_t node_id, struct stop_check *check)
 {
-    struct inspection in = {c, node_id, check};
+    struct stop_inspection in = {c, node_id, check};
     *check = (struct stop_check){0};
     if (!cluster_metadata_loaded(c) || !cluster_metadata_current(c))
         return ERR_LEADER_NOT_AVAILABLE;

@@ -8,7 +8,7 @@
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
 
-struct recovery {
+struct majority_recovery {
     struct list node; /* Link in cluster.recoveries. */
     struct cluster *cluster;
     struct cluster_op *op; /* NULL once the recovery has ended. It is freed when nothing is in flight. */
@@ -44,17 +44,17 @@ enum { RECOVERY_DONE = 0, RECOVERY_CONTINUES = 1 };
 /* ---- recovery.c ---- */
 
 /* Stores a message in the operation, and returns `result`. */
-__attribute__((format(printf, 3, 4))) int recovery_explain(struct recovery *r, int result, const char *format,
+__attribute__((format(printf, 3, 4))) int recovery_explain(struct majority_recovery *r, int result, const char *format,
                                                            ...);
 /* Has the controller commit the command before the next round. Returns RECOVERY_CONTINUES. */
-int recovery_commit(struct recovery *r, Flotilla__Recover *command);
+int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command);
 
 /* ---- steps.c ---- */
 
 /* Takes ownership of `view`, and derives the survivors and the Raft groups from it. */
-int recovery_adopt_view(struct recovery *r, struct metadata *view);
+int recovery_adopt_view(struct majority_recovery *r, struct metadata *view);
 /* Evaluates a round in which every survivor has responded, and prepares the next. */
-int recovery_step(struct recovery *r);
+int recovery_step(struct majority_recovery *r);
 
 /* ---- report.c ---- */
 

@@ -11,7 +11,7 @@ static const uint64_t round_pause_ns = 25 * NS_PER_MS;
 /* A survivor may be silent for this long, because the link to a node that has just started takes a moment. */
 static const uint64_t silence_max_ns = 3000 * NS_PER_MS;
 
-int recovery_explain(struct recovery *r, int result, const char *format, ...)
+int recovery_explain(struct majority_recovery *r, int result, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -23,7 +23,7 @@ int recovery_explain(struct recovery *r, int result, const char *format, ...)
 /* ---- ending ---- */
 
 /* Frees a recovery that has ended, unless something is in flight. Returns true if it has ended. */
-static bool free_if_ended(struct recovery *r)
+static bool free_if_ended(struct majority_recovery *r)
 {
     if (r->op != NULL)
         return false;
@@ -38,7 +38,7 @@ static bool free_if_ended(struct recovery *r)
     return true;
 }
 
-static void finish(struct recovery *r, int status)
+static void finish(struct majority_recovery *r, int status)
 {
     struct cluster_op *op = r->op;
     if (status == 0)
@@ -52,7 +52,7 @@ static void finish(struct recovery *r, int status)
     async_complete(&op->async, status);
 }
 
-static void time_out(struct recovery *r)
+static void time_out(struct majority_recovery *r)
 {
     char cause[sizeof r->op->text];
     memcpy(cause, r->op->text, sizeof cause);
@@ -63,7 +63,7 @@ static void time_out(struct recovery *r)
 void recoveries_close(struct cluster *c)
 {
     while (!list_empty(&c->recoveries)) {
-        struct recovery *r = LIST_ITEM(list_first(&c->recoveries), struct recovery, node);
+        struct majority_recovery *r = LIST_ITEM(list_first(&c->recoveries), struct majority_recovery, node);
         finish(r, recovery_explain(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN)));
     }
 }
@@ -72,7 +72,7 @@ void recoveries_close(struct cluster *c)
 
 static void start_round(struct env_timer *timer)
 {
-    struct recovery *r = container_of(timer, struct recovery, timer);
+    struct majority_recovery *r = container_of(timer, struct majority_recovery, timer);
     Flotilla__Recovery__PeerRequest request = FLOTILLA__RECOVERY__PEER_REQUEST__INIT;
     request.lost = r->lost;
     request.n_lost = r->lost_count;
@@ -84,7 +84,7 @@ static void start_round(struct env_timer *timer)
     poll_start(&r->poll, request, r->view_source);
 }
 
-static void proceed(struct recovery *r, int result)
+static void proceed(struct majority_recovery *r, int result)
 {
     if (result != RECOVERY_CONTINUES)
         finish(r, result);
@@ -94,7 +94,7 @@ static void proceed(struct recovery *r, int result)
         env_timer_start(r->cluster->env, &r->timer, round_pause_ns, start_round);
 }
 
-static int check_nodes(struct recovery *r)
+static int check_nodes(struct majority_recovery *r)
 {
     uint64_t now = env_now_ns(r->cluster->env);
     for (unsigned i = 0; i < r->poll.count; i++) {
@@ -120,7 +120,7 @@ static int check_nodes(struct recovery *r)
 
 static void on_polled(struct poll *poll)
 {
-    struct recovery *r = container_of(poll, struct recovery, poll);
+    struct majority_recovery *r = container_of(poll, struct majority_recovery, poll);
     if (free_if_ended(r))
         return;
     int rc = check_nodes(r);
@@ -130,7 +130,7 @@ static void on_polled(struct poll *poll)
 /* After a failure, a later round derives the same command again. */
 static void on_committed(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
-    struct recovery *r = data;
+    struct majority_recovery *r = data;
     (void)uncertain;
     r->is_committing = false;
     if (free_if_ended(r))
@@ -146,7 +146,7 @@ static void on_committed(void *data, int status, const Flotilla__ControllerRespo
     proceed(r, RECOVERY_CONTINUES);
 }
 
-int recovery_commit(struct recovery *r, Flotilla__Recover *command)
+int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command)
 {
     command->lost = r->lost;
     command->n_lost = r->lost_count;
@@ -168,7 +168,7 @@ int recovery_commit(struct recovery *r, Flotilla__Recover *command)
 
 /* ---- starting ---- */
 
-static int check_request(struct recovery *r)
+static int check_request(struct majority_recovery *r)
 {
     struct cluster *c = r->cluster;
     if (r->lost_count == 0 || r->lost_count > CLUSTER_HOSTS_MAX)
@@ -187,7 +187,7 @@ static int check_request(struct recovery *r)
 
 static void begin(struct env_timer *timer)
 {
-    struct recovery *r = container_of(timer, struct recovery, timer);
+    struct majority_recovery *r = container_of(timer, struct majority_recovery, timer);
     const struct raft_group *group = r->cluster->metadata_log.group;
     if ((group == NULL || raft_group_role(group) == RAFT_GROUP_FAILED) &&
         env_now_ns(r->cluster->env) - r->responded_ns < silence_max_ns) {
@@ -205,7 +205,7 @@ static void begin(struct env_timer *timer)
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,
                      struct recovery_report *report, void (*cb)(struct cluster_op *op))
 {
-    struct recovery *r = memory_zalloc(sizeof *r);
+    struct majority_recovery *r = memory_zalloc(sizeof *r);
     cluster_op_begin(op, c->env, cb);
     r->cluster = r->poll.cluster = c;
     r->poll.done = on_polled;

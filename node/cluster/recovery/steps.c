@@ -12,7 +12,7 @@ enum { PARTITIONS_PER_ROUND = 1024 };
 
 static void add_if_affected(void *data, const struct topic_meta *topic)
 {
-    struct recovery *r = data;
+    struct majority_recovery *r = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct partition_meta *p = &topic->partitions[i];
         bool has_lost = false;
@@ -29,7 +29,7 @@ static int compare_ids(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-int recovery_adopt_view(struct recovery *r, struct metadata *view)
+int recovery_adopt_view(struct majority_recovery *r, struct metadata *view)
 {
     size_t size = (metadata_partition_count(view) + 1) * sizeof *r->groups;
     metadata_destroy(r->view);
@@ -48,7 +48,7 @@ int recovery_adopt_view(struct recovery *r, struct metadata *view)
     return recovery_explain(r, RECOVERY_CONTINUES, "the survivors are being polled");
 }
 
-static int fetch_view(struct recovery *r, uint32_t node_id)
+static int fetch_view(struct majority_recovery *r, uint32_t node_id)
 {
     const struct slice *packed = &poll_survivor(&r->poll, node_id)->metadata;
     if (packed->size == 0) {
@@ -69,7 +69,7 @@ static int fetch_view(struct recovery *r, uint32_t node_id)
 
 /* `voters` stands in for the configuration of a replica that is not running. A check assumes that such a
  * replica is intact, because it may open only once the metadata log is recovered. */
-static void add_replica(const struct recovery *r, struct surviving_replicas *s,
+static void add_replica(const struct majority_recovery *r, struct surviving_replicas *s,
                         const struct survivor *survivor, uint64_t raft_group_id, struct node_set voters)
 {
     const Flotilla__Recovery__Replica *d = poll_replica(survivor, raft_group_id);
@@ -92,7 +92,7 @@ static void add_replica(const struct recovery *r, struct surviving_replicas *s,
 }
 
 /* Returns a replica that is not running, or NULL. A check ignores those that have never run. */
-static const struct surviving_replica *find_stopped(const struct recovery *r,
+static const struct surviving_replica *find_stopped(const struct majority_recovery *r,
                                                     const struct surviving_replicas *s)
 {
     for (unsigned i = 0; i < s->count; i++)
@@ -102,7 +102,7 @@ static const struct surviving_replica *find_stopped(const struct recovery *r,
 }
 
 /* Makes the next round freeze the replicas. Returns true if they were all frozen in this one. */
-static bool freeze(struct recovery *r, uint64_t raft_group_id, const struct surviving_replicas *s)
+static bool freeze(struct majority_recovery *r, uint64_t raft_group_id, const struct surviving_replicas *s)
 {
     r->frozen[r->frozen_count++] = raft_group_id;
     for (unsigned i = 0; i < s->count; i++)
@@ -111,7 +111,7 @@ static bool freeze(struct recovery *r, uint64_t raft_group_id, const struct surv
     return true;
 }
 
-static const struct surviving_replica *choose(const struct recovery *r, const struct surviving_replicas *s)
+static const struct surviving_replica *choose(const struct majority_recovery *r, const struct surviving_replicas *s)
 {
     const struct surviving_replica *chosen = choice_highest_log(s);
     for (unsigned i = 0; env_sabotaged(r->cluster->env, SABOTAGE_SHORTEST_RECOVERED) && i < s->count; i++)
@@ -121,7 +121,7 @@ static const struct surviving_replica *choose(const struct recovery *r, const st
 }
 
 /* `p` is NULL for the metadata log. */
-static void take_over(struct recovery *r, const struct partition_meta *p, const struct surviving_replicas *s,
+static void take_over(struct majority_recovery *r, const struct partition_meta *p, const struct surviving_replicas *s,
                       const struct surviving_replica *chosen)
 {
     Flotilla__Recovery__Takeover takeover = FLOTILLA__RECOVERY__TAKEOVER__INIT;
@@ -142,7 +142,7 @@ static void take_over(struct recovery *r, const struct partition_meta *p, const 
 
 /* ---- the metadata log ---- */
 
-static int check_lost(struct recovery *r)
+static int check_lost(struct majority_recovery *r)
 {
     for (size_t i = 0; i < r->lost_count; i++)
         if (core_of_node(r->lost[i]) != 0 ||
@@ -152,7 +152,7 @@ static int check_lost(struct recovery *r)
     return RECOVERY_DONE;
 }
 
-static int recover_metadata_log(struct recovery *r, const struct surviving_replicas *s)
+static int recover_metadata_log(struct majority_recovery *r, const struct surviving_replicas *s)
 {
     const struct surviving_replica *chosen = choose(r, s);
     if (r->op->only_check) {
@@ -166,7 +166,7 @@ static int recover_metadata_log(struct recovery *r, const struct surviving_repli
     return recovery_explain(r, RECOVERY_CONTINUES, "the metadata log has no majority yet");
 }
 
-static int compare_metadata_logs(struct recovery *r, struct surviving_replica *list)
+static int compare_metadata_logs(struct majority_recovery *r, struct surviving_replica *list)
 {
     struct surviving_replicas s = {.list = list};
     for (unsigned i = 0; i < r->poll.count; i++) {
@@ -183,7 +183,7 @@ static int compare_metadata_logs(struct recovery *r, struct surviving_replica *l
     return rc != RECOVERY_DONE || choice_has_majority(&s) ? rc : recover_metadata_log(r, &s);
 }
 
-static int step_metadata_log(struct recovery *r)
+static int step_metadata_log(struct majority_recovery *r)
 {
     struct surviving_replica *list = memory_alloc((r->poll.count + 1) * sizeof *list);
     int rc = compare_metadata_logs(r, list);
@@ -191,7 +191,7 @@ static int step_metadata_log(struct recovery *r)
     return rc;
 }
 
-static int retire_lost(struct recovery *r)
+static int retire_lost(struct majority_recovery *r)
 {
     Flotilla__Recover command = FLOTILLA__RECOVER__INIT;
     for (size_t i = 0; i < r->lost_count && !r->op->only_check; i++)
@@ -202,13 +202,13 @@ static int retire_lost(struct recovery *r)
 
 /* ---- partitions ---- */
 
-struct pass {
+struct recovery_pass {
     unsigned started; /* The number of partitions that this round changes. */
     Flotilla__Recover command;
     Flotilla__ShortenedPartition records[PARTITIONS_PER_ROUND], *list[PARTITIONS_PER_ROUND];
 };
 
-static void shorten(struct pass *pass, const struct partition_meta *p, int64_t end_offset,
+static void shorten(struct recovery_pass *pass, const struct partition_meta *p, int64_t end_offset,
                     uint32_t restarts_on)
 {
     Flotilla__ShortenedPartition *record = &pass->records[pass->command.n_partitions];
@@ -220,7 +220,7 @@ static void shorten(struct pass *pass, const struct partition_meta *p, int64_t e
 }
 
 /* Spreads the partitions without a survivor over the active nodes. */
-static uint32_t node_for_restart(const struct recovery *r, const struct partition_meta *p)
+static uint32_t node_for_restart(const struct majority_recovery *r, const struct partition_meta *p)
 {
     uint32_t node_id = 0;
     for (unsigned i = 0; i < r->poll.count; i++) {
@@ -231,7 +231,7 @@ static uint32_t node_for_restart(const struct recovery *r, const struct partitio
     return node_id;
 }
 
-static void check_partition(struct recovery *r, const struct partition_meta *p,
+static void check_partition(struct majority_recovery *r, const struct partition_meta *p,
                             const struct surviving_replicas *s)
 {
     uint32_t chosen = s->count == 0 ? node_for_restart(r, p) : choose(r, s)->node_id;
@@ -239,7 +239,7 @@ static void check_partition(struct recovery *r, const struct partition_meta *p,
     recovery_report_put(r->report, r->view, p->raft_group_id, s, is_certain ? chosen : 0);
 }
 
-static void recover_partition(struct recovery *r, struct pass *pass, const struct partition_meta *p,
+static void recover_partition(struct majority_recovery *r, struct recovery_pass *pass, const struct partition_meta *p,
                               const struct surviving_replicas *s)
 {
     if (find_stopped(r, s) != NULL || !freeze(r, p->raft_group_id, s) ||
@@ -255,7 +255,7 @@ static void recover_partition(struct recovery *r, struct pass *pass, const struc
         take_over(r, p, s, chosen);
 }
 
-static int explain_partition(struct recovery *r, const struct topic_meta *topic,
+static int explain_partition(struct majority_recovery *r, const struct topic_meta *topic,
                              const struct partition_meta *p, const struct surviving_replicas *s)
 {
     const struct surviving_replica *stopped = find_stopped(r, s);
@@ -267,7 +267,7 @@ static int explain_partition(struct recovery *r, const struct topic_meta *topic,
                             p->index);
 }
 
-static int step_partition(struct recovery *r, struct pass *pass, uint64_t raft_group_id)
+static int step_partition(struct majority_recovery *r, struct recovery_pass *pass, uint64_t raft_group_id)
 {
     const struct partition_meta *p;
     const struct topic_meta *topic = metadata_topic_by_group(r->view, raft_group_id, &p);
@@ -290,9 +290,9 @@ static int step_partition(struct recovery *r, struct pass *pass, uint64_t raft_g
     return explain_partition(r, topic, p, &s);
 }
 
-static int step_partitions(struct recovery *r)
+static int step_partitions(struct majority_recovery *r)
 {
-    struct pass *pass = memory_zalloc(sizeof *pass);
+    struct recovery_pass *pass = memory_zalloc(sizeof *pass);
     int rc = RECOVERY_DONE;
     flotilla__recover__init(&pass->command);
     pass->command.partitions = pass->list;
@@ -305,7 +305,7 @@ static int step_partitions(struct recovery *r)
     return rc;
 }
 
-int recovery_step(struct recovery *r)
+int recovery_step(struct majority_recovery *r)
 {
     r->frozen_count = 0;
     r->view_source = 0;

@@ -166,7 +166,7 @@ static void append_change(struct raft_group *g)
     libraft_change(g->libraft, server);
 }
 
-static uint64_t learner_wait_ms(const struct change *change)
+static uint64_t learner_wait_ms(const struct membership_change *change)
 {
     return backoff_delay(LEARNER_WAIT_MS, LEARNER_WAIT_MAX_MS, change->failures / FAILURES_PER_DOUBLING);
 }

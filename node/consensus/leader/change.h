@@ -20,7 +20,7 @@ struct follower;
 
 enum change_state { CHANGE_NONE, CHANGE_REQUESTED, CHANGE_AWAITING_LEARNER, CHANGE_COMMITTING };
 
-struct change {
+struct membership_change {
     enum change_state state;
     struct member_entry server; /* The node and its new role. */
     bool is_overdue;            /* The learner has not caught up in time. */
@@ -36,12 +36,12 @@ void change_stop(struct raft_group *g);
 /* Notifies the owner if a response has made a learner ready for its promotion. */
 void change_note_response(struct raft_group *g, struct follower *f);
 
-static inline bool change_holds_proposals(const struct change *change)
+static inline bool change_holds_proposals(const struct membership_change *change)
 {
     return change->state >= CHANGE_AWAITING_LEARNER;
 }
 
-static inline bool change_reserves_index(const struct change *change)
+static inline bool change_reserves_index(const struct membership_change *change)
 {
     return change->state == CHANGE_AWAITING_LEARNER;
 }

@@ -40,7 +40,7 @@ static void begin_term(struct raft_group *g)
     append_barrier(g);
 }
 
-static void clear_term(struct leader *leader)
+static void clear_term(struct raft_leader *leader)
 {
     leader->term = 0;
     leader->barrier_index = 0;
@@ -49,7 +49,7 @@ static void clear_term(struct leader *leader)
 
 static void step_down(struct raft_group *g)
 {
-    struct leader former = g->leader;
+    struct raft_leader former = g->leader;
     clear_term(&g->leader); /* Cleared first, because the callbacks below may check it. */
     change_stop(g);
     proposals_fail(g);

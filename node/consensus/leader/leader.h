@@ -14,7 +14,7 @@
 
 struct raft_group;
 
-struct leader {
+struct raft_leader {
     uint64_t term; /* 0 unless this node leads. */
     uint64_t since_ms;
     uint64_t barrier_index; /* 0 until libraft has accepted the barrier. */

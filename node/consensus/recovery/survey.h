@@ -20,7 +20,7 @@
 
 struct raft_group;
 
-struct survey {
+struct replica_survey {
     enum journal_mark mark; /* The operator's mark, as stored in the journal. */
     /* True if every peer's report allowed the election. It is updated on each tick until this node leads. */
     bool is_unanimous;

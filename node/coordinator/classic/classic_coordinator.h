@@ -8,7 +8,7 @@
 #include "node/env/env.h"
 
 struct classic_coordinator;
-struct coordinator;
+struct group_coordinator;
 struct group_state;
 
 /* Settings, and the callbacks that deliver JoinGroup and SyncGroup responses. */

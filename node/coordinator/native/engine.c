@@ -71,7 +71,7 @@ static void load_group(struct engine *e, const struct consumer_group *from, stru
     for (const struct consumer_member *m = from->members; m != NULL; m = m->hh.next) {
         if (m->value == NULL)
             continue;
-        struct session *s = session_find_or_create(g, m->id);
+        struct member_session *s = session_find_or_create(g, m->id);
         session_disconnect(s, m->value->session_timeout_ms, time.now_ms);
         if (m->value->polls) {
             s->last_seen_ms = time.now_ms;
@@ -143,7 +143,7 @@ static void call_waiters(struct engine_group *g)
 static void end_group(struct engine_group *g)
 {
     struct engine *e = g->engine;
-    struct session *s, *next;
+    struct member_session *s, *next;
     if (g->transition != NULL) {
         fail_events(e, &g->transition->events, ERR_NOT_LEADER);
         g->transition->engine = NULL;
@@ -223,7 +223,7 @@ const struct consumer_member *engine_find_member(const struct engine *e, const c
 
 /* Records which revoked partitions the member still holds. Ignores a report that predates the latest
  * revocation (see struct member_assignment). */
-static void record_owned(struct session *s, const struct consumer_member *m, int64_t epoch,
+static void record_owned(struct member_session *s, const struct consumer_member *m, int64_t epoch,
                          struct partition_set *owned, uint64_t now_ms)
 {
     if (m->share.revoking.count > 0 && epoch >= m->share.revoked_epoch) {
@@ -240,7 +240,7 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
                      struct partition_set *owned, struct engine_time time)
 {
     struct engine_group *g = engine_group_find(e, group);
-    struct session *s = g != NULL ? session_find(g, member_id) : NULL;
+    struct member_session *s = g != NULL ? session_find(g, member_id) : NULL;
     const struct consumer_member *m = engine_find_member(e, group, member_id);
     bool is_known = s != NULL && m != NULL && !m->value->polls;
     int status = !is_known ? ERR_UNKNOWN_MEMBER : epoch > m->share.epoch ? ERR_FENCED_MEMBER : 0;
@@ -272,7 +272,7 @@ static uint64_t check_group_deadlines(struct engine_group *g, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
     const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
-    for (const struct session *s = g->sessions; s != NULL && stored != NULL; s = s->hh.next) {
+    for (const struct member_session *s = g->sessions; s != NULL && stored != NULL; s = s->hh.next) {
         const char *reason;
         const struct consumer_member *m = consumer_group_member(stored, s->member_id);
         uint64_t deadline_ms = m != NULL ? session_deadline(s, m, &reason) : UINT64_MAX;
@@ -305,7 +305,7 @@ static uint64_t later(uint64_t then_ms, uint64_t by_ms, uint64_t now_ms)
 static void extend_deadlines(struct engine *e, uint64_t stalled_ms, uint64_t now_ms)
 {
     for (struct engine_group *g = e->groups; g != NULL; g = g->hh.next) {
-        for (struct session *s = g->sessions; s != NULL; s = s->hh.next) {
+        for (struct member_session *s = g->sessions; s != NULL; s = s->hh.next) {
             s->last_seen_ms = later(s->last_seen_ms, stalled_ms, now_ms);
             s->lost_ms = later(s->lost_ms, stalled_ms, now_ms);
             s->revoking_since_ms = later(s->revoking_since_ms, stalled_ms, now_ms);
@@ -418,7 +418,7 @@ static int64_t admit(struct engine_group *g, struct event *event, struct engine_
         event->status = ERR_FENCED_MEMBER; /* Another member replaced this one in the same transition. */
         return 0;
     }
-    struct session *s = session_find_or_create(g, event->member_id);
+    struct member_session *s = session_find_or_create(g, event->member_id);
     s->last_seen_ms = time.now_ms;
     poller_close(&s->poller);
     if (event->connection != NULL)
@@ -433,7 +433,7 @@ static int64_t admit(struct engine_group *g, struct event *event, struct engine_
 /* Frees the session of a member that left on request, without pushing a notification. */
 static void end_session(struct engine_group *g, const struct event *event)
 {
-    struct session *s = session_find(g, event->member_id);
+    struct member_session *s = session_find(g, event->member_id);
     if (s != NULL)
         session_free(s);
 }
@@ -459,7 +459,7 @@ static void complete_event(struct engine_group *g, struct event *event, struct e
     event_free(event);
 }
 
-static void start_revocation_timer(struct session *s, const struct consumer_member *m, uint64_t now_ms)
+static void start_revocation_timer(struct member_session *s, const struct consumer_member *m, uint64_t now_ms)
 {
     if (m->share.revoking.count == 0 || s->revoking_epoch == m->share.revoked_epoch)
         return;
@@ -482,7 +482,7 @@ static void notify_members(const struct engine_transition *transition, uint64_t 
     struct engine_group *g = transition->group;
     const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
     bool stable = stored == NULL || consumer_group_is_stable(stored);
-    struct session *s, *next;
+    struct member_session *s, *next;
     HASH_ITER (hh, g->sessions, s, next) {
         const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, s->member_id) : NULL;
         if (m == NULL) {

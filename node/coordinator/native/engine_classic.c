@@ -262,7 +262,7 @@ static int16_t renew(struct engine *e, const char *group, const struct consumer_
                      uint64_t now_ms)
 {
     const struct engine_group *g = engine_group_find(e, group);
-    struct session *s = g != NULL ? session_find(g, m->id) : NULL;
+    struct member_session *s = g != NULL ? session_find(g, m->id) : NULL;
     if (s != NULL)
         s->last_seen_ms = now_ms;
     return generation == m->value->classic->generation && generation == m->share.epoch

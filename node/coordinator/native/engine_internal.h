@@ -26,7 +26,7 @@ struct poller {
 };
 
 /* The volatile state of a member, which only the current coordinator has. */
-struct session {
+struct member_session {
     struct list node; /* Link in connection->sessions. */
     struct engine_group *group;
     struct engine_connection *connection; /* NULL while the member is disconnected. */
@@ -76,7 +76,7 @@ enum pattern_syntax { PATTERN_GLOB, PATTERN_REGEX, PATTERN_SYNTAXES };
 struct engine_group {
     struct engine *engine;
     char *name;
-    struct session *sessions; /* Hash table keyed by member id. */
+    struct member_session *sessions; /* Hash table keyed by member id. */
     struct list events;
     struct engine_transition *transition; /* The transition in flight, or NULL. */
     struct list waiters;
@@ -163,16 +163,16 @@ void classic_join_complete(const struct engine *e, const struct event *event, in
 
 /* ---- engine_session.c ---- */
 
-struct session *session_find(const struct engine_group *g, const char *member_id);
-struct session *session_find_or_create(struct engine_group *g, const char *member_id);
-void session_free(struct session *s);
-void session_bind(struct session *s, struct engine_connection *c, struct engine_time time);
-void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms);
+struct member_session *session_find(const struct engine_group *g, const char *member_id);
+struct member_session *session_find_or_create(struct engine_group *g, const char *member_id);
+void session_free(struct member_session *s);
+void session_bind(struct member_session *s, struct engine_connection *c, struct engine_time time);
+void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t now_ms);
 /* Returns the time at which the member times out, and stores the cause in `reason`. */
-uint64_t session_deadline(const struct session *s, const struct consumer_member *m, const char **reason);
+uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m, const char **reason);
 /* Pushes the member's assignment, unless it has already been sent. */
-void session_push(struct session *s, const struct consumer_member *m, bool stable);
-void session_push_end(struct session *s, int status, const char *message);
+void session_push(struct member_session *s, const struct consumer_member *m, bool stable);
+void session_push_end(struct member_session *s, int status, const char *message);
 
 /* ---- engine_transition.c ---- */
 
@@ -187,7 +187,7 @@ struct draft_member {
     const char *id;
     const Flotilla__MemberValue *value;
     const struct consumer_member *previous; /* The member's committed state; NULL for a new member. */
-    struct session *session;                /* May be NULL. */
+    struct member_session *session;                /* May be NULL. */
     bool described;                         /* True if `value` comes from an event in this transition. */
     /* The only partitions that the member can be reading, or NULL if there is no such knowledge. Others need
      * no revocation. It is set for a restarted static member and for members that poll. */

@@ -72,7 +72,7 @@ static void accept_report(struct poller *p, int64_t epoch)
 /* Returns true if the member's last report should count again. A member that loses a partition before it has
  * taken it up sees no change, and sends no new report. A member that is only slow looks the same, so the
  * engine first waits for as long as it would wait for a silent member. */
-static bool report_is_overdue(const struct session *s, const struct consumer_member *m, uint64_t now_ms)
+static bool report_is_overdue(const struct member_session *s, const struct consumer_member *m, uint64_t now_ms)
 {
     uint64_t wait_ms = m->value->revocation_timeout_ms / 2;
     if (wait_ms > m->value->session_timeout_ms)
@@ -80,7 +80,7 @@ static bool report_is_overdue(const struct session *s, const struct consumer_mem
     return m->share.revoking.count > 0 && now_ms >= s->revoking_since_ms + wait_ms;
 }
 
-static void record_heartbeat(struct session *s, const struct consumer_member *m,
+static void record_heartbeat(struct member_session *s, const struct consumer_member *m,
                              const struct engine_poll *poll, uint64_t now_ms)
 {
     struct poller *p = &s->poller;
@@ -136,7 +136,7 @@ static uint32_t interval_ms(const struct engine_settings *settings, const struct
     return (uint32_t)min_u64(ms, m->value->session_timeout_ms / 3);
 }
 
-static void respond_to_member(struct session *s, const struct consumer_member *m, struct engine_poll *poll)
+static void respond_to_member(struct member_session *s, const struct consumer_member *m, struct engine_poll *poll)
 {
     const struct engine *e = s->group->engine;
     if (pattern_is_too_complex(pattern_find(s->group, m->value))) {
@@ -158,7 +158,7 @@ void poll_complete(struct engine_group *g, const struct event *event, uint64_t n
 {
     const struct engine *e = g->engine;
     const struct consumer_member *m = engine_find_member(e, g->name, event->member_id);
-    struct session *s = session_find(g, event->member_id);
+    struct member_session *s = session_find(g, event->member_id);
     event->poll->new_epoch = event->poll->epoch;
     if (event->status != 0 || event->poll->epoch < 0) {
         e->effects.polled(e->data, event->poll, event->status, event->message);
@@ -254,7 +254,7 @@ bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, 
     }
     const struct consumer_member *m = find_sender(e, group, poll);
     struct engine_group *g = engine_group_find(e, group);
-    struct session *s = m != NULL && g != NULL ? session_find(g, m->id) : NULL;
+    struct member_session *s = m != NULL && g != NULL ? session_find(g, m->id) : NULL;
     if (s == NULL)
         return queue(e, group, poll, NULL, time.now_ms);
 

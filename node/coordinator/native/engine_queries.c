@@ -30,7 +30,7 @@ int engine_check_commit(struct engine *e, const char *group, const char *member_
     const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, member_id) : NULL;
     if (m == NULL)
         return ERR_UNKNOWN_MEMBER;
-    struct session *s = g != NULL ? session_find(g, member_id) : NULL;
+    struct member_session *s = g != NULL ? session_find(g, member_id) : NULL;
     if (s != NULL)
         s->last_seen_ms = time.now_ms;
     /* The commit is from an earlier membership, and other members may have owned the partitions since. */
@@ -79,7 +79,7 @@ uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, cons
                                  struct engine_time time)
 {
     const struct engine_group *g = engine_group_find(e, group);
-    const struct session *s = g != NULL ? session_find(g, member_id) : NULL;
+    const struct member_session *s = g != NULL ? session_find(g, member_id) : NULL;
     if (s == NULL)
         return 0;
     uint64_t since_ms = s->last_seen_ms > 0 ? s->last_seen_ms : s->lost_ms;

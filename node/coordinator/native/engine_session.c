@@ -5,16 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct session *session_find(const struct engine_group *g, const char *member_id)
+struct member_session *session_find(const struct engine_group *g, const char *member_id)
 {
-    struct session *s;
+    struct member_session *s;
     HASH_FIND_STR(g->sessions, member_id, s);
     return s;
 }
 
-struct session *session_find_or_create(struct engine_group *g, const char *member_id)
+struct member_session *session_find_or_create(struct engine_group *g, const char *member_id)
 {
-    struct session *s = session_find(g, member_id);
+    struct member_session *s = session_find(g, member_id);
     if (s != NULL)
         return s;
     s = memory_zalloc(sizeof(*s));
@@ -27,7 +27,7 @@ struct session *session_find_or_create(struct engine_group *g, const char *membe
     return s;
 }
 
-void session_free(struct session *s)
+void session_free(struct member_session *s)
 {
     list_remove(&s->node);
     HASH_DEL(s->group->sessions, s);
@@ -37,7 +37,7 @@ void session_free(struct session *s)
     free(s);
 }
 
-void session_bind(struct session *s, struct engine_connection *c, struct engine_time time)
+void session_bind(struct member_session *s, struct engine_connection *c, struct engine_time time)
 {
     list_remove(&s->node);
     s->connection = c;
@@ -46,7 +46,7 @@ void session_bind(struct session *s, struct engine_connection *c, struct engine_
     s->pushed_epoch = -1;
 }
 
-void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms)
+void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t now_ms)
 {
     list_remove(&s->node);
     s->connection = NULL;
@@ -54,7 +54,7 @@ void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms)
     s->grace_ms = grace_ms;
 }
 
-uint64_t session_deadline(const struct session *s, const struct consumer_member *m, const char **reason)
+uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m, const char **reason)
 {
     uint64_t deadline_ms;
     if (s->connection == NULL && !m->value->polls) {
@@ -73,13 +73,13 @@ uint64_t session_deadline(const struct session *s, const struct consumer_member 
     return revoked_ms;
 }
 
-static bool push(struct session *s, const struct engine_push *p)
+static bool push(struct member_session *s, const struct engine_push *p)
 {
     const struct engine *e = s->group->engine;
     return s->connection != NULL && e->effects.push(e->data, s->connection, p);
 }
 
-void session_push(struct session *s, const struct consumer_member *m, bool stable)
+void session_push(struct member_session *s, const struct consumer_member *m, bool stable)
 {
     if (s->pushed_epoch == m->share.epoch && (s->pushed_stable || !stable))
         return;
@@ -96,7 +96,7 @@ void session_push(struct session *s, const struct consumer_member *m, bool stabl
     s->pushed_stable = stable;
 }
 
-void session_push_end(struct session *s, int status, const char *message)
+void session_push_end(struct member_session *s, int status, const char *message)
 {
     const struct engine_push p = {
         .status = status,
@@ -117,7 +117,7 @@ void engine_connection_init(struct engine_connection *c)
 
 /* Returns how long the member may stay disconnected. A static member gets its full session timeout, so it can
  * restart without a rebalance. */
-static uint64_t grace_of(const struct session *s)
+static uint64_t grace_of(const struct member_session *s)
 {
     const struct consumer_group *g = group_table_find(s->group->engine->table, s->group->name);
     const struct consumer_member *m = g != NULL ? consumer_group_member(g, s->member_id) : NULL;
@@ -134,7 +134,7 @@ void engine_connection_lost(struct engine_connection *c, struct engine_time time
         event->connection = NULL;
     }
     while (!list_empty(&c->sessions)) {
-        struct session *s = LIST_ITEM(list_first(&c->sessions), struct session, node);
+        struct member_session *s = LIST_ITEM(list_first(&c->sessions), struct member_session, node);
         session_disconnect(s, grace_of(s), time.now_ms);
         engine_watch_deadline(s->group->engine, s->lost_ms + s->grace_ms);
     }

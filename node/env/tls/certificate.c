@@ -69,7 +69,7 @@ STACK_OF(X509) * certificates_parse(struct tls_pem pem)
     return NULL;
 }
 
-static int parse_key(struct credentials *c, struct tls_pem pem, struct tls_report *report)
+static int parse_key(struct tls_credentials *c, struct tls_pem pem, struct tls_report *report)
 {
     bool is_encrypted = false;
     BIO *bio = open_pem(pem);
@@ -99,7 +99,7 @@ static bool is_signed_by_any(X509_CRL *crl, const STACK_OF(X509) * authorities)
     return false;
 }
 
-static int check_crl_signatures(const struct credentials *c, struct tls_pem further_signers,
+static int check_crl_signatures(const struct tls_credentials *c, struct tls_pem further_signers,
                                 struct tls_report *report)
 {
     STACK_OF(X509) *signers = certificates_parse(further_signers);
@@ -117,7 +117,7 @@ static int check_crl_signatures(const struct credentials *c, struct tls_pem furt
     return rv;
 }
 
-static int parse_crls(struct credentials *c, const struct tls_options *options, struct tls_report *report)
+static int parse_crls(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report)
 {
     BIO *bio = open_pem(options->crls);
     c->crls = sk_X509_CRL_new_null();
@@ -131,10 +131,10 @@ static int parse_crls(struct credentials *c, const struct tls_options *options, 
     return check_crl_signatures(c, options->crl_signers, report);
 }
 
-int credentials_parse(struct credentials *c, const struct tls_options *options, struct tls_report *report)
+int credentials_parse(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report)
 {
     static const char malformed[] = "it is not a list of valid certificates in PEM format";
-    *c = (struct credentials){.chain = certificates_parse(options->certificate)};
+    *c = (struct tls_credentials){.chain = certificates_parse(options->certificate)};
     if (c->chain == NULL)
         return reject(report, TLS_PART_CERTIFICATE, malformed);
     if (options->verify != TLS_VERIFY_NONE || options->authorities.size > 0) {
@@ -146,7 +146,7 @@ int credentials_parse(struct credentials *c, const struct tls_options *options, 
     return rv == 0 ? parse_key(c, options->key, report) : rv;
 }
 
-void credentials_close(struct credentials *c)
+void credentials_close(struct tls_credentials *c)
 {
     sk_X509_pop_free(c->chain, X509_free);
     sk_X509_pop_free(c->authorities, X509_free);
@@ -154,7 +154,7 @@ void credentials_close(struct credentials *c)
     EVP_PKEY_free(c->key);
 }
 
-X509_STORE *credentials_trust_store(const struct credentials *c)
+X509_STORE *credentials_trust_store(const struct tls_credentials *c)
 {
     X509_STORE *store = X509_STORE_new();
     ASSERT(store != NULL);
@@ -192,7 +192,7 @@ int64_t certificates_expiry_ms(const STACK_OF(X509) * certificates)
     return earliest_ms;
 }
 
-static int check_chain_dates(const struct credentials *c, int64_t now_ms, struct tls_report *report)
+static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
 {
     char date[DATE_SIZE];
     for (int i = 0; i < sk_X509_num(c->chain); i++) {
@@ -212,7 +212,7 @@ static int check_chain_dates(const struct credentials *c, int64_t now_ms, struct
 }
 
 /* Ignores an expired CA if another one remains, because a rotation may leave the old CA in the file. */
-static int check_authority_dates(const struct credentials *c, int64_t now_ms, struct tls_report *report)
+static int check_authority_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
 {
     for (int i = 0; i < sk_X509_num(c->authorities); i++) {
         int64_t end_ms = time_ms(X509_get0_notAfter(sk_X509_value(c->authorities, i)));
@@ -237,7 +237,7 @@ bool certificates_are_revoked(const STACK_OF(X509) * chain, const STACK_OF(X509_
     return false;
 }
 
-static bool has_crl(const struct credentials *c, const X509 *authority)
+static bool has_crl(const struct tls_credentials *c, const X509 *authority)
 {
     for (int i = 0; i < sk_X509_CRL_num(c->crls); i++)
         if (X509_NAME_cmp(X509_CRL_get_issuer(sk_X509_CRL_value(c->crls, i)),
@@ -246,7 +246,7 @@ static bool has_crl(const struct credentials *c, const X509 *authority)
     return false;
 }
 
-static void describe_crls(const struct credentials *c, struct tls_report *report)
+static void describe_crls(const struct tls_credentials *c, struct tls_report *report)
 {
     report->crl_next_update_ms = END_OF_YEAR_9999_MS;
     for (int i = 0; i < sk_X509_CRL_num(c->crls); i++) {
@@ -262,7 +262,7 @@ static void describe_crls(const struct credentials *c, struct tls_report *report
 /* ---- checks ---- */
 
 /* Verifies the chain as the other side of a connection would. Returns an X509_V_ code. */
-static int verify_chain(const struct credentials *c, int purpose, int64_t now_ms)
+static int verify_chain(const struct tls_credentials *c, int purpose, int64_t now_ms)
 {
     X509_STORE *store = credentials_trust_store(c);
     X509_STORE_CTX *verification = X509_STORE_CTX_new();
@@ -277,7 +277,7 @@ static int verify_chain(const struct credentials *c, int purpose, int64_t now_ms
     return result;
 }
 
-static int check_usage(const struct credentials *c, enum tls_kind kind, int64_t now_ms,
+static int check_usage(const struct tls_credentials *c, enum tls_kind kind, int64_t now_ms,
                        struct tls_report *report)
 {
     X509 *leaf = sk_X509_value(c->chain, 0);
@@ -298,7 +298,7 @@ static int check_usage(const struct credentials *c, enum tls_kind kind, int64_t 
 
 int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report)
 {
-    struct credentials c;
+    struct tls_credentials c;
     *report = (struct tls_report){0};
     int rv = credentials_parse(&c, options, report);
     if (rv == 0)

@@ -166,7 +166,7 @@ bool tls_context_export_crl(const struct tls_context *context, uint32_t issuer_h
     return i2d_X509_CRL(newest, &out) == size;
 }
 
-static bool use_credentials(SSL_CTX *ssl, const struct credentials *c, const struct tls_options *options)
+static bool use_credentials(SSL_CTX *ssl, const struct tls_credentials *c, const struct tls_options *options)
 {
     static const int modes[] = {[TLS_VERIFY_NONE] = SSL_VERIFY_NONE,
                                 [TLS_VERIFY_OPTIONAL] = SSL_VERIFY_PEER,
@@ -207,7 +207,7 @@ static bool set_policy(SSL_CTX *ssl, const struct tls_options *options)
 static int configure(struct tls_context *context, const struct tls_options *options, char *message,
                      size_t message_size)
 {
-    struct credentials c = {0};
+    struct tls_credentials c = {0};
     struct tls_report report;
     context->has_certificate = options->psk_count == 0 || options->certificate.size > 0;
     int rv = context->has_certificate ? credentials_parse(&c, options, &report) : 0;

@@ -52,7 +52,7 @@ struct tls_context {
 };
 
 /* The parsed PEM texts of struct tls_options. */
-struct credentials {
+struct tls_credentials {
     STACK_OF(X509) * chain; /* The leaf is first. */
     EVP_PKEY *key;
     STACK_OF(X509) * authorities; /* NULL if there are none. */
@@ -62,10 +62,10 @@ struct credentials {
 /* Parses the texts, and checks the signatures of the CRLs and that the key is strong and matches the
  * certificate. Returns 0, or ERR_INVALID_CONFIG and the fault in `report`. The caller must close `c` in both
  * cases. */
-int credentials_parse(struct credentials *c, const struct tls_options *options, struct tls_report *report);
-void credentials_close(struct credentials *c);
+int credentials_parse(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report);
+void credentials_close(struct tls_credentials *c);
 /* Returns a new store that trusts each of the authorities, whether it is a root or an intermediate. */
-X509_STORE *credentials_trust_store(const struct credentials *c);
+X509_STORE *credentials_trust_store(const struct tls_credentials *c);
 
 /* Returns all certificates of the text, or NULL if it has none or one of them is malformed. */
 STACK_OF(X509) * certificates_parse(struct tls_pem pem);

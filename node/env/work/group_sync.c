@@ -1,7 +1,7 @@
 /* Implements the group commit of a host's cores (see group_sync.h). */
-#include "node/env/work/group_sync.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/group_sync.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -12,7 +12,7 @@
 /* An invitation lasts for half of the last sync's duration, but no longer than this. */
 static const uint64_t invitation_max_ns = 5 * NS_PER_MS;
 
-struct waiter {
+struct sync_waiter {
     struct env *env;
     struct env_post *post;
     void (*cb)(struct env_post *post);
@@ -33,7 +33,7 @@ struct group_sync {
     uint64_t served; /* The last sync that has begun covers their writes. */
     uint64_t waiting;
     uint64_t invited;
-    struct waiter waiters[HOST_CORES_MAX];
+    struct sync_waiter waiters[HOST_CORES_MAX];
 };
 
 _Static_assert(HOST_CORES_MAX <= 64, "a set of cores has 64 bits");
@@ -88,7 +88,7 @@ static void await_invited(struct group_sync *g)
 static void release_waiters(struct group_sync *g)
 {
     for (; g->waiting != 0; g->waiting &= g->waiting - 1) {
-        const struct waiter *w = &g->waiters[__builtin_ctzll(g->waiting)];
+        const struct sync_waiter *w = &g->waiters[__builtin_ctzll(g->waiting)];
         env_post(w->env, w->post, w->cb);
     }
 }
@@ -158,7 +158,7 @@ bool group_sync_await(struct group_sync *g, struct env *env, uint32_t core, stru
     bool waits = g->is_slow && g->begun > g->ended;
     if (waits) {
         g->waiting |= bit_of(core);
-        g->waiters[core] = (struct waiter){env, post, cb};
+        g->waiters[core] = (struct sync_waiter){env, post, cb};
     }
     pthread_mutex_unlock(&g->lock);
     return waits;

@@ -9,7 +9,7 @@
 #include "proto/error.h"
 #include <stdio.h>
 
-struct credentials {
+struct sasl_credentials {
     struct amqp_text identity; /* The authorization id, which only PLAIN has. */
     struct amqp_text user, password;
 };
@@ -48,10 +48,10 @@ static bool take_until_zero(struct amqp_text *rest, struct amqp_text *field)
 }
 
 /* Returns false if the mechanism carries no password, or if the response is malformed. */
-static bool parse_credentials(struct amqp_text mechanism, struct amqp_text response, struct credentials *out)
+static bool parse_credentials(struct amqp_text mechanism, struct amqp_text response, struct sasl_credentials *out)
 {
     struct amqp_value user, password;
-    *out = (struct credentials){.password = response};
+    *out = (struct sasl_credentials){.password = response};
     if (amqp_text_is(mechanism, "PLAIN"))
         return take_until_zero(&out->password, &out->identity) && take_until_zero(&out->password, &out->user);
     if (!amqp_text_is(mechanism, "AMQPLAIN") || !amqp_table_find(response, "LOGIN", &user) ||
@@ -71,7 +71,7 @@ static void reject(struct amqp_connection *c, const char *reason)
     amqp_connection_fail(c, AMQP_ACCESS_REFUSED, cause, "%s", reason);
 }
 
-static void check_credentials(struct amqp_connection *c, const struct credentials *credentials)
+static void check_credentials(struct amqp_connection *c, const struct sasl_credentials *credentials)
 {
     const struct login_credentials sasl = {{credentials->identity.data, credentials->identity.size},
                                            {credentials->user.data, credentials->user.size},
@@ -97,7 +97,7 @@ static void succeed(struct amqp_connection *c)
 
 void amqp_sasl_log_in(struct amqp_connection *c, struct amqp_text mechanism, struct amqp_text response)
 {
-    struct credentials credentials;
+    struct sasl_credentials credentials;
     if (amqp_text_is(mechanism, "EXTERNAL")) {
         c->login = AMQP_LOGIN_CERTIFICATE;
         if (login_admit(&c->base.login) == 0 && (c->base.session.is_authenticated || ignores_passwords(c)))
@@ -125,7 +125,7 @@ void amqp_sasl_update_secret(struct amqp_connection *c, struct amqp_text secret)
     else if (c->login == AMQP_LOGIN_CERTIFICATE)
         reject(c, "a login with a certificate has no secret to update");
     else
-        check_credentials(c, &(struct credentials){.user = amqp_text_of(c->user), .password = secret});
+        check_credentials(c, &(struct sasl_credentials){.user = amqp_text_of(c->user), .password = secret});
 }
 
 void amqp_sasl_result(struct connection *base, struct request *r, const struct login_result *result)

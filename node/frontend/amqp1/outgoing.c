@@ -31,7 +31,7 @@ struct amqp1_consumer {
     int64_t stream_start_at;
     enum message_outcome default_outcome;
 
-    struct subscription *subscription;
+    struct destination_subscription *subscription;
     struct prefetch_pool *pool;
     struct message_source *source;
     struct receiver *receiver; /* The same object if its messages are leased, or NULL. */
@@ -553,7 +553,7 @@ static void on_subscribed(struct destination_req *req, int status)
         return;
     struct amqp1_consumer *k = l->consumer;
     const struct session *session = &l->connection->base.session;
-    const struct subscription *s = k->subscription = req->subscription;
+    const struct destination_subscription *s = k->subscription = req->subscription;
     bool is_stream = queue_is_stream(session, s->queue_id);
     if (k->options.destination == NULL) {
         char address[DESTINATION_TEXT_SIZE];

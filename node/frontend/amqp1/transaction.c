@@ -8,7 +8,7 @@
 
 enum { TRANSACTIONS_MAX = AMQP1_SESSIONS_MAX, TRANSACTION_BYTES = 2048, ID_SIZE = 8 };
 
-struct transaction {
+struct amqp1_transaction {
     struct list node;
     struct amqp1_link *controller;
     uint64_t id;
@@ -34,10 +34,10 @@ uint64_t amqp1_transaction_of_state(struct amqp1_field *state)
     return id_of(&fields[0]);
 }
 
-static struct transaction *find_open(struct amqp1_connection *c, uint64_t id)
+static struct amqp1_transaction *find_open(struct amqp1_connection *c, uint64_t id)
 {
     LIST_FOR_EACH (node, &c->transactions) {
-        struct transaction *t = LIST_ITEM(node, struct transaction, node);
+        struct amqp1_transaction *t = LIST_ITEM(node, struct amqp1_transaction, node);
         if (t->id == id)
             return t->discharge == NULL ? t : NULL;
     }
@@ -62,14 +62,14 @@ static void set_state(pn_delivery_t *d, enum amqp1_kind kind, uint64_t id)
 
 void amqp1_transaction_doom(struct amqp1_connection *c, uint64_t id, const char *reason)
 {
-    struct transaction *t = id != 0 ? find_open(c, id) : NULL;
+    struct amqp1_transaction *t = id != 0 ? find_open(c, id) : NULL;
     if (t != NULL && t->failure[0] == '\0')
         snprintf(t->failure, sizeof(t->failure), "%s", reason);
 }
 
 void amqp1_transaction_send(struct amqp1_link *l, pn_delivery_t *d, const struct publication *publication)
 {
-    struct transaction *t = find_open(l->connection, l->transaction_id);
+    struct amqp1_transaction *t = find_open(l->connection, l->transaction_id);
     if (t == NULL) {
         amqp1_incoming_reject(l, d, "amqp:transaction:unknown-id", "the message's transaction is not open");
         return;
@@ -86,7 +86,7 @@ void amqp1_transaction_send(struct amqp1_link *l, pn_delivery_t *d, const struct
 
 int amqp1_transaction_settle(struct amqp1_delivery *d, uint64_t id, enum message_outcome outcome)
 {
-    struct transaction *t = find_open(d->link->connection, id);
+    struct amqp1_transaction *t = find_open(d->link->connection, id);
     if (t == NULL)
         return ERR_UNKNOWN_TRANSACTION;
     int status = queue_transaction_settle(t->work, amqp1_outgoing_receiver(d->link), d->ref, outcome);
@@ -99,7 +99,7 @@ int amqp1_transaction_settle(struct amqp1_delivery *d, uint64_t id, enum message
 
 /* ---- declare and discharge ---- */
 
-static void destroy(struct transaction *t)
+static void destroy(struct amqp1_transaction *t)
 {
     struct amqp1_connection *c = t->controller->connection;
     queue_transaction_destroy(t->work);
@@ -109,7 +109,7 @@ static void destroy(struct transaction *t)
     free(t);
 }
 
-static void end(struct transaction *t, int status)
+static void end(struct amqp1_transaction *t, int status)
 {
     if (status != 0)
         queue_transaction_rollback(t->work);
@@ -136,7 +136,7 @@ static void respond(struct amqp1_link *l, pn_delivery_t *d, const char *failure)
 
 static void on_committed(void *data, int status, const char *message)
 {
-    struct transaction *t = data;
+    struct amqp1_transaction *t = data;
     struct amqp1_link *l = t->controller;
     if (status == ERR_OUTCOME_UNKNOWN) {
         LIST_FOR_EACH (node, &l->connection->links) {
@@ -166,7 +166,7 @@ static void declare(struct amqp1_link *l, pn_delivery_t *d, const struct amqp1_f
                               "too many transactions are open" POOL_ADVICE);
         return;
     }
-    struct transaction *t = memory_zalloc(sizeof(*t));
+    struct amqp1_transaction *t = memory_zalloc(sizeof(*t));
     t->controller = l;
     t->id = ++c->last_transaction_id;
     t->work = queue_transaction_create(
@@ -191,7 +191,7 @@ static bool has_partial_message(struct amqp1_connection *c, uint64_t id)
 
 static void discharge(struct amqp1_link *l, pn_delivery_t *d, uint64_t id, bool rolls_back)
 {
-    struct transaction *t = find_open(l->connection, id);
+    struct amqp1_transaction *t = find_open(l->connection, id);
     char failure[sizeof(t->failure)];
     if (t == NULL || t->controller != l) {
         amqp1_incoming_reject(l, d, "amqp:transaction:unknown-id", "this link has no such open transaction");
@@ -237,7 +237,7 @@ void amqp1_transactions_abort(struct amqp1_link *l)
 {
     struct list *all = &l->connection->transactions;
     for (struct list *node = all->next; node != all;) {
-        struct transaction *t = LIST_ITEM(node, struct transaction, node);
+        struct amqp1_transaction *t = LIST_ITEM(node, struct amqp1_transaction, node);
         node = node->next;
         if (t->controller == l && t->discharge == NULL)
             end(t, ERR_CANCELED);
@@ -247,5 +247,5 @@ void amqp1_transactions_abort(struct amqp1_link *l)
 void amqp1_transactions_destroy(struct amqp1_connection *c)
 {
     while (!list_empty(&c->transactions))
-        destroy(LIST_ITEM(list_first(&c->transactions), struct transaction, node));
+        destroy(LIST_ITEM(list_first(&c->transactions), struct amqp1_transaction, node));
 }

@@ -24,7 +24,7 @@ struct batch {
     void (*finish)(struct batch *b);
     management_cb next;
     size_t started;
-    struct step {
+    struct call_step {
         struct batch *batch;
         enum { STEP_FREE, STEP_DUE, STEP_RUNNING } state;
         size_t index;
@@ -54,14 +54,14 @@ static bool is_paged(const struct batch *b)
     return schema_find(b->operation->parameters, "skip") != NULL;
 }
 
-static json_t *items_of(const struct step *s)
+static json_t *items_of(const struct call_step *s)
 {
     return json_object_get(json_array_get(s->batch->results, s->index), "items");
 }
 
 static void on_result(void *data, unsigned status, json_t *body)
 {
-    struct step *s = data;
+    struct call_step *s = data;
     struct batch *b = s->batch;
     json_t *page = json_object_get(body, "items");
     uint64_t cost = conversion_cost(body);
@@ -79,7 +79,7 @@ static void on_result(void *data, unsigned status, json_t *body)
     env_defer(b->call->service->env, &b->task, on_deferred);
 }
 
-static void start_step(struct step *s)
+static void start_step(struct call_step *s)
 {
     char reason[SCHEMA_REASON_SIZE];
     struct batch *b = s->batch;
@@ -107,9 +107,9 @@ static void advance(struct batch *b)
     bool is_stopped = is_too_large || api_is_canceled(b->call), is_busy = false, is_complete = true;
     if (pace_is_waiting(&b->pace))
         return;
-    for (struct step *s = b->steps; s < b->steps + CONCURRENT_MAX; s++) {
+    for (struct call_step *s = b->steps; s < b->steps + CONCURRENT_MAX; s++) {
         if (s->state == STEP_FREE && b->started < json_array_size(b->arguments))
-            *s = (struct step){b, STEP_DUE, b->started++};
+            *s = (struct call_step){b, STEP_DUE, b->started++};
         if (s->state == STEP_DUE && !is_stopped && !pace_spend(env, &b->pace, OPERATION_COST, on_turn))
             return;
         is_complete &= s->state == STEP_FREE;

@@ -1,6 +1,6 @@
 /* The flow control and life cycle of subscriptions; see subscription.h. */
-#include "node/frontend/native/subscription.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/subscription.h"
 #include "node/service/data/cursor.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -9,7 +9,7 @@
 
 enum { SUBSCRIPTION_BYTES = 1024 }; /* With its cursor. */
 
-struct subscription {
+struct native_subscription {
     struct native_connection *connection;
     struct fair_hold memory;
     struct list node;         /* Link in the connection's subscriptions, until this one is closed. */
@@ -23,10 +23,10 @@ struct subscription {
     int64_t credit_bytes;      /* Remaining credit. It is negative after a batch that exceeded it. */
 };
 
-static struct subscription *find(const struct native_connection *c, uint64_t id)
+static struct native_subscription *find(const struct native_connection *c, uint64_t id)
 {
     LIST_FOR_EACH (node, &c->subscriptions) {
-        struct subscription *s = LIST_ITEM(node, struct subscription, node);
+        struct native_subscription *s = LIST_ITEM(node, struct native_subscription, node);
         if (s->id == id)
             return s;
     }
@@ -49,14 +49,14 @@ static bool may_push(const struct native_connection *c)
            c->base.unsent_bytes + c->push_reserved < window(c);
 }
 
-static bool has_work(const struct subscription *s)
+static bool has_work(const struct native_subscription *s)
 {
     return s->credit_bytes > 0 && s->reserved_bytes == 0 && cursor_is_readable(s->cursor);
 }
 
 static void on_ticket(struct read_ticket *ticket, bool is_granted);
 
-static void start_read(struct subscription *s)
+static void start_read(struct native_subscription *s)
 {
     s->reserved_bytes = min_size((size_t)s->credit_bytes, min_size(window(s->connection), PUSH_MAX_BYTES));
     s->connection->push_reserved += s->reserved_bytes;
@@ -64,14 +64,14 @@ static void start_read(struct subscription *s)
         cursor_read(s->cursor, s->reserved_bytes);
 }
 
-static void release_window(struct subscription *s)
+static void release_window(struct native_subscription *s)
 {
     s->connection->push_reserved -= s->reserved_bytes;
     s->reserved_bytes = 0;
     read_queue_release(s->connection->base.server, &s->ticket);
 }
 
-static void read_or_enqueue(struct subscription *s)
+static void read_or_enqueue(struct native_subscription *s)
 {
     struct native_connection *c = s->connection;
     if (!has_work(s) || connection_is_leaving(&c->base))
@@ -85,7 +85,7 @@ static void read_or_enqueue(struct subscription *s)
 void subscription_resume(struct native_connection *c)
 {
     while (!list_empty(&c->push_waiting) && may_push(c)) {
-        struct subscription *s = LIST_ITEM(list_first(&c->push_waiting), struct subscription, waiting_node);
+        struct native_subscription *s = LIST_ITEM(list_first(&c->push_waiting), struct native_subscription, waiting_node);
         list_remove(&s->waiting_node);
         if (has_work(s))
             start_read(s);
@@ -94,7 +94,7 @@ void subscription_resume(struct native_connection *c)
 
 static void on_ticket(struct read_ticket *ticket, bool is_granted)
 {
-    struct subscription *s = container_of(ticket, struct subscription, ticket);
+    struct native_subscription *s = container_of(ticket, struct native_subscription, ticket);
     if (is_granted && native_is_open(s->connection) && cursor_is_readable(s->cursor)) {
         cursor_read(s->cursor, s->reserved_bytes);
         return;
@@ -104,7 +104,7 @@ static void on_ticket(struct read_ticket *ticket, bool is_granted)
     subscription_resume(s->connection);
 }
 
-static void add_credit(struct subscription *s, uint64_t bytes)
+static void add_credit(struct native_subscription *s, uint64_t bytes)
 {
     if (bytes > INT64_MAX || __builtin_add_overflow(s->credit_bytes, (int64_t)bytes, &s->credit_bytes))
         s->credit_bytes = INT64_MAX;
@@ -114,7 +114,7 @@ static void add_credit(struct subscription *s, uint64_t bytes)
 /* ---- ending ---- */
 
 /* A subscription whose cursor is still opening is freed after the response to its SUBSCRIBE. */
-static void close_subscription(struct subscription *s)
+static void close_subscription(struct native_subscription *s)
 {
     if (!list_empty(&s->node)) {
         list_remove(&s->node);
@@ -129,7 +129,7 @@ static void close_subscription(struct subscription *s)
     }
 }
 
-static void send_push(struct subscription *s, Flotilla__Status *status, struct slice *chunks, unsigned count)
+static void send_push(struct native_subscription *s, Flotilla__Status *status, struct slice *chunks, unsigned count)
 {
     const struct cursor_position *position = cursor_position(s->cursor);
     Flotilla__Push push = FLOTILLA__PUSH__INIT;
@@ -141,7 +141,7 @@ static void send_push(struct subscription *s, Flotilla__Status *status, struct s
     native_send(s->connection, FRAME_PUSH, 0, 0, &push.base, chunks, count);
 }
 
-static void end_subscription(struct subscription *s, int error)
+static void end_subscription(struct native_subscription *s, int error)
 {
     Flotilla__Status status = status_routed(error, NULL, &cursor_position(s->cursor)->route);
     struct request *r = s->request;
@@ -156,20 +156,20 @@ static void end_subscription(struct subscription *s, int error)
 void subscription_close_all(struct native_connection *c)
 {
     while (!list_empty(&c->subscriptions))
-        close_subscription(LIST_ITEM(list_first(&c->subscriptions), struct subscription, node));
+        close_subscription(LIST_ITEM(list_first(&c->subscriptions), struct native_subscription, node));
 }
 
 void subscription_end_all(struct native_connection *c, int error)
 {
     while (!list_empty(&c->subscriptions))
-        end_subscription(LIST_ITEM(list_first(&c->subscriptions), struct subscription, node), error);
+        end_subscription(LIST_ITEM(list_first(&c->subscriptions), struct native_subscription, node), error);
 }
 
 /* ---- callbacks of the cursor ---- */
 
 static void on_opened(void *data, int error)
 {
-    struct subscription *s = data;
+    struct native_subscription *s = data;
     struct request *r = s->request;
     const struct cursor_position *position = cursor_position(s->cursor);
     Flotilla__Status status = status_routed(error, NULL, &position->route);
@@ -193,7 +193,7 @@ static void on_readable(void *data)
 
 static void on_read(void *data, const struct cursor_records *records)
 {
-    struct subscription *s = data;
+    struct native_subscription *s = data;
     struct native_connection *c = s->connection;
     release_window(s);
     quota_gate_block(&c->fetch_gate, records->throttle_ms);
@@ -209,7 +209,7 @@ static void on_read(void *data, const struct cursor_records *records)
 
 static void on_failed(void *data, int error)
 {
-    struct subscription *s = data;
+    struct native_subscription *s = data;
     struct native_connection *c = s->connection;
     end_subscription(s, error);
     subscription_resume(c);
@@ -217,7 +217,7 @@ static void on_failed(void *data, int error)
 
 static size_t limit_read(void *data, size_t wanted_bytes)
 {
-    const struct subscription *s = data;
+    const struct native_subscription *s = data;
     return min_size(window(s->connection), wanted_bytes);
 }
 
@@ -225,7 +225,7 @@ static size_t limit_read(void *data, size_t wanted_bytes)
 
 static void cancel_subscribe(struct request *r)
 {
-    struct subscription *s = *(struct subscription **)r->state;
+    struct native_subscription *s = *(struct native_subscription **)r->state;
     s->request = NULL;
     close_subscription(s);
     request_finish(r);
@@ -249,7 +249,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_OVERLOADED, NULL);
         return;
     }
-    struct subscription *s = memory_zalloc(sizeof(*s));
+    struct native_subscription *s = memory_zalloc(sizeof(*s));
     s->connection = c;
     s->memory = memory;
     s->id = m->subscription;
@@ -258,7 +258,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     list_init(&s->waiting_node);
     list_push(&c->subscriptions, &s->node);
     c->subscription_count++;
-    *(struct subscription **)request_state(r, sizeof(s)) = s;
+    *(struct native_subscription **)request_state(r, sizeof(s)) = s;
     r->cancel = cancel_subscribe;
     s->cursor = cursor_open(&c->base.session, partition_id_of(m->topic_id.data, m->partition), m->offset,
                             !m->read_uncommitted, &callbacks, s);
@@ -269,7 +269,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
 void native_credit(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__Credit *m = (const Flotilla__Credit *)message;
-    struct subscription *s = find(native_connection_of(r->connection), m->subscription);
+    struct native_subscription *s = find(native_connection_of(r->connection), m->subscription);
     if (s != NULL)
         add_credit(s, m->bytes);
     request_finish(r);
@@ -279,7 +279,7 @@ void native_unsubscribe(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__UnsubscribeRequest *m = (const Flotilla__UnsubscribeRequest *)message;
     struct native_connection *c = native_connection_of(r->connection);
-    struct subscription *s = find(c, m->subscription);
+    struct native_subscription *s = find(c, m->subscription);
     if (s == NULL) {
         request_fail(r, ERR_NOT_FOUND, "no such subscription on this connection");
         return;

@@ -26,7 +26,7 @@ struct stomp_subscription {
     struct list node, unflushed_node;
     struct stomp_connection *connection;
     struct fair_hold memory;
-    struct subscription *subscribed;
+    struct destination_subscription *subscribed;
     struct message_source *source;
     struct receiver *receiver; /* The same object if its messages are leased, or NULL. */
     enum ack_mode mode;
@@ -383,7 +383,7 @@ bool stomp_handle_subscribe(struct stomp_connection *c, const struct stomp_frame
         return stomp_suspend(c, OPENS);
     }
     if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES,
-                      sizeof(struct stomp_subscription) + sizeof(struct subscription), &memory))
+                      sizeof(struct stomp_subscription) + sizeof(struct destination_subscription), &memory))
         return stomp_reject(c, "the memory for subscriptions is used up" POOL_ADVICE);
     struct stomp_subscription *s = memory_alloc(sizeof *s);
     *s = (struct stomp_subscription){

@@ -15,14 +15,14 @@ struct remaining_transaction {
     UT_hash_handle hh;
 };
 
-void filter_init(struct filter *f, const struct filter_options *options)
+void filter_init(struct compaction_filter *f, const struct filter_options *options)
 {
     ASSERT(options->horizon_offset <= options->dirty_offset);
-    *f = (struct filter){.max_bytes = SIZE_MAX, .options = *options, .end_offset = options->target_offset};
+    *f = (struct compaction_filter){.max_bytes = SIZE_MAX, .options = *options, .end_offset = options->target_offset};
     key_map_init(&f->keys, options->map_limit_bytes, options->secret);
 }
 
-void filter_close(struct filter *f)
+void filter_close(struct compaction_filter *f)
 {
     struct remaining_transaction *t, *next;
     HASH_ITER (hh, f->remaining, t, next) {
@@ -36,7 +36,7 @@ void filter_close(struct filter *f)
 
 /* ---- transactions ---- */
 
-void filter_add_abort(struct filter *f, const struct log_abort *abort)
+void filter_add_abort(struct compaction_filter *f, const struct log_abort *abort)
 {
     if (f->abort_count == f->abort_capacity) {
         f->abort_capacity = 2 * f->abort_capacity + 16;
@@ -54,7 +54,7 @@ static int compare_aborts(const void *left, const void *right)
     return (a->first_offset > b->marker_offset) - (a->marker_offset < b->first_offset);
 }
 
-static bool is_aborted(struct filter *f, const struct batch_header *header)
+static bool is_aborted(struct compaction_filter *f, const struct batch_header *header)
 {
     if (!batch_is_transactional(header) || f->abort_count == 0)
         return false;
@@ -65,14 +65,14 @@ static bool is_aborted(struct filter *f, const struct batch_header *header)
     return bsearch(&batch, f->aborts, f->abort_count, sizeof *f->aborts, compare_aborts) != NULL;
 }
 
-static struct remaining_transaction *find_remaining(const struct filter *f, int64_t producer_id)
+static struct remaining_transaction *find_remaining(const struct compaction_filter *f, int64_t producer_id)
 {
     struct remaining_transaction *t;
     HASH_FIND(hh, f->remaining, &producer_id, sizeof producer_id, t);
     return t;
 }
 
-static void note_remaining(struct filter *f, int64_t producer_id)
+static void note_remaining(struct compaction_filter *f, int64_t producer_id)
 {
     if (find_remaining(f, producer_id) != NULL)
         return;
@@ -83,13 +83,13 @@ static void note_remaining(struct filter *f, int64_t producer_id)
 
 /* ---- learning ---- */
 
-static void release_large_buffers(struct filter *f)
+static void release_large_buffers(struct compaction_filter *f)
 {
     if (f->max_bytes == SIZE_MAX)
         thinner_close(&f->thinner);
 }
 
-bool filter_learn(struct filter *f, const struct batch_header *header, const void *batch)
+bool filter_learn(struct compaction_filter *f, const struct batch_header *header, const void *batch)
 {
     if (f->status != 0 || header->base_offset >= f->end_offset || batch_is_marker(header) ||
         (is_aborted(f, header) && !SABOTAGED(f->options.aborted_supersede)))
@@ -109,12 +109,12 @@ bool filter_learn(struct filter *f, const struct batch_header *header, const voi
 
 /* ---- judging ---- */
 
-static bool is_last(const struct filter *f, const struct batch_header *header)
+static bool is_last(const struct compaction_filter *f, const struct batch_header *header)
 {
     return batch_next_offset(header) >= f->options.target_offset;
 }
 
-static enum log_verdict judge_marker(struct filter *f, const struct batch_header *header)
+static enum log_verdict judge_marker(struct compaction_filter *f, const struct batch_header *header)
 {
     struct remaining_transaction *t = find_remaining(f, header->producer_id);
     if (t == NULL)
@@ -126,13 +126,13 @@ static enum log_verdict judge_marker(struct filter *f, const struct batch_header
 
 /* An earlier batch that cannot be decoded may hold the record that a tombstone deletes. The last record below
  * the target stays, so an idle log does not end in an empty batch, after which kafka-go reads it again. */
-static bool is_expired_tombstone(const struct filter *f, const struct record *r)
+static bool is_expired_tombstone(const struct compaction_filter *f, const struct record *r)
 {
     return r->value == NULL && r->offset < f->options.horizon_offset &&
            r->offset + 1 < f->options.target_offset && f->undecodable_batches == 0;
 }
 
-static bool keeps_record(const struct filter *f, const struct record *r)
+static bool keeps_record(const struct compaction_filter *f, const struct record *r)
 {
     if (r->offset >= f->end_offset)
         return true;
@@ -141,7 +141,7 @@ static bool keeps_record(const struct filter *f, const struct record *r)
     return key_map_get(&f->keys, r->key, r->key_size) <= r->offset;
 }
 
-static enum log_verdict remove_all_records(const struct filter *f, const struct batch_header *header,
+static enum log_verdict remove_all_records(const struct compaction_filter *f, const struct batch_header *header,
                                            struct bytes *replacement)
 {
     if (!is_last(f, header))
@@ -152,7 +152,7 @@ static enum log_verdict remove_all_records(const struct filter *f, const struct 
     return LOG_REPLACE;
 }
 
-static enum log_verdict judge_records(struct filter *f, const struct batch_header *header, const void *batch,
+static enum log_verdict judge_records(struct compaction_filter *f, const struct batch_header *header, const void *batch,
                                       struct bytes *replacement)
 {
     int status = thinner_start(&f->thinner, header, batch, f->max_bytes);
@@ -176,7 +176,7 @@ static enum log_verdict judge_records(struct filter *f, const struct batch_heade
     return f->status == 0 ? LOG_REPLACE : LOG_KEEP;
 }
 
-enum log_verdict filter_judge(struct filter *f, const struct batch_header *header, const void *batch,
+enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header, const void *batch,
                               struct bytes *replacement)
 {
     if (f->status != 0 || header->base_offset >= f->end_offset)

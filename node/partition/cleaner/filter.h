@@ -29,7 +29,7 @@ struct filter_options {
     bool aborted_supersede; /* SABOTAGE_ABORTED_SUPERSEDES */
 };
 
-struct filter {
+struct compaction_filter {
     /* What the next batches may be decompressed to. With SIZE_MAX, the initial value, no buffer is kept. */
     size_t max_bytes;
 
@@ -48,15 +48,15 @@ struct filter {
     struct remaining_transaction *remaining;
 };
 
-void filter_init(struct filter *f, const struct filter_options *options);
-void filter_close(struct filter *f);
+void filter_init(struct compaction_filter *f, const struct filter_options *options);
+void filter_close(struct compaction_filter *f);
 /* Adds an aborted transaction. Call it for all that begin below the target, before the first batch. */
-void filter_add_abort(struct filter *f, const struct log_abort *abort);
+void filter_add_abort(struct compaction_filter *f, const struct log_abort *abort);
 /* Learns the keys of a batch. Call it in offset order for the batches from dirty_offset to end_offset.
  * Returns false, without an effect, if the batch exceeds `max_bytes`. */
-bool filter_learn(struct filter *f, const struct batch_header *header, const void *batch);
+bool filter_learn(struct compaction_filter *f, const struct batch_header *header, const void *batch);
 /* Judges a batch, as log_rewrite_req.filter does. Call it in offset order from the start of the log. */
-enum log_verdict filter_judge(struct filter *f, const struct batch_header *header, const void *batch,
+enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header, const void *batch,
                               struct bytes *replacement);
 
 #endif

@@ -66,7 +66,7 @@ static enum log_verdict judge(void *data, const struct batch_header *header, con
                               struct bytes *replacement)
 {
     struct pass *pass = data;
-    struct filter *f = &pass->filter;
+    struct compaction_filter *f = &pass->filter;
     enum log_verdict verdict = LOG_KEEP;
     int status = thinner_remove(&f->thinner, header, batch, &pass->removed, pass->rewrite.max_bytes, &verdict,
                                 replacement);

@@ -8,10 +8,10 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 
-void expiry_reset(struct expiry *e)
+void expiry_reset(struct remote_expiry *e)
 {
     remote_req_stop(&e->req);
-    *e = (struct expiry){0};
+    *e = (struct remote_expiry){0};
 }
 
 /* ---- the search ---- */
@@ -30,12 +30,12 @@ static void report(struct tiering_work *w)
     w->expiry.phase = EXPIRY_IDLE;
 }
 
-static bool needs_size_search(const struct expiry *e)
+static bool needs_size_search(const struct remote_expiry *e)
 {
     return e->excess_byte > 0 && e->excess_byte >= e->kept_by_size.end_byte;
 }
 
-static bool needs_age_search(const struct expiry *e, int64_t start)
+static bool needs_age_search(const struct remote_expiry *e, int64_t start)
 {
     return e->oldest_ms >= 0 &&
            (e->kept_by_age.end_offset <= start || e->kept_by_age.max_timestamp_ms < e->oldest_ms);
@@ -43,7 +43,7 @@ static bool needs_age_search(const struct expiry *e, int64_t start)
 
 static void search_by_age(struct tiering_work *w)
 {
-    struct expiry *e = &w->expiry;
+    struct remote_expiry *e = &w->expiry;
     e->low = partition_start_offset(w->partition);
     if (!needs_age_search(e, e->low)) {
         report(w);
@@ -60,7 +60,7 @@ static void search_by_age(struct tiering_work *w)
  * block at `high`, and the first probe nearly always finds it. */
 static void probe(struct tiering_work *w, int64_t offset)
 {
-    struct expiry *e = &w->expiry;
+    struct remote_expiry *e = &w->expiry;
     if (e->low >= e->high) {
         e->age_offset = max_i64(e->age_offset, e->low);
         e->kept_by_age = e->young;
@@ -75,7 +75,7 @@ static void probe(struct tiering_work *w, int64_t offset)
 static void on_found(struct remote_req *req, int status)
 {
     struct tiering_work *w = container_of(req, struct tiering_work, expiry.req);
-    struct expiry *e = &w->expiry;
+    struct remote_expiry *e = &w->expiry;
     if (status != 0) {
         report(w);
     } else if (e->phase == EXPIRY_BY_SIZE) {
@@ -99,7 +99,7 @@ static void on_found(struct remote_req *req, int status)
 
 static void search(struct tiering_work *w, uint64_t excess_byte, int64_t oldest_ms)
 {
-    struct expiry *e = &w->expiry;
+    struct remote_expiry *e = &w->expiry;
     int64_t start = partition_start_offset(w->partition);
     if (e->phase != EXPIRY_IDLE)
         return;

@@ -12,7 +12,7 @@ struct uncovered_eviction {
 };
 
 /* A search for the block at which the total retention limits end. */
-struct expiry {
+struct remote_expiry {
     struct remote_req req;
     enum { EXPIRY_IDLE, EXPIRY_BY_SIZE, EXPIRY_BY_AGE, EXPIRY_BY_LAST_TIMESTAMP, EXPIRY_REPORTING } phase;
     uint64_t excess_byte; /* The blocks that end at or below this byte exceed retention.bytes. */
@@ -54,7 +54,7 @@ struct tiering_work {
     bool is_changing, is_evicting;
     uint64_t retry_ns;
     unsigned failures;
-    struct expiry expiry;
+    struct remote_expiry expiry;
 };
 
 /* ---- tiering.c ---- */
@@ -94,6 +94,6 @@ void eviction_step(struct tiering_work *w);
 
 /* ---- expiry.c ---- */
 
-void expiry_reset(struct expiry *e);
+void expiry_reset(struct remote_expiry *e);
 
 #endif

@@ -266,7 +266,7 @@ static void survey(struct served_queue *q)
 /* ---- steps ---- */
 
 /* A step is built within one pass, so no message changes its state meanwhile. */
-struct step {
+struct relocation_step {
     struct batch_builder copies;
     struct bytes operations;
     struct bytes opened; /* Of struct opened_copy. */
@@ -280,7 +280,7 @@ struct opened_copy {
     struct message_facts facts;
 };
 
-static void add_record(struct step *step, const struct record *record, struct record_header bcc)
+static void add_record(struct relocation_step *step, const struct record *record, struct record_header bcc)
 {
     char timestamp[24];
     int size = snprintf(timestamp, sizeof(timestamp), "%" PRId64, record->timestamp_ms);
@@ -299,7 +299,7 @@ static void add_record(struct step *step, const struct record *record, struct re
 
 /* Returns the range in which a waiting message keeps its offset, or NULL if the queue cannot afford one. The
  * range of a deferred message is new, and is stored in `delayed`. */
-static const struct range *keep_offset(const struct served_queue *q, struct step *step,
+static const struct range *keep_offset(const struct served_queue *q, struct relocation_step *step,
                                        const struct cached_record *record, struct range *delayed)
 {
     const struct env *env = q->leader->log->env;
@@ -318,7 +318,7 @@ static const struct range *keep_offset(const struct served_queue *q, struct step
 
 /* The message keeps the offset and the state of `open`, and refers to its copy. With NULL, the copy joins the
  * backlog as a new message. */
-static void add_copy(struct served_queue *q, struct step *step, const struct cached_record *cached,
+static void add_copy(struct served_queue *q, struct relocation_step *step, const struct cached_record *cached,
                      const struct range *open)
 {
     struct opened_copy copy = {q->leader->end + step->copies.count, cached->facts};
@@ -340,7 +340,7 @@ static void add_copy(struct served_queue *q, struct step *step, const struct cac
 }
 
 /* Copies the waiting messages from `relocation.offset` on. Returns false if the relocation cannot reach its goal. */
-static bool fill_step(struct served_queue *q, struct step *step)
+static bool fill_step(struct served_queue *q, struct relocation_step *step)
 {
     struct relocation *c = &q->relocation;
     for (; skip_gap(q, c->goal) && step->copies.count < STEP_MESSAGES &&
@@ -368,7 +368,7 @@ static bool fill_step(struct served_queue *q, struct step *step)
 }
 
 /* Returns 0 or the log's error, after which nothing has changed. */
-static int propose_step(struct served_queue *q, struct step *step)
+static int propose_step(struct served_queue *q, struct relocation_step *step)
 {
     struct leader *l = q->leader;
     struct operation op = {OPERATION_RELOCATION, q->id,
@@ -411,7 +411,7 @@ static void copy(struct served_queue *q)
     }
     if (awaits_transactions(q))
         return;
-    struct step step = {0};
+    struct relocation_step step = {0};
     batch_builder_init(&step.copies);
     bool can_continue = q->state->skipped.count + STEP_MESSAGES <= SKIPPED_RANGES_MAX && fill_step(q, &step);
     if (c->offset > first) {

@@ -20,14 +20,14 @@ enum {
     COUNT_WAIT_MS = 1000,
 };
 
-struct request {
+struct leader_request {
     struct list node;
     struct recipient from;
     Flotilla__QueueFrame__BodyCase kind;
     uint64_t after_append;
     uint64_t received_ns;
     int64_t log_end; /* When it was received. */
-    struct scan *scan;
+    struct leader_scan *scan;
     Flotilla__QueueCheck check;
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
@@ -35,7 +35,7 @@ struct request {
     bool lists_holders;        /* Of a describe. */
 };
 
-static void destroy_request(struct served_queue *q, struct request *r)
+static void destroy_request(struct served_queue *q, struct leader_request *r)
 {
     list_remove(&r->node);
     q->request_count--;
@@ -57,7 +57,7 @@ static int note_use(struct served_queue *q, const Flotilla__QueueDescribe *descr
 void requests_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     struct leader *l = q->leader;
-    struct scan *scan = NULL;
+    struct leader_scan *scan = NULL;
     char message[160] = "";
     int status = q->request_count < REQUESTS_MAX ? 0 : ERR_OVERLOADED;
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
@@ -68,8 +68,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
         outputs_push_result(&l->outputs, from, status, message);
         return;
     }
-    struct request *r = memory_alloc(sizeof(*r));
-    *r = (struct request){.from = *from,
+    struct leader_request *r = memory_alloc(sizeof(*r));
+    *r = (struct leader_request){.from = *from,
                           .kind = frame->body_case,
                           .after_append = l->replica->appends_received,
                           .received_ns = env_now_ns(l->log->env),
@@ -98,7 +98,7 @@ static void list_holders(const struct range_set *open, enum range_order order, s
 }
 
 /* Returns true if the request may wait longer, and then schedules the end of its wait. */
-static bool waits_for_counts(struct served_queue *q, const struct request *r)
+static bool waits_for_counts(struct served_queue *q, const struct leader_request *r)
 {
     uint64_t waited_ns = env_now_ns(q->leader->log->env) - r->received_ns;
     if (waited_ns >= COUNT_WAIT_MS * NS_PER_MS)
@@ -120,7 +120,7 @@ static unsigned restart_backlog(struct served_queue *q, enum operation_type type
 
 /* The functions that execute a request return its result, or NULL if it must wait. */
 
-static struct output *describe(struct served_queue *q, const struct request *r, bool is_unsettled)
+static struct output *describe(struct served_queue *q, const struct leader_request *r, bool is_unsettled)
 {
     struct queue_stats stats;
     stats_collect(q, &stats);
@@ -144,7 +144,7 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
     return o;
 }
 
-static struct output *check(struct served_queue *q, const struct request *r, bool is_unsettled)
+static struct output *check(struct served_queue *q, const struct leader_request *r, bool is_unsettled)
 {
     bool waits = waits_for_counts(q, r);
     return waits && is_unsettled ? NULL : fence_check_queue(q, &r->from, &r->check, waits);
@@ -162,7 +162,7 @@ static void purge_leases(struct served_queue *q, bool takes_held)
     }
 }
 
-static struct output *purge(struct served_queue *q, const struct request *r)
+static struct output *purge(struct served_queue *q, const struct leader_request *r)
 {
     const bool counts = !totals_has_only_messages(q);
     if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
@@ -203,7 +203,7 @@ static int check_seek(const struct served_queue *q)
     return q->state->open.messages_in[MESSAGE_MOVING] > 0 ? ERR_QUEUE_LOADING : 0;
 }
 
-static struct output *seek(struct served_queue *q, const struct request *r)
+static struct output *seek(struct served_queue *q, const struct leader_request *r)
 {
     if (r->evicts)
         holders_evict(q);
@@ -229,12 +229,12 @@ static struct output *seek(struct served_queue *q, const struct request *r)
     return o;
 }
 
-static bool only_reads(const struct request *r)
+static bool only_reads(const struct leader_request *r)
 {
     return r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE || (r->scan != NULL && scan_only_reads(r->scan));
 }
 
-static struct output *reject_change(const struct served_queue *q, const struct request *r)
+static struct output *reject_change(const struct served_queue *q, const struct leader_request *r)
 {
     const struct queue_engine_manager *manager = q->leader->replica->manager;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
@@ -243,7 +243,7 @@ static struct output *reject_change(const struct served_queue *q, const struct r
     return o;
 }
 
-static struct output *execute(struct served_queue *q, const struct request *r, bool is_unsettled)
+static struct output *execute(struct served_queue *q, const struct leader_request *r, bool is_unsettled)
 {
     if (!q->leader->is_primary && !only_reads(r))
         return reject_change(q, r);
@@ -267,7 +267,7 @@ void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
     served_queue_begin_step(q, records);
     for (struct list *node = list_first(&q->requests), *next; node != &q->requests; node = next) {
         next = node->next;
-        struct request *r = LIST_ITEM(node, struct request, node);
+        struct leader_request *r = LIST_ITEM(node, struct leader_request, node);
         if (r->after_append > q->leader->replica->appends_completed)
             return;
         if (visited_ranges >= records) {
@@ -290,7 +290,7 @@ int64_t requests_next_offset(const struct served_queue *q)
 {
     int64_t offset = INT64_MAX;
     LIST_FOR_EACH (node, &q->requests) {
-        const struct scan *scan = LIST_ITEM(node, struct request, node)->scan;
+        const struct leader_scan *scan = LIST_ITEM(node, struct leader_request, node)->scan;
         if (scan != NULL)
             offset = min_i64(offset, scan_settled_offset(scan));
     }
@@ -301,7 +301,7 @@ void requests_link_reset(struct served_queue *q, uint32_t node_id)
 {
     for (struct list *node = list_first(&q->requests), *next; node != &q->requests; node = next) {
         next = node->next;
-        struct request *r = LIST_ITEM(node, struct request, node);
+        struct leader_request *r = LIST_ITEM(node, struct leader_request, node);
         if (r->from.peer.node_id == node_id)
             destroy_request(q, r);
     }
@@ -310,7 +310,7 @@ void requests_link_reset(struct served_queue *q, uint32_t node_id)
 void requests_fail(struct served_queue *q, int error)
 {
     while (!list_empty(&q->requests)) {
-        struct request *r = LIST_ITEM(list_first(&q->requests), struct request, node);
+        struct leader_request *r = LIST_ITEM(list_first(&q->requests), struct leader_request, node);
         outputs_push_result(&q->leader->outputs, &r->from, error, NULL);
         destroy_request(q, r);
     }

@@ -13,7 +13,7 @@ enum {
     REDRIVE_WINDOW = 8192,        /* A redrive waits while this many messages are moving. */
 };
 
-struct scan {
+struct leader_scan {
     Flotilla__ScanAction action;
     int64_t from_offset, end_offset, horizon;
     uint64_t max_messages;
@@ -36,7 +36,7 @@ static bool has_valid_edit(const Flotilla__QueueScan *request)
     return is_valid;
 }
 
-int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *message, size_t message_size)
+int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message, size_t message_size)
 {
     bool is_redrive = request->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if ((unsigned)request->action > FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || request->from_offset < 0 ||
@@ -51,7 +51,7 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
     if (status != 0)
         return status;
     size_t name_size = strlen(request->dead_queue) + 1;
-    struct scan *s = *scan = memory_alloc(sizeof(*s) + name_size);
+    struct leader_scan *s = *scan = memory_alloc(sizeof(*s) + name_size);
     s->action = request->action;
     s->from_offset = request->from_offset;
     s->end_offset = request->end_offset;
@@ -67,18 +67,18 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
     return 0;
 }
 
-bool scan_only_reads(const struct scan *scan)
+bool scan_only_reads(const struct leader_scan *scan)
 {
     return scan->action == FLOTILLA__SCAN_ACTION__SCAN_LIST ||
            scan->action == FLOTILLA__SCAN_ACTION__SCAN_COUNT;
 }
 
-int64_t scan_settled_offset(const struct scan *scan)
+int64_t scan_settled_offset(const struct leader_scan *scan)
 {
     return scan->includes_settled ? scan->from_offset : INT64_MAX;
 }
 
-void scan_destroy(struct scan *scan)
+void scan_destroy(struct leader_scan *scan)
 {
     if (scan == NULL)
         return;
@@ -87,7 +87,7 @@ void scan_destroy(struct scan *scan)
     free(scan);
 }
 
-static bool is_selected(struct served_queue *q, const struct scan *scan, const struct cached_record *cached)
+static bool is_selected(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *cached)
 {
     size_t name_size = strlen(scan->dead_queue);
     if (name_size > 0) {
@@ -112,7 +112,7 @@ static int64_t next_candidate(const struct served_queue *q, int64_t offset)
 
 /* Returns the first offset from `offset` on that the scan examines. The records below the floor were purged
  * or precede the queue, so they stay hidden. A log with gaps deletes its settled messages immediately. */
-static int64_t next_offset(const struct served_queue *q, const struct scan *scan, int64_t offset, int64_t end,
+static int64_t next_offset(const struct served_queue *q, const struct leader_scan *scan, int64_t offset, int64_t end,
                            struct output *o)
 {
     const struct queue_log *log = q->leader->log;
@@ -126,7 +126,7 @@ static int64_t next_offset(const struct served_queue *q, const struct scan *scan
 }
 
 /* Lists a record that is neither open nor in the backlog, if it was a message of the queue. */
-static void visit_settled(struct served_queue *q, const struct scan *scan, const struct cached_record *cached,
+static void visit_settled(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *cached,
                           struct output *o)
 {
     struct record record;
@@ -141,7 +141,7 @@ static void visit_settled(struct served_queue *q, const struct scan *scan, const
 
 /* Discards or redrives one message. Returns 0, ERR_QUEUE_STATE_FULL, or ERR_OVERLOADED if the mover must
  * catch up first. */
-static int remove_message(struct served_queue *q, const struct scan *scan, const struct range *message,
+static int remove_message(struct served_queue *q, const struct leader_scan *scan, const struct range *message,
                           const struct message_facts *facts, bool is_open)
 {
     bool is_redrive = scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
@@ -170,14 +170,14 @@ static int remove_message(struct served_queue *q, const struct scan *scan, const
     return 0;
 }
 
-static bool repeats_edit(const struct scan *scan, const struct range *moving)
+static bool repeats_edit(const struct leader_scan *scan, const struct range *moving)
 {
     return scan->edited.size > 0 && moving->reason == 0 && moving->detail_size == scan->edited.size &&
            memcmp(moving->detail, scan->edited.data, scan->edited.size) == 0;
 }
 
 /* Returns 0, or the error of remove_message. */
-static int visit(struct served_queue *q, const struct scan *scan, const struct cached_record *record,
+static int visit(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *record,
                  struct output *result)
 {
     int64_t offset = record->run.first_offset;
@@ -215,7 +215,7 @@ static int visit(struct served_queue *q, const struct scan *scan, const struct c
     return 0;
 }
 
-struct output *scan_step(struct served_queue *q, const struct scan *scan, const struct recipient *from)
+struct output *scan_step(struct served_queue *q, const struct leader_scan *scan, const struct recipient *from)
 {
     const struct queue_log *log = q->leader->log;
     int64_t stable_end =

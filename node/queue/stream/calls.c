@@ -11,7 +11,7 @@
 
 enum { POLL_MS = 100, STEPS_PER_TURN = 256 };
 
-struct operation {
+struct index_operation {
     struct list node;
     struct stream_index *index;
     struct stream_call *call; /* NULL after the callback or the cancellation. */
@@ -30,18 +30,18 @@ struct operation {
     char filters[];
 };
 
-static struct operation *operation_of(struct list *node)
+static struct index_operation *operation_of(struct list *node)
 {
-    return LIST_ITEM(node, struct operation, node);
+    return LIST_ITEM(node, struct index_operation, node);
 }
 
-static void move_to(struct list *list, struct operation *op)
+static void move_to(struct list *list, struct index_operation *op)
 {
     list_remove(&op->node);
     list_push(list, &op->node);
 }
 
-static void fail(struct operation *op, int status)
+static void fail(struct index_operation *op, int status)
 {
     if (op->failure == 0)
         op->failure = op->search.has_removed ? ERR_OUTCOME_UNKNOWN : status;
@@ -81,7 +81,7 @@ enum step calls_step(struct stream_index *x)
 {
     if (list_empty(&x->working))
         return STEP_IDLE;
-    struct operation *op = operation_of(list_first(&x->working));
+    struct index_operation *op = operation_of(list_first(&x->working));
     struct index_search *s = &op->search;
     int status = check_changeable(x, s->request.action);
     if (status != 0) {
@@ -112,7 +112,7 @@ enum step calls_step(struct stream_index *x)
 
 static void on_confirmed(struct read_index_req *req, int status)
 {
-    struct operation *op = container_of(req, struct operation, read_index);
+    struct index_operation *op = container_of(req, struct index_operation, read_index);
     op->is_confirming = false;
     if (status != 0 && op->failure == 0)
         op->failure = ERR_NOT_LEADER;
@@ -121,7 +121,7 @@ static void on_confirmed(struct read_index_req *req, int status)
 
 static void on_read(struct log_read_req *req, int status)
 {
-    struct operation *op = container_of(req, struct operation, read);
+    struct index_operation *op = container_of(req, struct index_operation, read);
     struct stream_index *x = op->index;
     struct index_search *s = &op->search;
     op->is_reading = false;
@@ -146,7 +146,7 @@ static bool lacks_record(const struct index_search *s)
            (action == STREAM_GET || action == STREAM_LAST || action == STREAM_NEXT);
 }
 
-static void start_read(struct operation *op, int64_t end_offset)
+static void start_read(struct index_operation *op, int64_t end_offset)
 {
     op->is_reading = true;
     op->read = (struct log_read_req){0};
@@ -157,7 +157,7 @@ static void start_read(struct operation *op, int64_t end_offset)
 }
 
 /* Returns true if the result may be reported. */
-static bool is_finished(struct stream_index *x, struct operation *op)
+static bool is_finished(struct stream_index *x, struct index_operation *op)
 {
     bool skips_waits = env_sabotaged(x->log->env, SABOTAGE_STREAM_READ_UNCONFIRMED);
     if (op->is_parked && x->end_offset >= op->needed_offset) {
@@ -195,7 +195,7 @@ void calls_continue(struct stream_index *x)
     struct list round;
     list_move(&x->finishing, &round);
     while (!list_empty(&round)) {
-        struct operation *op = operation_of(list_first(&round));
+        struct index_operation *op = operation_of(list_first(&round));
         struct stream_call *call = op->call;
         move_to(&x->finishing, op);
         if (call != NULL && (op->failure != 0 || is_finished(x, op))) {
@@ -254,7 +254,7 @@ int stream_index_call(struct stream_index *x, struct stream_call *call, const st
     if ((status = check_changeable(x, request->action)) != 0)
         return status;
     index_follow_term(x);
-    struct operation *op = memory_zalloc(sizeof *op + request->filters_size);
+    struct index_operation *op = memory_zalloc(sizeof *op + request->filters_size);
     if ((status = raft_group_read_index(partition_group(x->partition), &op->read_index, on_confirmed)) != 0) {
         free(op);
         return status;
@@ -288,7 +288,7 @@ int stream_call_start(struct partition *p, struct stream_call *call, const struc
 
 void stream_call_stop(struct stream_call *call)
 {
-    struct operation *op = call->private_;
+    struct index_operation *op = call->private_;
     if (op == NULL)
         return;
     op->call = call->private_ = NULL;

@@ -18,15 +18,15 @@ static void set(unsigned char *value, size_t at, int64_t number)
     store_le64(value + at, (uint64_t)number);
 }
 
-static struct key offset_key(unsigned char bytes[8], int64_t offset)
+static struct tree_key offset_key(unsigned char bytes[8], int64_t offset)
 {
     store_be64(bytes, offset > 0 ? (uint64_t)offset : 0);
-    return (struct key){bytes, 8};
+    return (struct tree_key){bytes, 8};
 }
 
-static struct key name_key(const char *name)
+static struct tree_key name_key(const char *name)
 {
-    return (struct key){name, strlen(name) + 1};
+    return (struct tree_key){name, strlen(name) + 1};
 }
 
 void stream_catalog_init(struct stream_catalog *c, struct pager *pager)
@@ -96,7 +96,7 @@ enum lookup stream_catalog_subject(struct stream_catalog *c, const char *name, s
     return to_subject(btree_find(&c->by_name, name_key(name), &cell), &cell, s);
 }
 
-enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct key key, struct indexed_subject *s)
+enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key, struct indexed_subject *s)
 {
     struct cell cell;
     return to_subject(btree_find_from(&c->by_name, key, &cell), &cell, s);
@@ -131,7 +131,7 @@ static bool find_linked(struct stream_catalog *c, int64_t offset, struct cell *c
 uint64_t stream_catalog_add(struct stream_catalog *c, const struct indexed_message *m)
 {
     unsigned char key[8], value[SUBJECT + SUBJECT_MAX + 1];
-    const struct key name = name_key(m->subject);
+    const struct tree_key name = name_key(m->subject);
     struct cell subject, last, unused;
     struct indexed_subject s = {.last = -1};
     if (!pager_may_change(c->by_name.pager) ||

@@ -34,14 +34,14 @@ static bool matches(const struct index_search *s, const char *subject)
 }
 
 /* Returns the bytes with which every name that matches the filter begins. */
-static struct key prefix_of(const char *filter)
+static struct tree_key prefix_of(const char *filter)
 {
     for (const char *rest = filter; rest != NULL;) {
         struct subject_token token = subject_token_next(&rest);
         if (token.wildcard != 0)
-            return (struct key){filter, (size_t)(token.text - filter)};
+            return (struct tree_key){filter, (size_t)(token.text - filter)};
     }
-    return (struct key){filter, strlen(filter) + 1};
+    return (struct tree_key){filter, strlen(filter) + 1};
 }
 
 static enum step finish(struct index_search *s, int status)
@@ -242,7 +242,7 @@ static bool note_subject(struct index_search *s, const struct indexed_subject *s
     return true;
 }
 
-static int compare_keys(struct key a, struct key b)
+static int compare_keys(struct tree_key a, struct tree_key b)
 {
     int order = memcmp(a.data, b.data, min_size(a.size, b.size));
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
@@ -252,11 +252,11 @@ static int compare_keys(struct key a, struct key b)
  */
 static bool pass_name(struct index_search *s, const char *name)
 {
-    const struct key own = {name, strlen(name) + 1};
-    struct key next = {0};
+    const struct tree_key own = {name, strlen(name) + 1};
+    struct tree_key next = {0};
     bool has_prefix = !has_filters(s);
     FOR_EACH_FILTER (filter, s) {
-        struct key prefix = prefix_of(filter);
+        struct tree_key prefix = prefix_of(filter);
         has_prefix |= prefix.size < own.size && memcmp(prefix.data, name, prefix.size) == 0;
         if (compare_keys(prefix, own) > 0 && (next.data == NULL || compare_keys(prefix, next) < 0))
             next = prefix;
@@ -272,7 +272,7 @@ static enum step visit_subject(struct stream_index *x, struct index_search *s)
 {
     struct indexed_subject subject;
     enum lookup lookup =
-        stream_catalog_subject_from(&x->catalog, (struct key){s->name.data, s->name.size}, &subject);
+        stream_catalog_subject_from(&x->catalog, (struct tree_key){s->name.data, s->name.size}, &subject);
     if (lookup == LOOKUP_PENDING)
         return STEP_BLOCKED;
     bool continues = lookup == LOOKUP_FOUND && (!matches(s, subject.name) || note_subject(s, &subject)) &&

@@ -28,7 +28,7 @@ static void set(unsigned char *page, size_t at, size_t number)
 }
 
 struct entry {
-    struct key key;
+    struct tree_key key;
     const unsigned char *value;
     size_t value_size;
 };
@@ -45,15 +45,15 @@ static size_t entry_bytes(struct entry e)
     return 2 + CELL_HEADER + e.key.size + e.value_size;
 }
 
-static int compare_at(const unsigned char *page, unsigned index, struct key key)
+static int compare_at(const unsigned char *page, unsigned index, struct tree_key key)
 {
-    struct key own = entry_at(page, index).key;
+    struct tree_key own = entry_at(page, index).key;
     int order = memcmp(own.data, key.data, min_size(own.size, key.size));
     return order != 0 ? order : (own.size > key.size) - (own.size < key.size);
 }
 
 /* Returns the first index in [low, high) whose key compares at least as `order`, or `high`. */
-static unsigned search(const unsigned char *page, unsigned low, unsigned high, struct key key, int order)
+static unsigned search(const unsigned char *page, unsigned low, unsigned high, struct tree_key key, int order)
 {
     while (low < high) {
         unsigned middle = (low + high) / 2;
@@ -132,7 +132,7 @@ static struct cached_page *frame_at(const struct btree *t, unsigned level)
 }
 
 /* Returns the leaf if the key belongs into that of the last search. */
-static struct cached_page *search_again(struct btree *t, struct key key)
+static struct cached_page *search_again(struct btree *t, struct tree_key key)
 {
     struct cached_page *f = NULL;
     for (unsigned level = 0; level < t->depth; level++)
@@ -169,7 +169,7 @@ static void end_path(struct btree *t, unsigned depth)
 }
 
 /* Sets the path to the place where the key is or belongs. Returns the leaf, or NULL if a page is missing. */
-static struct cached_page *seek(struct btree *t, struct key key)
+static struct cached_page *seek(struct btree *t, struct tree_key key)
 {
     struct cached_page *f = search_again(t, key);
     if (f != NULL)
@@ -219,7 +219,7 @@ static enum lookup enter_neighbor(struct btree *t, bool is_forward, struct cell 
     return found(f, t->path[level].index, cell);
 }
 
-enum lookup btree_find(struct btree *t, struct key key, struct cell *cell)
+enum lookup btree_find(struct btree *t, struct tree_key key, struct cell *cell)
 {
     struct cached_page *leaf = t->root != NO_PAGE ? seek(t, key) : NULL;
     if (leaf == NULL)
@@ -229,7 +229,7 @@ enum lookup btree_find(struct btree *t, struct key key, struct cell *cell)
     return is_equal ? found(leaf, index, cell) : LOOKUP_NONE;
 }
 
-enum lookup btree_find_from(struct btree *t, struct key key, struct cell *cell)
+enum lookup btree_find_from(struct btree *t, struct tree_key key, struct cell *cell)
 {
     struct cached_page *leaf = t->root != NO_PAGE ? seek(t, key) : NULL;
     if (leaf == NULL)
@@ -238,7 +238,7 @@ enum lookup btree_find_from(struct btree *t, struct key key, struct cell *cell)
     return index < get(leaf->buf->data, COUNT) ? found(leaf, index, cell) : enter_neighbor(t, true, cell);
 }
 
-enum lookup btree_find_before(struct btree *t, struct key key, struct cell *cell)
+enum lookup btree_find_before(struct btree *t, struct tree_key key, struct cell *cell)
 {
     struct cached_page *leaf = t->root != NO_PAGE ? seek(t, key) : NULL;
     if (leaf == NULL)
@@ -282,7 +282,7 @@ static struct cached_page *split(struct btree *t, unsigned char *left, unsigned 
     return right;
 }
 
-void btree_insert(struct btree *t, struct key key, const void *value, size_t value_size)
+void btree_insert(struct btree *t, struct tree_key key, const void *value, size_t value_size)
 {
     const size_t page_size = t->pager->page_size;
     struct entry e = {key, value, value_size};
@@ -356,7 +356,7 @@ static bool shrink_leaf(struct btree *t, struct cached_page *leaf)
     return true;
 }
 
-void btree_delete(struct btree *t, struct key key)
+void btree_delete(struct btree *t, struct tree_key key)
 {
     struct cached_page *f = seek(t, key);
     ASSERT(f != NULL);

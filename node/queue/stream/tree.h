@@ -22,7 +22,7 @@ struct btree {
     } path[TREE_DEPTH_MAX];
 };
 
-struct key {
+struct tree_key {
     const void *data;
     size_t size;
 };
@@ -30,21 +30,21 @@ struct key {
 /* An entry. It is valid until the step ends, or inserts into or deletes from the same tree. */
 struct cell {
     struct cached_page *frame;
-    struct key key;
+    struct tree_key key;
     const unsigned char *value;
     size_t position; /* Private. */
 };
 
-enum lookup btree_find(struct btree *t, struct key key, struct cell *cell);
-enum lookup btree_find_from(struct btree *t, struct key key,
+enum lookup btree_find(struct btree *t, struct tree_key key, struct cell *cell);
+enum lookup btree_find_from(struct btree *t, struct tree_key key,
                             struct cell *cell); /* The first at or after it. */
-enum lookup btree_find_before(struct btree *t, struct key key, struct cell *cell); /* The last before it. */
+enum lookup btree_find_before(struct btree *t, struct tree_key key, struct cell *cell); /* The last before it. */
 /* Returns the value for a change in place. The cell's other pointers become invalid. */
 unsigned char *cell_change(const struct cell *cell);
 
 /* Both must follow a btree_find for the key in the same step, with no insertion or deletion in between. The
  * key and the value must not point into a page. */
-void btree_insert(struct btree *t, struct key key, const void *value, size_t value_size);
-void btree_delete(struct btree *t, struct key key);
+void btree_insert(struct btree *t, struct tree_key key, const void *value, size_t value_size);
+void btree_delete(struct btree *t, struct tree_key key);
 
 #endif

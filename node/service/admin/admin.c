@@ -489,7 +489,7 @@ void admin_remove_node(const struct session *session, struct node_removal *remov
 {
     struct cluster *cluster = session->service->cluster;
     struct admin_req *req = &removal->req;
-    removal->departure = (struct departure){0};
+    removal->departure = (struct node_departure){0};
     removal->service = session->service;
     removal->node_id = node_id;
     if (!begin(session, req, action == REMOVAL_DESCRIBE ? ACL_DESCRIBE : ACL_ALTER, ACL_CLUSTER,

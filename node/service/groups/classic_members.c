@@ -7,7 +7,7 @@
 #include "proto/util/memory.h"
 #include <string.h>
 
-static void stop_wait(struct group_req *req, struct coordinator *coordinator)
+static void stop_wait(struct group_req *req, struct group_coordinator *coordinator)
 {
     classic_coordinator_stop_wait(coordinator_classic(coordinator), req->group, req);
 }
@@ -22,7 +22,7 @@ void classic_members_joined(void *data, void *request, const struct classic_join
     group_req_finish(&req->base, 0);
 }
 
-static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_join(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     /* Pass a copy, because the callback may run, and free the request, before the coordinator returns. */
     struct classic_join join = container_of(base, struct classic_join_req, base)->join;
@@ -68,7 +68,7 @@ void classic_members_synced(void *data, void *request, const struct classic_sync
     group_req_finish(&req->base, 0);
 }
 
-static void run_sync(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_sync(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     /* Pass a copy, for the same reason as in run_join. */
     struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync;
@@ -93,7 +93,7 @@ void group_classic_sync(const struct session *session, struct classic_sync_req *
 /* ---- heartbeat and leave ---- */
 
 static void run_heartbeat(struct group_req *base, struct partition *partition,
-                          struct coordinator *coordinator)
+                          struct group_coordinator *coordinator)
 {
     struct classic_members_req *req = container_of(base, struct classic_members_req, base);
     (void)partition;
@@ -115,7 +115,7 @@ void group_classic_heartbeat(const struct session *session, struct classic_membe
 
 /* Kafka's tools remove the members of a native group with the same request. Those are removed one after the
  * other, because each removal must commit, and may turn the group into a classic one. */
-static void remove_members(struct classic_members_req *req, struct coordinator *coordinator)
+static void remove_members(struct classic_members_req *req, struct group_coordinator *coordinator)
 {
     for (; req->removed < req->count; req->removed++) {
         struct classic_member_ref *m = &req->members[req->removed];
@@ -148,7 +148,7 @@ static void on_native_removed(struct group_req *base, int status, const char *me
     }
 }
 
-static void run_leave(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_leave(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     (void)partition;
     remove_members(container_of(base, struct classic_members_req, base), coordinator);
@@ -169,7 +169,7 @@ static void on_static_removed(struct group_req *base, int status, const char *me
     group_req_finish(base, status);
 }
 
-static void run_removal(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_removal(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     const char *instance_id = container_of(base, struct static_member_req, base)->instance_id;
     (void)partition;

@@ -80,7 +80,7 @@ static void on_committed(struct offsets_commit_req *commit, int status)
 }
 
 static void run_native_commit(struct group_req *base, struct partition *partition,
-                              struct coordinator *coordinator)
+                              struct group_coordinator *coordinator)
 {
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     bool is_checked = !is_transactional(req) || req->member_id[0] != '\0';
@@ -92,7 +92,7 @@ static void run_native_commit(struct group_req *base, struct partition *partitio
                           req->offsets, req->count, on_committed);
 }
 
-static int16_t check_kafka_member(const struct group_commit_req *req, struct coordinator *coordinator,
+static int16_t check_kafka_member(const struct group_commit_req *req, struct group_coordinator *coordinator,
                                   bool is_native)
 {
     const struct classic_member_ref *m = req->classic_member;
@@ -110,7 +110,7 @@ static int16_t check_kafka_member(const struct group_commit_req *req, struct coo
 }
 
 static void run_kafka_commit(struct group_req *base, struct partition *partition,
-                             struct coordinator *coordinator)
+                             struct group_coordinator *coordinator)
 {
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     struct classic_member_ref *member = req->classic_member;
@@ -189,7 +189,7 @@ static bool admit_move_back(struct group_req *base)
 /* A transaction is verified before the member is checked. Otherwise the group could give the partitions to
  * another member while the batch waits for the verification, and that member would not find the pending
  * offsets. For the same reason, a commit that then has to wait for the group fails with a retriable error. */
-static void run_commit(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_commit(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     if (is_late_copy(req)) {
@@ -251,7 +251,7 @@ static void on_read_confirmed(struct read_index_req *read_index, int status)
         group_req_finish(&req->base, status);
 }
 
-void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+void group_confirm_read(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     struct read_index_req *read_index = memory_zalloc(sizeof(*read_index));
     (void)coordinator;
@@ -273,7 +273,7 @@ static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
 
 static void read_offsets(struct group_read_req *req)
 {
-    const struct coordinator *coordinator = coordinator_of(req->partition);
+    const struct group_coordinator *coordinator = coordinator_of(req->partition);
     int status = 0;
     if (req->member_id != NULL && coordinator_is_native(coordinator, req->base.group))
         status = coordinator_check_poller(coordinator, req->base.group, req->member_id, req->member_epoch);
@@ -354,7 +354,7 @@ static void on_deleted(struct coordinator_delete_req *deletion, int status)
 }
 
 /* Moves the partitions of subscribed topics to `skipped`. Returns false if the members are not consumers. */
-static bool skip_subscribed(struct group_delete_req *req, const struct coordinator *coordinator)
+static bool skip_subscribed(struct group_delete_req *req, const struct group_coordinator *coordinator)
 {
     const struct metadata *metadata = view_metadata(req->base.service);
     struct group_subscriptions members;
@@ -372,7 +372,7 @@ static bool skip_subscribed(struct group_delete_req *req, const struct coordinat
 }
 
 static void run_delete_offsets(struct group_req *base, struct partition *partition,
-                               struct coordinator *coordinator)
+                               struct group_coordinator *coordinator)
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;
@@ -401,7 +401,7 @@ void group_delete_offsets(const struct session *session, struct group_delete_req
     group_req_start(session, &req->base, &op, cb);
 }
 
-static void run_delete(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+static void run_delete(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;

@@ -5,14 +5,14 @@
 
 struct table {
     const struct service *service;
-    const struct coordinator *coordinator;
+    const struct group_coordinator *coordinator;
     enum group_space space;
 };
 
 static bool takes_space(const void *context, const void *group, size_t size)
 {
     const struct table *t = context;
-    const struct coordinator *c = group_local_coordinator(t->service, group);
+    const struct group_coordinator *c = group_local_coordinator(t->service, group);
     (void)size;
     return c != NULL && coordinator_group_bytes(c, t->space, group) > 0;
 }
@@ -24,7 +24,7 @@ static double owned_space(const void *context, const char *user)
            (double)coordinator_space(t->coordinator, t->space).capacity_bytes;
 }
 
-bool group_req_may_grow(struct group_req *req, const struct coordinator *coordinator, enum group_space space,
+bool group_req_may_grow(struct group_req *req, const struct group_coordinator *coordinator, enum group_space space,
                         size_t added_bytes)
 {
     struct space_usage usage = coordinator_space(coordinator, space);
@@ -37,7 +37,7 @@ bool group_req_may_grow(struct group_req *req, const struct coordinator *coordin
     double capacity = (double)usage.capacity_bytes;
     size_t bytes = coordinator_group_bytes(coordinator, space, req->group);
     bool is_own = coordinator_group_creator(coordinator, space, req->group) == creators_tag(req->session);
-    const struct creation creation = {.kind = CREATES_GROUP_BYTES + space,
+    const struct charged_creation creation = {.kind = CREATES_GROUP_BYTES + space,
                                       .table = space == SPACE_CLASSIC_MEMORY ? 0 : req->call.raft_group_id,
                                       .key = req->group,
                                       .key_size = strlen(req->group) + 1,

@@ -26,19 +26,19 @@ struct group_op {
      * is valid only while `run` executes. */
     bool defers_start;
     /* Executes the call, and ends it with group_req_finish, immediately or later. */
-    void (*run)(struct group_req *req, struct partition *partition, struct coordinator *coordinator);
+    void (*run)(struct group_req *req, struct partition *partition, struct group_coordinator *coordinator);
     /* Receives the result of coordinator_join or coordinator_leave, if the call uses one of them. */
     void (*responded)(struct group_req *req, int status, const char *message, int64_t epoch);
     /* Makes the coordinator drop its reference to a request that waits there. NULL if the call never waits at
      * the coordinator. */
-    void (*stop_wait)(struct group_req *req, struct coordinator *coordinator);
+    void (*stop_wait)(struct group_req *req, struct group_coordinator *coordinator);
 };
 
 /* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.
  */
 const struct partition_meta *group_partition(const struct service *s, const char *group);
 /* Returns the group's coordinator if it runs on this node, and otherwise NULL. */
-struct coordinator *group_local_coordinator(const struct service *s, const char *group);
+struct group_coordinator *group_local_coordinator(const struct service *s, const char *group);
 
 /* Starts a call about a named group. Every such call passes through here, and is checked against `op`. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
@@ -55,7 +55,7 @@ struct partition *group_req_partition(const struct group_req *req);
 
 /* Confirms with a quorum that this node is still the coordinator, and then calls the request's `read`. Use it
  * as the `run` function of a `struct group_read_req`. */
-void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator);
+void group_confirm_read(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator);
 
 /* The callbacks through which the coordinators respond and push assignments (struct groups_options). */
 bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push);

@@ -25,7 +25,7 @@ const struct partition_meta *group_partition(const struct service *s, const char
     return topic != NULL ? &topic->partitions[offsets_partition_for(group, topic->partition_count)] : NULL;
 }
 
-struct coordinator *group_local_coordinator(const struct service *s, const char *group)
+struct group_coordinator *group_local_coordinator(const struct service *s, const char *group)
 {
     const struct partition_meta *meta = group_partition(s, group);
     struct partition *partition = meta != NULL ? broker_partition(s->broker, meta->raft_group_id) : NULL;
@@ -129,7 +129,7 @@ static void on_cancel_task(struct env_task *task)
 }
 
 struct group_limit {
-    const struct coordinator *coordinator;
+    const struct group_coordinator *coordinator;
     uint32_t groups_max;
 };
 
@@ -146,11 +146,11 @@ static double owned_groups(const void *context, const char *user)
     return (double)coordinator_created_groups(limit->coordinator, user_tag(user)) / limit->groups_max;
 }
 
-static bool is_within_share(const struct group_req *req, const struct coordinator *coordinator)
+static bool is_within_share(const struct group_req *req, const struct group_coordinator *coordinator)
 {
     if (!creators_apply(req->session) || coordinator_knows_group(coordinator, req->group))
         return true;
-    const struct creation creation = {
+    const struct charged_creation creation = {
         .kind = CREATES_GROUP,
         .table = req->call.raft_group_id,
         .key = req->group,
@@ -166,7 +166,7 @@ static bool is_within_share(const struct group_req *req, const struct coordinato
 static void run_on_leader(struct partition_call *call, struct partition *partition)
 {
     struct group_req *req = container_of(call, struct group_req, call);
-    struct coordinator *coordinator = coordinator_of(partition);
+    struct group_coordinator *coordinator = coordinator_of(partition);
     if (coordinator == NULL || coordinator_is_converting(coordinator, req->group)) {
         /* The coordinator starts shortly after the election, and a conversion takes one commit. */
         router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE);

@@ -64,7 +64,7 @@ static struct group_summary summarize_share(const char *name, const struct share
                                   .member_count = members};
 }
 
-static const struct classic *classic_groups(struct coordinator *coordinator)
+static const struct classic *classic_groups(struct group_coordinator *coordinator)
 {
     return classic_coordinator_groups(coordinator_classic(coordinator));
 }
@@ -80,7 +80,7 @@ struct enumeration {
 static void visit_stored(void *data, const char *name)
 {
     const struct enumeration *e = data;
-    struct coordinator *coordinator = coordinator_of(e->replica);
+    struct group_coordinator *coordinator = coordinator_of(e->replica);
     struct group_info native;
     struct classic_view classic;
     (void)coordinator_find_group(coordinator, name, &native);
@@ -239,7 +239,7 @@ static void finish_native_description(struct group_read_req *req, struct group_s
     free(shares);
 }
 
-static void describe_native(struct group_read_req *req, const struct coordinator *coordinator,
+static void describe_native(struct group_read_req *req, const struct group_coordinator *coordinator,
                             const struct group_info *info)
 {
     struct group_summary summary = summarize_native(info);
@@ -314,7 +314,7 @@ static void describe_share(struct group_read_req *req)
 
 static void describe(struct group_read_req *req)
 {
-    struct coordinator *coordinator = coordinator_of(req->partition);
+    struct group_coordinator *coordinator = coordinator_of(req->partition);
     struct group_info native;
     struct classic_view classic;
     bool is_native = coordinator_find_group(coordinator, req->base.group, &native);

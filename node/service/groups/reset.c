@@ -1,6 +1,6 @@
 /* Plans and commits a reset of offsets; see reset.h. */
-#include "node/service/groups/reset.h"
 #include "node/service/groups/group_op.h"
+#include "node/service/groups/reset.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -64,7 +64,7 @@ static int add_committed_topics(struct group_reset_req *req)
 }
 
 /* Members that have not committed yet would also reject the initial offsets that the message advises. */
-static int reject_empty_plan(struct group_req *base, struct coordinator *coordinator)
+static int reject_empty_plan(struct group_req *base, struct group_coordinator *coordinator)
 {
     struct group_info native;
     if ((coordinator_find_group(coordinator, base->group, &native) && native.members > 0) ||

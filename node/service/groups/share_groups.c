@@ -29,13 +29,13 @@ bool share_group_exists(const struct service *s, const char *group)
     if (!share_group_has_members(s, group) && share_each_queue(s, group, NULL, NULL) == 0 &&
         metadata_group_setting(view_metadata(s), group, SHARE_KEPT_MARK) == NULL)
         return false;
-    struct coordinator *coordinator = group_local_coordinator(s, group);
+    struct group_coordinator *coordinator = group_local_coordinator(s, group);
     return coordinator != NULL && !coordinator_knows_group(coordinator, group);
 }
 
 int share_group_check(struct group_req *req)
 {
-    struct coordinator *coordinator = group_local_coordinator(req->service, req->group);
+    struct group_coordinator *coordinator = group_local_coordinator(req->service, req->group);
     if (coordinator == NULL || !view_is_loaded(req->service))
         return ERR_LEADER_NOT_AVAILABLE;
     if (!coordinator_knows_group(coordinator, req->group))
@@ -114,7 +114,7 @@ static void process_heartbeat(struct share_heartbeat_req *req)
 }
 
 static void run_heartbeat(struct group_req *base, struct partition *partition,
-                          struct coordinator *coordinator)
+                          struct group_coordinator *coordinator)
 {
     struct share_heartbeat_req *req = container_of(base, struct share_heartbeat_req, base);
     (void)partition;

@@ -220,7 +220,7 @@ static bool has_members(const void *service, const void *group, size_t size)
 static bool may_add_group(const struct share_members *t, const struct group_req *req)
 {
     uint32_t groups_max = t->service->config->max_groups;
-    const struct creation creation = {.kind = CREATES_SHARE_GROUP,
+    const struct charged_creation creation = {.kind = CREATES_SHARE_GROUP,
                                       .key = req->group,
                                       .key_size = strlen(req->group) + 1,
                                       .cost = 1.0 / groups_max,

@@ -46,7 +46,7 @@ struct queue_router {
 
     struct list receivers;
     size_t receiver_count;
-    struct holder *holders; /* By holder id. */
+    struct receiver_holder *holders; /* By holder id. */
     size_t buffered_bytes;  /* Leased messages that no frontend has taken yet. */
 
     struct lease_client *lease_clients; /* By queue id. */

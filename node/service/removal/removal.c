@@ -46,7 +46,7 @@ struct removal {
     char *vhost;      /* Of that queue, or of an SNS topic. */
     char *subscriber; /* The queue of an SNS subscription. */
     uint64_t deadline_ns;
-    struct survey survey;
+    struct removal_survey survey;
     struct env_timer timer;
     struct env_task complete;
     struct cluster_op change;
@@ -90,7 +90,7 @@ static Flotilla__Removal encode_cause(enum removal_cause cause, const struct ses
 /* The caller frees the result's `objects`. */
 static Flotilla__Removal encode(struct removal *r)
 {
-    struct survey *s = &r->survey;
+    struct removal_survey *s = &r->survey;
     Flotilla__Removal record = encode_cause(r->spec.cause, r->spec.session);
     /* Only the leaders know which of a queue's two rules has come into effect. */
     unsigned findings =
@@ -126,7 +126,7 @@ static void log_messages(const struct session *session, const char *action, cons
 /* A purge that fails may have taken effect in some partitions. */
 static void log_purge(const struct removal *r)
 {
-    const struct survey *s = &r->survey;
+    const struct removal_survey *s = &r->survey;
     if (s->target_count == 0)
         return;
     const char *action = s->selection == NULL              ? "purge"
@@ -427,7 +427,7 @@ static void on_timer(struct env_timer *timer)
         wait_for(r, COUNT_WAIT_MS);
 }
 
-static void on_surveyed(struct survey *s, int status, const struct survey_target *target, const char *text)
+static void on_surveyed(struct removal_survey *s, int status, const struct survey_target *target, const char *text)
 {
     struct removal *r = container_of(s, struct removal, survey);
     if (status == ERR_CONFLICT)
@@ -506,7 +506,7 @@ static bool find_queue(struct removal *r)
 
 static void add_session_queue(void *data, uint64_t queue_id, const struct queue_stats *stats)
 {
-    struct survey *s = data;
+    struct removal_survey *s = data;
     if (s->target_count < SESSION_QUEUES_COUNTED_MAX)
         survey_add_counted(s, queue_id, stats->ready + stats->in_flight + stats->delayed + stats->moving);
 }

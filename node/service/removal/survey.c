@@ -11,7 +11,7 @@ enum { PROBES_MAX = 1024 }; /* Limits the requests in flight. */
 
 /* Asks one log after another. */
 struct survey_probe {
-    struct survey *survey;
+    struct removal_survey *survey;
     struct survey_target *target;
     struct log_client client;
     struct log_request request;
@@ -19,7 +19,7 @@ struct survey_probe {
 
 /* ---- targets ---- */
 
-static struct survey_target *add_target(struct survey *s, uint64_t queue_id, unsigned conditions)
+static struct survey_target *add_target(struct removal_survey *s, uint64_t queue_id, unsigned conditions)
 {
     s->targets = memory_realloc(s->targets, (s->target_count + 1) * sizeof *s->targets);
     struct survey_target *t = &s->targets[s->target_count++];
@@ -28,21 +28,21 @@ static struct survey_target *add_target(struct survey *s, uint64_t queue_id, uns
     return t;
 }
 
-void survey_add_queue(struct survey *s, const struct queue_meta *q, unsigned conditions)
+void survey_add_queue(struct removal_survey *s, const struct queue_meta *q, unsigned conditions)
 {
     struct survey_target *t = add_target(s, q->id, conditions);
     t->partitions = queue_partition_count(router_metadata(s->router), q);
     t->object.logs = t->partitions + (q->inbox != NULL);
 }
 
-void survey_add_topic(struct survey *s, const struct topic_meta *topic, unsigned conditions)
+void survey_add_topic(struct removal_survey *s, const struct topic_meta *topic, unsigned conditions)
 {
     struct survey_target *t = add_target(s, 0, conditions);
     t->object.logs = t->partitions = topic->partition_count;
     memcpy(s->topic_id, topic->id, TOPIC_ID_SIZE);
 }
 
-void survey_add_counted(struct survey *s, uint64_t queue_id, uint64_t messages)
+void survey_add_counted(struct removal_survey *s, uint64_t queue_id, uint64_t messages)
 {
     struct survey_target *t = add_target(s, queue_id, 0);
     t->object.messages = messages;
@@ -50,7 +50,7 @@ void survey_add_counted(struct survey *s, uint64_t queue_id, uint64_t messages)
 }
 
 /* Returns 0 if the target has been deleted. */
-static uint64_t log_of(const struct survey *s, const struct survey_target *t, uint32_t index)
+static uint64_t log_of(const struct removal_survey *s, const struct survey_target *t, uint32_t index)
 {
     const struct metadata *m = router_metadata(s->router);
     if (t->object.queue_id == 0) {
@@ -65,7 +65,7 @@ static uint64_t log_of(const struct survey *s, const struct survey_target *t, ui
     return index < t->partitions ? queue_log_id(m, q, index) : queue_input_log_id(m, q, 0);
 }
 
-static uint32_t logs_to_ask(const struct survey *s, const struct survey_target *t)
+static uint32_t logs_to_ask(const struct removal_survey *s, const struct survey_target *t)
 {
     if (s->selection != NULL)
         return 1;
@@ -74,7 +74,7 @@ static uint32_t logs_to_ask(const struct survey *s, const struct survey_target *
     return env_sabotaged(s->router->env, SABOTAGE_REMOVAL_ASKS_ONE_LOG) ? 1 : t->object.logs;
 }
 
-bool survey_is_outdated(const struct survey *s)
+bool survey_is_outdated(const struct removal_survey *s)
 {
     for (size_t i = 0; s->probes != NULL && i < s->target_count; i++)
         if (log_of(s, &s->targets[i], 0) == 0)
@@ -82,7 +82,7 @@ bool survey_is_outdated(const struct survey *s)
     return false;
 }
 
-bool survey_is_conclusive(const struct survey *s)
+bool survey_is_conclusive(const struct removal_survey *s)
 {
     for (size_t i = 0; i < s->target_count; i++)
         if (s->targets[i].conditions != 0 && s->targets[i].object.precision == COUNT_UNKNOWN)
@@ -95,7 +95,7 @@ static bool is_doomed(const struct survey_target *t)
     return t->conditions == IF_INACTIVE && FOUND(t->found_in_any, DOOMED);
 }
 
-bool survey_needs_fence(const struct survey *s)
+bool survey_needs_fence(const struct removal_survey *s)
 {
     for (size_t i = 0; i < s->target_count; i++)
         if (s->targets[i].conditions != 0 && !is_doomed(&s->targets[i]))
@@ -136,7 +136,7 @@ static bool is_inactive(const struct survey_target *t)
 
 /* Returns 0. The last response for IF_INACTIVE can also yield ERR_IN_USE, which admits new consumers, or
  * ERR_QUEUE_NOT_EMPTY if only moves keep the queue. */
-static int add_response(const struct survey *s, struct survey_target *t, const Flotilla__QueueResult *r)
+static int add_response(const struct removal_survey *s, struct survey_target *t, const Flotilla__QueueResult *r)
 {
     t->object.messages += r->count;
     t->ready += r->stats != NULL ? r->stats->ready : r->count;
@@ -155,7 +155,7 @@ static int add_response(const struct survey *s, struct survey_target *t, const F
 
 static bool ask_next(struct survey_probe *p);
 
-static void end_round(struct survey *s, int status, const struct survey_target *t, const char *text)
+static void end_round(struct removal_survey *s, int status, const struct survey_target *t, const char *text)
 {
     survey_stop(s);
     s->done(s, status, t, text);
@@ -165,7 +165,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
                       const struct slice *payload)
 {
     struct survey_probe *p = container_of(request, struct survey_probe, request);
-    struct survey *s = p->survey;
+    struct removal_survey *s = p->survey;
     (void)payload;
     s->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
     if (s->selection != NULL) {
@@ -189,7 +189,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
 static void on_connected(struct log_client *c)
 {
     struct survey_probe *p = container_of(c, struct survey_probe, client);
-    struct survey *s = p->survey;
+    struct removal_survey *s = p->survey;
     Flotilla__QueueCheck check = FLOTILLA__QUEUE_CHECK__INIT;
     Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -220,7 +220,7 @@ static void on_connected(struct log_client *c)
 static bool ask_next(struct survey_probe *p)
 {
     static const struct log_client_callbacks callbacks = {.connected = on_connected};
-    struct survey *s = p->survey;
+    struct removal_survey *s = p->survey;
     while (s->next_target < s->target_count && s->next_log == logs_to_ask(s, &s->targets[s->next_target])) {
         s->next_target++;
         s->next_log = 0;
@@ -242,7 +242,7 @@ static bool ask_next(struct survey_probe *p)
 
 static void start_probes(struct env_task *task)
 {
-    struct survey *s = container_of(task, struct survey, task);
+    struct removal_survey *s = container_of(task, struct removal_survey, task);
     for (size_t i = 0; i < s->probe_count; i++) {
         s->probes[i].survey = s;
         if (!ask_next(&s->probes[i]))
@@ -250,7 +250,7 @@ static void start_probes(struct env_task *task)
     }
 }
 
-void survey_start(struct survey *s, enum survey_round round)
+void survey_start(struct removal_survey *s, enum survey_round round)
 {
     uint64_t logs = 0;
     s->round = round;
@@ -272,7 +272,7 @@ void survey_start(struct survey *s, enum survey_round round)
     env_defer(s->router->env, &s->task, start_probes);
 }
 
-void survey_stop(struct survey *s)
+void survey_stop(struct removal_survey *s)
 {
     env_task_stop(s->router->env, &s->task);
     for (size_t i = 0; i < s->probe_count; i++)
@@ -282,7 +282,7 @@ void survey_stop(struct survey *s)
     s->probe_count = 0;
 }
 
-void survey_clear(struct survey *s)
+void survey_clear(struct removal_survey *s)
 {
     survey_stop(s);
     free(s->targets);

@@ -38,11 +38,11 @@ struct survey_target {
 };
 
 /* A zeroed survey with the first three fields set is empty. The others are read-only. */
-struct survey {
+struct removal_survey {
     struct queue_router *router;
     /* Ends a round, never from inside a call to this module. After an error, `target` has caused it.
      * ERR_CONFLICT means that the list of targets is out of date. `text` is NULL for a failed condition. */
-    void (*done)(struct survey *s, int status, const struct survey_target *target, const char *text);
+    void (*done)(struct removal_survey *s, int status, const struct survey_target *target, const char *text);
     struct log_selection *selection; /* May be NULL. */
 
     uint8_t topic_id[TOPIC_ID_SIZE];
@@ -57,21 +57,21 @@ struct survey {
     struct env_task task;
 };
 
-void survey_add_queue(struct survey *s, const struct queue_meta *q, unsigned conditions);
-void survey_add_topic(struct survey *s, const struct topic_meta *topic, unsigned conditions);
+void survey_add_queue(struct removal_survey *s, const struct queue_meta *q, unsigned conditions);
+void survey_add_topic(struct removal_survey *s, const struct topic_meta *topic, unsigned conditions);
 /* Adds a queue whose messages the caller has counted. */
-void survey_add_counted(struct survey *s, uint64_t queue_id, uint64_t messages);
+void survey_add_counted(struct removal_survey *s, uint64_t queue_id, uint64_t messages);
 /* Starts a round. It has no timeout. */
-void survey_start(struct survey *s, enum survey_round round);
+void survey_start(struct removal_survey *s, enum survey_round round);
 /* Ends the round without a callback, if there is one. The second function also removes the targets. */
-void survey_stop(struct survey *s);
-void survey_clear(struct survey *s);
+void survey_stop(struct removal_survey *s);
+void survey_clear(struct removal_survey *s);
 
 /* Returns true if a round is pending, and one of its targets has been deleted. */
-bool survey_is_outdated(const struct survey *s);
+bool survey_is_outdated(const struct removal_survey *s);
 /* Returns true if all logs of the targets with conditions have responded. */
-bool survey_is_conclusive(const struct survey *s);
+bool survey_is_conclusive(const struct removal_survey *s);
 /* Returns true if a target has a condition that could cease to hold. */
-bool survey_needs_fence(const struct survey *s);
+bool survey_needs_fence(const struct removal_survey *s);
 
 #endif

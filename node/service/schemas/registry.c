@@ -239,7 +239,7 @@ static bool is_within_share(const struct schema_op *op)
         /* Subjects share the text of equal schemas. */
         bytes += schema_tables_find(&m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
     }
-    const struct creation creation = {.kind = CREATES_SCHEMA,
+    const struct charged_creation creation = {.kind = CREATES_SCHEMA,
                                       .key = &key,
                                       .key_size = sizeof(key.version) + strlen(key.subject),
                                       .cost = (double)bytes / SCHEMA_REGISTRY_MAX_BYTES,

@@ -187,7 +187,7 @@ static bool is_within_share(const struct transaction_op *op, const struct transa
     const char *id = op->req->transactional_id;
     if (op->request.event.kind != TRANSACTION_EVENT_INIT || op->session == NULL || id_exists(c, id, 0))
         return true;
-    const struct creation creation = {.kind = CREATES_TRANSACTIONAL_ID,
+    const struct charged_creation creation = {.kind = CREATES_TRANSACTIONAL_ID,
                                       .table = op->call.raft_group_id,
                                       .key = id,
                                       .key_size = strlen(id) + 1,
@@ -220,7 +220,7 @@ static bool may_begin(const struct transaction_op *op, const struct transaction_
     if (used < 0.25 || op->request.event.kind != TRANSACTION_EVENT_ADD || op->session == NULL ||
         is_open(c, id, 0))
         return true;
-    const struct creation creation = {
+    const struct charged_creation creation = {
         CREATES_TRANSACTION, op->call.raft_group_id, id,          strlen(id) + 1, cost, used,
         .exists = is_open,   .owned = owned_open,    .context = c};
     return creators_admit(op->session, &creation);

@@ -13,17 +13,17 @@ enum {
     SMALL_FLUSH_BYTES = 16 * 1024,
 };
 
-struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity)
+struct log_operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity)
 {
-    struct operation *op = memory_alloc(sizeof(*op) + capacity * sizeof(op->slices[0]));
+    struct log_operation *op = memory_alloc(sizeof(*op) + capacity * sizeof(op->slices[0]));
 
-    *op = (struct operation){.kind = kind, .segment = segment_ref(segment), .capacity = capacity};
+    *op = (struct log_operation){.kind = kind, .segment = segment_ref(segment), .capacity = capacity};
     list_init(&op->node);
     bytes_init(&op->image);
     return op;
 }
 
-void operation_destroy(struct operation *op)
+void operation_destroy(struct log_operation *op)
 {
     for (unsigned i = 0; i < op->n; i++)
         slice_unref(&op->slices[i]);
@@ -107,7 +107,7 @@ static int write_buffer_finish(struct write_buffer *g, unsigned operations, bool
     return status;
 }
 
-static int write_buffer_prepare(struct write_buffer *g, const struct operation *op, unsigned before)
+static int write_buffer_prepare(struct write_buffer *g, const struct log_operation *op, unsigned before)
 {
     struct unsynced_range *unsynced = &g->flush->unsynced;
     int status = 0;
@@ -128,7 +128,7 @@ static int write_buffer_prepare(struct write_buffer *g, const struct operation *
     return 0;
 }
 
-static int write_buffer_add(struct write_buffer *g, const struct operation *op, unsigned before)
+static int write_buffer_add(struct write_buffer *g, const struct log_operation *op, unsigned before)
 {
     int status = write_buffer_prepare(g, op, before);
 
@@ -149,7 +149,7 @@ static int write_buffer_add(struct write_buffer *g, const struct operation *op, 
     return status;
 }
 
-static int flush_create_segment(struct flush *r, struct operation *op)
+static int flush_create_segment(struct flush *r, struct log_operation *op)
 {
     int status = r->directory_missing ? segment_make_directory(op->segment, r->directory) : 0;
 
@@ -159,7 +159,7 @@ static int flush_create_segment(struct flush *r, struct operation *op)
     return segment_file_create(op->segment, r->directory);
 }
 
-static int flush_change_files(struct flush *r, struct operation *op)
+static int flush_change_files(struct flush *r, struct log_operation *op)
 {
     switch (op->kind) {
     case OPERATION_CREATE:
@@ -181,7 +181,7 @@ static int flush_change_files(struct flush *r, struct operation *op)
     return ERR_UNKNOWN;
 }
 
-static int flush_file_operation(struct flush *r, struct operation *op)
+static int flush_file_operation(struct flush *r, struct log_operation *op)
 {
     op->segment->writer.sync_failed = false;
     int status = flush_change_files(r, op);
@@ -195,7 +195,7 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
     int status = 0;
 
     LIST_FOR_EACH (node, &r->operations) {
-        struct operation *op = LIST_ITEM(node, struct operation, node);
+        struct log_operation *op = LIST_ITEM(node, struct log_operation, node);
         if (op->kind == OPERATION_WRITE) {
             status = write_buffer_add(g, op, i);
         } else {

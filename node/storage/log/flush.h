@@ -17,7 +17,7 @@ enum operation_kind {
     OPERATION_FENCE,    /* Syncs the earlier writes and ends the flush (log_wal_push_fence). */
 };
 
-struct operation {
+struct log_operation {
     struct list node;
     enum operation_kind kind;
     struct segment *segment; /* Holds one reference. */
@@ -41,8 +41,8 @@ struct operation {
 };
 
 /* Creates an operation that can hold `capacity` slices and takes a reference to `segment`. */
-struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity);
-void operation_destroy(struct operation *op); /* Drops references, so it must be called on the loop. */
+struct log_operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity);
+void operation_destroy(struct log_operation *op); /* Drops references, so it must be called on the loop. */
 
 /* The bytes that were written to a segment since its last sync. */
 struct unsynced_range {

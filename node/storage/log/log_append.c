@@ -13,7 +13,7 @@ enum { OPERATION_BYTES = 1024 * 1024 };
 
 static void log_seal_segment(struct log *log, struct segment *s)
 {
-    struct operation *op = operation_create(OPERATION_SEAL, s, 0);
+    struct log_operation *op = operation_create(OPERATION_SEAL, s, 0);
 
     op->position = s->end.position;
     segment_index_image(s, &op->image);
@@ -121,7 +121,7 @@ static struct slice log_entry_batch(const struct log *log, const struct log_entr
     return entry_is_batch(entry) ? slice_ref(entry->bytes) : log_control_batch(log, entry);
 }
 
-static struct operation *log_write_operation(struct log *log, struct operation *op, unsigned entries_left,
+static struct log_operation *log_write_operation(struct log *log, struct log_operation *op, unsigned entries_left,
                                              const struct slice *batch)
 {
     if (log_must_roll(log, log_active(log), batch)) {
@@ -148,7 +148,7 @@ static uint64_t log_allocation_limit(const struct log *log, const struct segment
 }
 
 /* Adds the batch to the operation, the segment and the tail cache. Takes over the reference in `batch`. */
-static void log_add_batch(struct log *log, struct operation *op, struct slice batch)
+static void log_add_batch(struct log *log, struct log_operation *op, struct slice batch)
 {
     struct segment *s = op->segment;
     struct log_position before = s->end;
@@ -214,7 +214,7 @@ void log_prefetch_end(const struct log *log)
 void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
                 void (*cb)(struct log_append_req *req, int status))
 {
-    struct operation *op = NULL;
+    struct log_operation *op = NULL;
 
     ASSERT(n >= 1 && !log->closing);
     req->cb = cb;

@@ -7,7 +7,7 @@
 static const uint64_t retry_ns = 200 * NS_PER_MS;
 static const uint64_t durable_index_delay_ns = NS_PER_S;
 
-void log_push_operation(struct log *log, struct operation *op)
+void log_push_operation(struct log *log, struct log_operation *op)
 {
     list_push(&log->operations, &op->node);
 }
@@ -30,19 +30,19 @@ static void log_journal_reached(struct journal_wait *wait, int status)
     env_defer(log->options.env, &log->abandon_task, abort_queued);
 }
 
-static uint64_t log_journal_needed(const struct log *log, const struct operation *op)
+static uint64_t log_journal_needed(const struct log *log, const struct log_operation *op)
 {
     return op->journal_sequence > log->journal_barrier ? op->journal_sequence : log->journal_barrier;
 }
 
-bool log_journal_ready(const struct log *log, const struct operation *op)
+bool log_journal_ready(const struct log *log, const struct log_operation *op)
 {
     uint64_t sequence = log_journal_needed(log, op);
 
     return sequence == 0 || journal_durable(log->options.journal) >= sequence;
 }
 
-bool log_await_journal(struct log *log, const struct operation *op)
+bool log_await_journal(struct log *log, const struct log_operation *op)
 {
     if (log_journal_ready(log, op))
         return true;
@@ -99,7 +99,7 @@ void log_request_write(struct log *log)
 
 /* ---- starting a flush ---- */
 
-static bool creates_segment(const struct operation *op, uint64_t base_index)
+static bool creates_segment(const struct log_operation *op, uint64_t base_index)
 {
     return op->kind == OPERATION_CREATE && op->segment->header.base_index == base_index;
 }
@@ -107,10 +107,10 @@ static bool creates_segment(const struct operation *op, uint64_t base_index)
 /* Returns true if a swap may run before earlier operations, which holds if they concern only later segments.
  * It frees disk space, like a removal. The next segment must exist, because a replay of the WAL would
  * overwrite a rewritten segment that is the newest. */
-static bool log_swap_may_overtake(const struct log *log, const struct operation *op)
+static bool log_swap_may_overtake(const struct log *log, const struct log_operation *op)
 {
     for (const struct list *node = list_first(&log->operations); node != &op->node; node = node->next) {
-        const struct operation *before = LIST_ITEM(node, struct operation, node);
+        const struct log_operation *before = LIST_ITEM(node, struct log_operation, node);
         if (before->segment->header.base_index < op->swap_end_index ||
             creates_segment(before, op->swap_end_index))
             return false;
@@ -121,7 +121,7 @@ static bool log_swap_may_overtake(const struct log *log, const struct operation 
 /* Returns true if a segment removal may run before earlier operations. On a full disk, deleting the oldest
  * segments frees the space that those operations wait for. This is safe if the next segment already exists,
  * so the remaining files still form a valid log. */
-static bool log_may_overtake(const struct log *log, const struct operation *op)
+static bool log_may_overtake(const struct log *log, const struct log_operation *op)
 {
     if (op->kind == OPERATION_SWAP)
         return log_swap_may_overtake(log, op);
@@ -129,7 +129,7 @@ static bool log_may_overtake(const struct log *log, const struct operation *op)
         op->segment->end.index > log_first_index(log))
         return false;
     LIST_FOR_EACH (node, &log->operations) {
-        const struct operation *before = LIST_ITEM(node, struct operation, node);
+        const struct log_operation *before = LIST_ITEM(node, struct log_operation, node);
         if (before == op)
             return true;
         if (before->segment == op->segment || creates_segment(before, op->segment->end.index))
@@ -144,7 +144,7 @@ static void log_fill_with_removals(struct log *log, struct flush *r)
 
     for (struct list *node = list_first(&log->operations); node != &log->operations; node = next) {
         next = node->next;
-        if (log_may_overtake(log, LIST_ITEM(node, struct operation, node))) {
+        if (log_may_overtake(log, LIST_ITEM(node, struct log_operation, node))) {
             list_remove(node);
             list_push(&r->operations, node);
         }
@@ -163,11 +163,11 @@ static bool log_fill_direct_flush(struct log *log, struct flush *r)
     if (!list_empty(&r->operations))
         return true;
     if (list_empty(&log->operations) ||
-        !log_await_journal(log, LIST_ITEM(list_first(&log->operations), struct operation, node)))
+        !log_await_journal(log, LIST_ITEM(list_first(&log->operations), struct log_operation, node)))
         return false;
     list_move(&log->wal.logged, &r->operations);
     while (!list_empty(&log->operations)) {
-        struct operation *op = LIST_ITEM(list_first(&log->operations), struct operation, node);
+        struct log_operation *op = LIST_ITEM(list_first(&log->operations), struct log_operation, node);
         if (!log_journal_ready(log, op) || (bytes > 0 && bytes + op->bytes > FORMAT_FLUSH_MAX_BYTES))
             break;
         bytes += op->bytes;
@@ -267,7 +267,7 @@ static void log_close_file(struct flusher_file *file)
 static void log_update_open_file(struct log *log)
 {
     LIST_FOR_EACH (node, &log->flush.operations) {
-        struct segment *s = LIST_ITEM(node, struct operation, node)->segment;
+        struct segment *s = LIST_ITEM(node, struct log_operation, node)->segment;
         if (s != log->open_segment && s->writer.file != NULL) {
             log_close_file(&log->file);
             log->open_segment = segment_ref(s);
@@ -299,7 +299,7 @@ void log_flush_init(struct log *log)
 static void complete_all(struct list *operations, int status)
 {
     while (!list_empty(operations)) {
-        struct operation *op = LIST_ITEM(list_first(operations), struct operation, node);
+        struct log_operation *op = LIST_ITEM(list_first(operations), struct log_operation, node);
         struct log_append_req *req = op->req;
         list_remove(&op->node);
         operation_destroy(op);
@@ -308,7 +308,7 @@ static void complete_all(struct list *operations, int status)
     }
 }
 
-static void log_uncount(struct log *log, const struct operation *op)
+static void log_uncount(struct log *log, const struct log_operation *op)
 {
     if (op->wal_frame != 0)
         log_wal_count(log, op, -1);
@@ -316,7 +316,7 @@ static void log_uncount(struct log *log, const struct operation *op)
         log->pending_bytes -= op->bytes;
 }
 
-static void log_operation_done(struct log *log, struct operation *op)
+static void log_operation_done(struct log *log, struct log_operation *op)
 {
     log_uncount(log, op);
     if (op->kind == OPERATION_WRITE) {
@@ -339,12 +339,12 @@ static void log_take_done(struct log *log, unsigned n, struct list *done)
     list_init(done);
     for (; n > 0; n--) {
         struct list *node = list_first(&log->flush.operations);
-        log_operation_done(log, LIST_ITEM(node, struct operation, node));
+        log_operation_done(log, LIST_ITEM(node, struct log_operation, node));
         list_remove(node);
         list_push(done, node);
     }
     while (!list_empty(&log->flush.operations)) {
-        struct operation *op = LIST_ITEM(list_last(&log->flush.operations), struct operation, node);
+        struct log_operation *op = LIST_ITEM(list_last(&log->flush.operations), struct log_operation, node);
         list_remove(&op->node);
         list_push_front(op->wal_frame != 0 ? &log->wal.logged : &log->operations, &op->node);
     }
@@ -356,7 +356,7 @@ static void abort_all(struct log *log, struct list *operations, int status)
 
     list_move(operations, &all);
     LIST_FOR_EACH (node, &all)
-        log_uncount(log, LIST_ITEM(node, struct operation, node));
+        log_uncount(log, LIST_ITEM(node, struct log_operation, node));
     complete_all(&all, status);
 }
 

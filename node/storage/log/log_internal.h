@@ -145,12 +145,12 @@ void log_start_segment(struct log *log); /* Seals the active segment and creates
 
 /* ---- log_flush.c ---- */
 void log_flush_init(struct log *log);
-void log_push_operation(struct log *log, struct operation *op);
+void log_push_operation(struct log *log, struct log_operation *op);
 void log_schedule(struct log *log);      /* Starts whatever is due. It never calls back. */
 void log_request_write(struct log *log); /* Has the durable entries written to the segment. */
-bool log_journal_ready(const struct log *log, const struct operation *op);
+bool log_journal_ready(const struct log *log, const struct log_operation *op);
 /* Returns log_journal_ready. If that is false, log_schedule runs again when it has become true. */
-bool log_await_journal(struct log *log, const struct operation *op);
+bool log_await_journal(struct log *log, const struct log_operation *op);
 void log_flush_close(struct log *log); /* Leaves the flusher, and drops the entries that are not written. */
 void log_abort_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
@@ -188,7 +188,7 @@ void log_note_read(struct log *log, int64_t offset);
 void log_wal_init(struct log *log);
 void log_wal_close(struct log *log);
 /* Counts (1) or uncounts (-1) the memory and the future disk space of a durable, unwritten operation. */
-void log_wal_count(struct log *log, const struct operation *op, int sign);
+void log_wal_count(struct log *log, const struct log_operation *op, int sign);
 bool log_wal_accepts(struct log *log); /* Returns true if the WAL can take all queued operations. */
 void log_wal_submit(struct log *log);
 void log_wal_note_synced(struct log *log); /* A flush has synced everything that was written. */

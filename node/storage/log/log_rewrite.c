@@ -142,7 +142,7 @@ static void replace_segments(struct log *log, struct segment *output)
 static void swap(struct rewrite *r)
 {
     struct log *log = r->log;
-    struct operation *op = operation_create(OPERATION_SWAP, r->rewriter.output, 0);
+    struct log_operation *op = operation_create(OPERATION_SWAP, r->rewriter.output, 0);
 
     replace_segments(log, op->segment);
     rewriter_close(&r->rewriter);

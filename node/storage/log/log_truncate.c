@@ -50,7 +50,7 @@ static int log_locate(struct log *log, struct segment *s, uint64_t index, struct
     return 0;
 }
 
-static void cap_operation(struct operation *op, const struct segment *s, uint64_t last_index,
+static void cap_operation(struct log_operation *op, const struct segment *s, uint64_t last_index,
                           uint64_t written)
 {
     if (op->last_index > last_index)
@@ -67,7 +67,7 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
 
     for (size_t i = 0; i < sizeof(queues) / sizeof(queues[0]); i++)
         LIST_FOR_EACH (node, queues[i])
-            cap_operation(LIST_ITEM(node, struct operation, node), s, last_index, written);
+            cap_operation(LIST_ITEM(node, struct log_operation, node), s, last_index, written);
     if (log->durable_index > last_index)
         log->durable_index = last_index;
     if (log->written_index > last_index)
@@ -77,7 +77,7 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
 static void log_push_file_operation(struct log *log, enum operation_kind kind, struct segment *s,
                                     uint64_t position, uint64_t journal_sequence)
 {
-    struct operation *op = operation_create(kind, s, 0);
+    struct log_operation *op = operation_create(kind, s, 0);
 
     op->position = position;
     op->journal_sequence = journal_sequence;
@@ -150,7 +150,7 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
 static bool has_removal(const struct list *operations)
 {
     LIST_FOR_EACH (node, operations) {
-        enum operation_kind kind = LIST_ITEM(node, struct operation, node)->kind;
+        enum operation_kind kind = LIST_ITEM(node, struct log_operation, node)->kind;
         if (kind == OPERATION_TRUNCATE || kind == OPERATION_REMOVE)
             return true;
     }

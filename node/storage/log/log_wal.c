@@ -8,17 +8,17 @@
 #include "node/storage/transient.h"
 #include "proto/util/memory.h"
 
-static struct operation *operation_at(const struct list *node)
+static struct log_operation *operation_at(const struct list *node)
 {
-    return LIST_ITEM(node, struct operation, node);
+    return LIST_ITEM(node, struct log_operation, node);
 }
 
-static uint64_t operation_memory(const struct operation *op)
+static uint64_t operation_memory(const struct log_operation *op)
 {
     return sizeof(*op) + op->bytes + op->capacity * sizeof(op->slices[0]) + op->n * sizeof(struct tail_entry);
 }
 
-void log_wal_count(struct log *log, const struct operation *op, int sign)
+void log_wal_count(struct log *log, const struct log_operation *op, int sign)
 {
     enum { NEW_LOG_BYTES = 3 * 4096 }; /* The directory, the index and the segment each begin a block. */
     int64_t disk_bytes = op->kind == OPERATION_CREATE ? NEW_LOG_BYTES : (int64_t)op->bytes;
@@ -29,7 +29,7 @@ void log_wal_count(struct log *log, const struct operation *op, int sign)
 }
 
 /* A log's very first segment can be derived from a record, so its files need not exist yet. */
-static bool can_be_logged(const struct operation *op)
+static bool can_be_logged(const struct log_operation *op)
 {
     return op->kind == OPERATION_WRITE ||
            (op->kind == OPERATION_CREATE && segment_is_the_very_first(op->segment));
@@ -53,9 +53,9 @@ bool log_wal_accepts(struct log *log)
 
 /* ---- appending ---- */
 
-static const struct operation *first_write(const struct log *log)
+static const struct log_operation *first_write(const struct log *log)
 {
-    const struct operation *op = operation_at(list_first(&log->operations));
+    const struct log_operation *op = operation_at(list_first(&log->operations));
 
     return op->kind == OPERATION_WRITE ? op : operation_at(op->node.next);
 }
@@ -73,7 +73,7 @@ void log_wal_submit(struct log *log)
 
 static void add_record(struct log *log)
 {
-    const struct operation *first = first_write(log);
+    const struct log_operation *first = first_write(log);
     struct wal_record record = {.raft_group_id = log->options.raft_group_id,
                                 .incarnation = log->wal.incarnation,
                                 .segment_index = first->segment->header.base_index,
@@ -81,14 +81,14 @@ static void add_record(struct log *log)
 
     while (!list_empty(&log->operations) &&
            log_journal_ready(log, operation_at(list_first(&log->operations)))) {
-        struct operation *op = operation_at(list_first(&log->operations));
+        struct log_operation *op = operation_at(list_first(&log->operations));
         list_remove(&op->node);
         list_push(&log->wal.logging, &op->node);
         record.last_index = op->last_index;
     }
     uint64_t frame = wal_add_record(log->options.wal, &log->wal.client, &record);
     LIST_FOR_EACH (node, &log->wal.logging) {
-        struct operation *op = operation_at(node);
+        struct log_operation *op = operation_at(node);
         op->wal_frame = frame;
         /* Preallocation speeds up only frequent syncs, and thousands of logs would fill the disk with it. */
         op->limit = 0;
@@ -113,7 +113,7 @@ static void on_collect(struct wal_client *client)
 static void take_logged(struct log *log, struct list *done)
 {
     while (!list_empty(&log->wal.logging)) {
-        struct operation *op = operation_at(list_first(&log->wal.logging));
+        struct log_operation *op = operation_at(list_first(&log->wal.logging));
         list_remove(&op->node);
         list_push(&log->wal.logged, &op->node);
         log_wal_count(log, op, 1);
@@ -129,7 +129,7 @@ static void take_logged(struct log *log, struct list *done)
 static void requeue_logging(struct log *log)
 {
     while (!list_empty(&log->wal.logging)) {
-        struct operation *op = operation_at(list_last(&log->wal.logging));
+        struct log_operation *op = operation_at(list_last(&log->wal.logging));
         op->wal_frame = 0;
         list_remove(&op->node);
         list_push_front(&log->operations, &op->node);

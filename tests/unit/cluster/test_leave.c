@@ -26,9 +26,9 @@ static int remove_dead(struct fixture *f, uint32_t node_id)
     return await_operation(f, &operation);
 }
 
-static struct departure describe(struct fixture *f, uint32_t node_id)
+static struct node_departure describe(struct fixture *f, uint32_t node_id)
 {
-    struct departure departure;
+    struct node_departure departure;
     assert_int_equal(cluster_describe_departure(cluster_of(f, CONTROLLER), node_id, &departure), 0);
     return departure;
 }
@@ -149,7 +149,7 @@ static void test_leaving_node_is_retired_once_it_holds_nothing(void **state)
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), 0);
     assert_int_equal(decommission(f, 3, DECOMMISSION_START), 0);
     fake_world_run(&f->world, 5000);
-    struct departure departure = describe(f, 3);
+    struct node_departure departure = describe(f, 3);
     assert_true(departure.is_leaving && !departure.is_voter);
     assert_int_equal(departure.replicas, OFFSETS_PARTITIONS);
     assert_int_equal(departure.leads, 0);
@@ -201,7 +201,7 @@ static void test_remove_dead_retires_only_a_node_that_is_down(void **state)
     fake_world_set_up(&f->world, 3, false);
     assert_int_equal(remove_dead(f, 3), 0);
     assert_int_equal(remove_dead(f, 3), 0);
-    struct departure departure = describe(f, 3);
+    struct node_departure departure = describe(f, 3);
     assert_true(departure.is_retired);
     assert_int_equal(departure.replicas, OFFSETS_PARTITIONS + 1);
     assert_int_equal(departure.without_majority, 1);

@@ -25,7 +25,7 @@ enum {
     PAUSE_MS = 500,
 };
 
-struct tail {
+struct queue_tail {
     struct api_call *call;
     uint64_t queue_id;
     uint32_t tag; /* Distinguishes the queue from a deleted one, and from its state before a restore. */
@@ -45,7 +45,7 @@ struct tail {
 
 /* ---- event ids ---- */
 
-static json_t *format_id(const struct tail *t)
+static json_t *format_id(const struct queue_tail *t)
 {
     char id[ID_SIZE];
     size_t size = (size_t)snprintf(id, sizeof(id), "%08" PRIx32, t->tag);
@@ -55,7 +55,7 @@ static json_t *format_id(const struct tail *t)
     return json_string(id);
 }
 
-static bool parse_id(struct tail *t, const char *id)
+static bool parse_id(struct queue_tail *t, const char *id)
 {
     uint32_t tag;
     int size;
@@ -74,7 +74,7 @@ static bool parse_id(struct tail *t, const char *id)
 /* ---- steps ---- */
 
 /* Returns false if there is no space for a log that is new. */
-static bool add_log(struct tail *t, struct scan_cursor start)
+static bool add_log(struct queue_tail *t, struct scan_cursor start)
 {
     for (size_t i = 0; i < t->count; i++)
         if (t->logs[i].partition == start.partition &&
@@ -88,7 +88,7 @@ static bool add_log(struct tail *t, struct scan_cursor start)
 
 static void respond(struct api_call *call)
 {
-    struct tail *t = call->state;
+    struct queue_tail *t = call->state;
     env_timer_stop(call->service->env, &t->pause);
     api_respond(call, json_pack("{sO so ss* so*}", "events", t->events, "id", format_id(t), "warning",
                                 t->message_search.warning, "missed",
@@ -97,23 +97,23 @@ static void respond(struct api_call *call)
 
 static void on_paused(struct env_timer *timer)
 {
-    respond(container_of(timer, struct tail, pause)->call);
+    respond(container_of(timer, struct queue_tail, pause)->call);
 }
 
 static void on_message(struct inspect_req *req, const struct scanned_message *m)
 {
-    struct tail *t = req->data;
+    struct queue_tail *t = req->data;
     t->logs[t->current].offset = m->ref.offset + 1;
     json_array_append_new(t->events,
                           json_pack("{so so}", "id", format_id(t), "data", scan_describe_message(m)));
     t->bytes += value_record_bytes(&m->record);
 }
 
-static void step(struct tail *t);
+static void step(struct queue_tail *t);
 
 static void on_step(struct inspect_req *req, int status)
 {
-    struct tail *t = req->data;
+    struct queue_tail *t = req->data;
     struct scan_cursor *log = &t->logs[t->current];
     if (status != 0) {
         api_fail(t->call, status, req->message);
@@ -143,7 +143,7 @@ static void on_step(struct inspect_req *req, int status)
     }
 }
 
-static void step(struct tail *t)
+static void step(struct queue_tail *t)
 {
     t->scan.cursor = t->logs[t->current];
     if (t->finds_ends) /* A step from beyond the end returns only that end. */
@@ -156,7 +156,7 @@ static void step(struct tail *t)
 static void on_queue_found(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    struct tail *t = call->state;
+    struct queue_tail *t = call->state;
     const char *id = api_string(call, ARGUMENT_LAST_EVENT_ID, "");
     if (api_definition_failed(req, status))
         return;
@@ -181,7 +181,7 @@ void tail_run(struct api_call *call)
     const char *selector = selection_selector(call), *from;
     if (selector == NULL)
         return;
-    struct tail *t = call->state = api_allocate(call, sizeof(*t));
+    struct queue_tail *t = call->state = api_allocate(call, sizeof(*t));
     t->call = call;
     t->events = api_keep(call, json_array());
     t->scan = (struct scan){.action = SCAN_LIST,

@@ -204,7 +204,7 @@ static const struct field departure_fields[] = {
 
 static void on_removal_done(struct admin_req *req, int status)
 {
-    const struct departure *d = &container_of(req, struct node_removal, req)->departure;
+    const struct node_departure *d = &container_of(req, struct node_removal, req)->departure;
     if (status != 0)
         api_fail(req->data, status, req->message);
     else

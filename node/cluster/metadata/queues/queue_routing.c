@@ -133,7 +133,7 @@ static void follow_subscription(struct routing *r, const struct binding_entry *b
 /* ---- searching by routing key ---- */
 
 /* Adjacent bindings whose routing keys agree in their first `offset` bytes. */
-struct range {
+struct routing_range {
     void *const *items;
     size_t count, offset;
 };
@@ -145,7 +145,7 @@ struct word {
 
 /* Returns the number of bindings whose keys continue with less than `word` and the byte `end`, or, with
  * `is_inclusive`, with at most that. */
-static size_t count_before(struct range range, struct word word, char end, bool is_inclusive)
+static size_t count_before(struct routing_range range, struct word word, char end, bool is_inclusive)
 {
     size_t low = 0, high = range.count;
     while (low < high) {
@@ -163,14 +163,14 @@ static size_t count_before(struct range range, struct word word, char end, bool 
 }
 
 /* Returns the bindings whose keys continue with `word` and the byte `end`, which is a dot or zero. */
-static struct range narrow(struct range range, struct word word, char end)
+static struct routing_range narrow(struct routing_range range, struct word word, char end)
 {
     size_t first = count_before(range, word, end, false);
-    return (struct range){range.items + first, count_before(range, word, end, true) - first,
+    return (struct routing_range){range.items + first, count_before(range, word, end, true) - first,
                           range.offset + word.size + 1};
 }
 
-static uint64_t narrow_cost(struct range range, struct word word)
+static uint64_t narrow_cost(struct routing_range range, struct word word)
 {
     return 2 * (uint64_t)(64 - __builtin_clzll(range.count | 1)) * (PROBE_COST + word.size / 8);
 }
@@ -187,7 +187,7 @@ static bool passes_filter(struct routing *r, const struct binding_entry *b)
                                    selector_matches(b->selector, s->record));
 }
 
-static void follow_all(struct routing *r, struct range range)
+static void follow_all(struct routing *r, struct routing_range range)
 {
     for (size_t i = 0; i < range.count && r->cost <= ROUTING_COST_MAX; i++)
         if (passes_filter(r, range.items[i]))
@@ -253,15 +253,15 @@ static bool advance(const struct topic_key *key, const positions before, struct 
     return has_any;
 }
 
-static void search_node(struct routing *r, const struct topic_key *key, struct range node,
+static void search_node(struct routing *r, const struct topic_key *key, struct routing_range node,
                         const positions at);
 
-static void search_word(struct routing *r, const struct topic_key *key, struct range node, const positions at,
+static void search_word(struct routing *r, const struct topic_key *key, struct routing_range node, const positions at,
                         struct word word)
 {
     if (!spend(r, 2 * narrow_cost(node, word) + 4 * key->count))
         return;
-    const struct range ending = narrow(node, word, '\0'), continuing = narrow(node, word, '.');
+    const struct routing_range ending = narrow(node, word, '\0'), continuing = narrow(node, word, '.');
     positions after;
     if (ending.count + continuing.count == 0 || !advance(key, at, word, after))
         return;
@@ -272,7 +272,7 @@ static void search_word(struct routing *r, const struct topic_key *key, struct r
 }
 
 /* The depth of the recursion is limited by the number of words in a pattern. */
-static void search_node(struct routing *r, const struct topic_key *key, struct range node, const positions at)
+static void search_node(struct routing *r, const struct topic_key *key, struct routing_range node, const positions at)
 {
     bool was_tried[WORDS_MAX] = {false};
     search_word(r, key, node, at, (struct word){"#", 1});
@@ -286,7 +286,7 @@ static void search_node(struct routing *r, const struct topic_key *key, struct r
     }
 }
 
-static void match_key(struct routing *r, enum exchange_type type, struct range all, const char *text)
+static void match_key(struct routing *r, enum exchange_type type, struct routing_range all, const char *text)
 {
     const struct word whole = {text, strlen(text)};
     /* The second term is for split_key. */
@@ -529,7 +529,7 @@ uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost)
 
 /* ---- exchanges ---- */
 
-static void test_bindings(struct routing *r, struct range all, const struct record *record)
+static void test_bindings(struct routing *r, struct routing_range all, const struct record *record)
 {
     for (size_t i = 0; i < all.count; i++) {
         const struct binding_entry *b = all.items[i];
@@ -543,7 +543,7 @@ static void test_bindings(struct routing *r, struct range all, const struct reco
 static void match_bindings(struct routing *r, const struct exchange_entry *e,
                            const struct routing_input *input)
 {
-    const struct range all = {e->bindings.items, e->bindings.count, 0};
+    const struct routing_range all = {e->bindings.items, e->bindings.count, 0};
     if (e->meta.type == EXCHANGE_FANOUT) {
         follow_all(r, all);
     } else if (e->meta.type == EXCHANGE_HEADERS || e->meta.type == EXCHANGE_SELECTOR) {

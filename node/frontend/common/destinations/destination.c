@@ -48,7 +48,7 @@ struct destinations {
 };
 
 struct open_subscription {
-    struct subscription base;
+    struct destination_subscription base;
     struct destinations *all;
     struct list node;
     bool owns_queue;
@@ -112,7 +112,7 @@ static struct destination_op *op_create(struct destinations *all, struct destina
 
 static void delete_own_queue(struct destinations *all, const char *name);
 
-static struct subscription *subscription_create(const struct destination_op *op)
+static struct destination_subscription *subscription_create(const struct destination_op *op)
 {
     struct open_subscription *s = memory_zalloc(sizeof *s);
     s->all = op->all;
@@ -713,7 +713,7 @@ void subscription_open(struct destinations *all, struct destination_req *req,
         find_subscription(op, 0);
 }
 
-void subscription_release(struct subscription *base)
+void subscription_release(struct destination_subscription *base)
 {
     struct open_subscription *s = container_of(base, struct open_subscription, base);
     if (s->owns_queue)

@@ -51,7 +51,7 @@ struct destination_req {
     void *data;
     /* Results. */
     struct destination destination;    /* Of destination_create_temporary. */
-    struct subscription *subscription; /* Of subscription_open. */
+    struct destination_subscription *subscription; /* Of subscription_open. */
     char message[512];                 /* Explains an error. */
 
     struct destination_op *op; /* Private. */
@@ -97,7 +97,7 @@ struct subscription_options {
 };
 
 /* Tells the frontend how to open its receiver. All fields are read-only. */
-struct subscription {
+struct destination_subscription {
     uint64_t queue_id;
     char queue[QUEUE_NAME_MAX + 1];
     const char *selector; /* The part that the receiver must apply, or NULL. */
@@ -112,7 +112,7 @@ void subscription_open(struct destinations *all, struct destination_req *req,
                        const struct subscription_options *options, destination_cb cb);
 /* Frees the subscription, after the call of receiver_close. One that is not durable ends with its last
  * consumer. destinations_close frees the remaining ones. */
-void subscription_release(struct subscription *s);
+void subscription_release(struct destination_subscription *s);
 /* Deletes a durable subscription with its messages. Fails with ERR_UNKNOWN_QUEUE, or with ERR_IN_USE while it
  * has a consumer. The flags are those of struct subscription_options. */
 void subscription_delete(struct destinations *all, struct destination_req *req, const char *name,

@@ -28,7 +28,7 @@ enum {
 
 enum client_kind { SENDING, STRANGER, IDLE, SUSPENDED, CLIENT_KINDS };
 
-static enum client_kind kind_of(const struct http_client *client)
+static enum client_kind kind_of(const struct http_peer *client)
 {
     if (client->is_suspended)
         return SUSPENDED;
@@ -39,21 +39,21 @@ static enum client_kind kind_of(const struct http_client *client)
  * connection of the most numerous kind, so no kind can take all slots, and clients that never log in displace
  * each other. A suspended connection would keep its slot until its response, so it is never evicted, and the
  * check is repeated before and after every response. `newcomer` may be NULL. Requires the lock. */
-static void evict_if_full(struct http *h, const struct http_client *newcomer)
+static void evict_if_full(struct http *h, const struct http_peer *newcomer)
 {
     if (h->client_count < h->options.connections_max)
         return;
-    struct http_client *oldest[CLIENT_KINDS] = {NULL};
+    struct http_peer *oldest[CLIENT_KINDS] = {NULL};
     unsigned counts[CLIENT_KINDS] = {0};
     LIST_FOR_EACH (node, &h->clients) {
-        struct http_client *client = LIST_ITEM(node, struct http_client, node);
+        struct http_peer *client = LIST_ITEM(node, struct http_peer, node);
         enum client_kind kind = kind_of(client);
         counts[kind]++;
         if (oldest[kind] == NULL && client != newcomer)
             oldest[kind] = client;
     }
     enum client_kind most = counts[STRANGER] > counts[SENDING] ? STRANGER : SENDING;
-    struct http_client *victim = oldest[counts[IDLE] > counts[most] || oldest[most] == NULL ? IDLE : most];
+    struct http_peer *victim = oldest[counts[IDLE] > counts[most] || oldest[most] == NULL ? IDLE : most];
     if (victim != NULL)
         http_client_evict(victim);
 }
@@ -64,7 +64,7 @@ static uint64_t request_deadline_ns(const struct http *h, unsigned idle_s)
     return env_clock_ns(h->options.env) + idle_s * NS_PER_S + h->options.request_timeout_ms * NS_PER_MS;
 }
 
-static void post_notice(struct http *h, const struct http_client *client, const char *reason)
+static void post_notice(struct http *h, const struct http_peer *client, const char *reason)
 {
     pthread_mutex_lock(&h->lock);
     bool ok = !h->stopping && h->notices < NOTICES_MAX;
@@ -80,7 +80,7 @@ static void post_notice(struct http *h, const struct http_client *client, const 
     env_post(h->options.env, &notice->post, http_notice_run);
 }
 
-static void describe_peer(struct MHD_Connection *connection, struct http_client *client)
+static void describe_peer(struct MHD_Connection *connection, struct http_peer *client)
 {
     const struct sockaddr *address =
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
@@ -94,7 +94,7 @@ static void describe_peer(struct MHD_Connection *connection, struct http_client 
 
 /* Closes the connection if the client and the port disagree about TLS. libmicrohttpd never shows us the bytes
  * that it cannot parse, so this peeks at the socket first. */
-static void check_first_byte(struct http *h, struct http_client *client)
+static void check_first_byte(struct http *h, struct http_peer *client)
 {
     unsigned char first;
     if (recv(client->fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
@@ -115,9 +115,9 @@ static struct https_credentials *ref_credentials(struct http *h)
     return credentials;
 }
 
-static struct http_client *client_create(struct http *h, struct MHD_Connection *connection)
+static struct http_peer *client_create(struct http *h, struct MHD_Connection *connection)
 {
-    struct http_client *client = memory_zalloc(sizeof(*client));
+    struct http_peer *client = memory_zalloc(sizeof(*client));
     client->http = h;
     list_init(&client->ended_node);
     client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
@@ -139,13 +139,13 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
 }
 
 /* Lets the event loop release what the client's request has held. Requires the lock. */
-static void note_ended(struct http *h, struct http_client *client)
+static void note_ended(struct http *h, struct http_peer *client)
 {
     if (list_empty(&client->ended_node))
         list_push(&h->ended_clients, &client->ended_node);
 }
 
-static void client_destroy(struct http *h, struct http_client *client)
+static void client_destroy(struct http *h, struct http_peer *client)
 {
     if (http_uses_tls(h)) {
         const char *failure = https_session_failure(&client->tls);
@@ -173,7 +173,7 @@ static void on_connection(void *data, struct MHD_Connection *connection, void **
     }
 }
 
-static struct http_client *client_of(struct MHD_Connection *connection)
+static struct http_peer *client_of(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -181,7 +181,7 @@ static struct http_client *client_of(struct MHD_Connection *connection)
 /* Returns false if the client has been evicted. */
 static bool set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
 {
-    struct http_client *client = client_of(connection);
+    struct http_peer *client = client_of(connection);
     if (client == NULL)
         return false;
     pthread_mutex_lock(&h->lock);
@@ -201,7 +201,7 @@ static bool set_busy(struct http *h, struct MHD_Connection *connection, bool bus
     return is_linked;
 }
 
-static void note_resumed(struct http *h, struct http_client *client)
+static void note_resumed(struct http *h, struct http_peer *client)
 {
     client->is_suspended = false;
     pthread_mutex_lock(&h->lock);
@@ -341,7 +341,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
 
 /* Fills the TLS fields of a request. Returns false if the connection must be closed, for example because its
  * certificate was revoked after the handshake. */
-static bool accept_https_request(struct http *h, const struct http_client *client,
+static bool accept_https_request(struct http *h, const struct http_peer *client,
                                  struct http_request *request)
 {
     struct https_credentials *current = ref_credentials(h);
@@ -370,7 +370,7 @@ static void discard_body(struct http_call *call, int status)
 static void note_progress(struct http_call *call, size_t size)
 {
     struct http *h = call->http;
-    struct http_client *client = client_of(call->connection);
+    struct http_peer *client = client_of(call->connection);
     uint64_t now_ns = env_clock_ns(h->options.env);
     uint64_t earned_ns = size * (h->options.request_timeout_ms * NS_PER_MS / call->request.announced_bytes);
     pthread_mutex_lock(&h->lock);
@@ -471,7 +471,7 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
 static ssize_t read_stream(void *data, uint64_t position, char *out, size_t capacity)
 {
     struct http_call *call = data;
-    struct http_client *client = client_of(call->connection);
+    struct http_peer *client = client_of(call->connection);
     struct bytes *body = &call->response.body;
     (void)position;
     if (client->is_suspended)

@@ -28,13 +28,13 @@ bool http_uses_tls(const struct http *h)
     return h->options.security != LISTENER_PLAINTEXT;
 }
 
-void http_client_unlink(struct http_client *client)
+void http_client_unlink(struct http_peer *client)
 {
     client->http->client_count -= !list_empty(&client->node);
     list_remove(&client->node);
 }
 
-void http_client_evict(struct http_client *client)
+void http_client_evict(struct http_peer *client)
 {
     http_client_unlink(client);
     /* libmicrohttpd detects the hangup and closes the descriptor. */
@@ -45,14 +45,14 @@ void http_client_evict(struct http_client *client)
 
 void http_disconnect(struct http_connection *connection)
 {
-    struct http_client *client = container_of(connection, struct http_client, connection);
+    struct http_peer *client = container_of(connection, struct http_peer, connection);
     pthread_mutex_lock(&client->http->lock);
     if (!list_empty(&client->node))
         http_client_evict(client);
     pthread_mutex_unlock(&client->http->lock);
 }
 
-static void release_request(struct http_client *client)
+static void release_request(struct http_peer *client)
 {
     fair_hold_close(&client->connection.body);
     fair_hold_close(&client->connection.stream[0]);
@@ -67,7 +67,7 @@ static void collect_ended_clients(struct http *h)
 {
     pthread_mutex_lock(&h->lock);
     while (!list_empty(&h->ended_clients)) {
-        struct http_client *client = LIST_ITEM(list_first(&h->ended_clients), struct http_client, ended_node);
+        struct http_peer *client = LIST_ITEM(list_first(&h->ended_clients), struct http_peer, ended_node);
         list_remove(&client->ended_node);
         release_request(client);
         if (!client->is_closed)
@@ -83,7 +83,7 @@ static void collect_ended_clients(struct http *h)
 
 /* A response with leased messages cannot be dropped, so long polls that end together can exceed the pool.
  * Returns true if the client has not read its response then, and its user is above its share. */
-static bool hoards_memory(const struct http_client *client)
+static bool hoards_memory(const struct http_peer *client)
 {
     const struct http_options *o = &client->http->options;
     return o->responses != NULL && o->responses->used > o->responses->capacity && client->responded_ms != 0 &&
@@ -98,7 +98,7 @@ static void evict_stalled_uploads(struct http *h)
     uint64_t now_ns = env_clock_ns(h->options.env);
     pthread_mutex_lock(&h->lock);
     for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
-        struct http_client *client = LIST_ITEM(node, struct http_client, node);
+        struct http_peer *client = LIST_ITEM(node, struct http_peer, node);
         next = node->next;
         if (pool == NULL ||
             pool->used + max_size(h->options.body_max_bytes, DEFAULT_BODY_MAX_BYTES) <= pool->capacity)
@@ -120,7 +120,7 @@ static void check_deadlines(struct env_timer *timer)
     evict_stalled_uploads(h); /* Another listener may need the pool. */
     pthread_mutex_lock(&h->lock);
     for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
-        struct http_client *client = LIST_ITEM(node, struct http_client, node);
+        struct http_peer *client = LIST_ITEM(node, struct http_peer, node);
         next = node->next;
         if (client->busy ? hoards_memory(client) : now_ns > client->deadline_ns)
             http_client_evict(client);
@@ -196,7 +196,7 @@ static bool has_busy_client(struct http *h)
     bool is_busy = false;
     pthread_mutex_lock(&h->lock);
     LIST_FOR_EACH (node, &h->clients)
-        is_busy |= LIST_ITEM(node, struct http_client, node)->busy;
+        is_busy |= LIST_ITEM(node, struct http_peer, node)->busy;
     pthread_mutex_unlock(&h->lock);
     return is_busy;
 }
@@ -220,9 +220,9 @@ static void finish_stop(struct env_timer *timer)
     stopped(data);
 }
 
-static struct http_client *client_of_call(const struct http_call *call)
+static struct http_peer *client_of_call(const struct http_call *call)
 {
-    return container_of(call->request.connection, struct http_client, connection);
+    return container_of(call->request.connection, struct http_peer, connection);
 }
 
 /* Counts the memory of the response, and sets the size to which it may grow. */
@@ -257,7 +257,7 @@ void http_set_user(const struct http_request *request, struct http_response *res
 static bool run_handler(struct http_call *call)
 {
     const struct http_options *o = &call->http->options;
-    struct http_client *client = client_of_call(call);
+    struct http_peer *client = client_of_call(call);
     if (call->body_state == BODY_ASKING) {
         evict_stalled_uploads(call->http);
         return o->admit_body(o->data, &call->request, &call->response);

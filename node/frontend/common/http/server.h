@@ -44,7 +44,7 @@ struct http {
 };
 
 /* The state of one HTTP connection. */
-struct http_client {
+struct http_peer {
     /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
     struct list node;
     struct list ended_node; /* Link in `ended_clients`. The lock protects it and the two flags below. */
@@ -104,9 +104,9 @@ struct http_call {
 
 bool http_uses_tls(const struct http *h);
 /* Requires the lock. */
-void http_client_unlink(struct http_client *client);
+void http_client_unlink(struct http_peer *client);
 /* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
-void http_client_evict(struct http_client *client);
+void http_client_evict(struct http_peer *client);
 
 /* ---- on the event loop ---- */
 

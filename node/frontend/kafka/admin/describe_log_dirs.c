@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct replica {
+struct described_replica {
     const char *topic;
     uint32_t index;
     uint64_t size_bytes;
@@ -14,7 +14,7 @@ struct replica {
 struct listing {
     struct request *request;
     const struct metadata *metadata;
-    struct replica *replicas; /* Allocated in the arena. */
+    struct described_replica *replicas; /* Allocated in the arena. */
     size_t count;
     size_t capacity;
 };
@@ -25,7 +25,7 @@ static void add_replica(struct listing *l, const struct topic_meta *topic, uint3
     if (!view_local_replica(l->request->server->service, &topic->partitions[index], &view))
         return;
     int64_t lag = view.high_watermark - view.end_offset;
-    l->replicas[l->count++] = (struct replica){
+    l->replicas[l->count++] = (struct described_replica){
         .topic = topic->name, .index = index, .size_bytes = view.size_bytes, .lag = lag > 0 ? lag : 0};
 }
 
@@ -37,7 +37,7 @@ static void add_all_replicas(void *data, const struct topic_meta *topic)
 
 static int by_topic(const void *a, const void *b)
 {
-    const struct replica *x = a, *y = b;
+    const struct described_replica *x = a, *y = b;
     int order = strcmp(x->topic, y->topic);
     return order != 0 ? order : (x->index > y->index) - (x->index < y->index);
 }

@@ -176,7 +176,7 @@ void subject_unsubscribe(struct subject_subscription *subscription)
 
 /* ---- routing ---- */
 
-struct route {
+struct subject_route {
     struct subjects *subjects;
     struct subject_envelope envelope;
     const struct session *publisher; /* NULL unless it is a client of this node. */
@@ -185,26 +185,26 @@ struct route {
     struct list receivers;
 };
 
-static bool is_pushed(const struct route *r)
+static bool is_pushed(const struct subject_route *r)
 {
     return r->envelope.queue != NULL;
 }
 
 /* Returns true if this is the publisher's node, which alone selects among the nodes. The message then cannot
  * overtake the interest in its reply. */
-static bool is_at_origin(const struct route *r)
+static bool is_at_origin(const struct subject_route *r)
 {
     return r->from == NULL || r->envelope.hops % 2 == 1;
 }
 
 /* A returned message does not name its session, so it could be that of any subscription here. */
-static bool accepts(const struct route *r, const struct subject_subscription *subscription)
+static bool accepts(const struct subject_route *r, const struct subject_subscription *subscription)
 {
     return !subscription->skips_own_session ||
            (r->from == NULL ? subscription->session != r->publisher : !is_at_origin(r));
 }
 
-static void add_candidate(struct route *r, struct interest *interest)
+static void add_candidate(struct subject_route *r, struct interest *interest)
 {
     struct subjects *subjects = r->subjects;
     if (r->candidate_count == subjects->candidates_capacity) {
@@ -215,7 +215,7 @@ static void add_candidate(struct route *r, struct interest *interest)
     subjects->candidates[r->candidate_count++] = interest;
 }
 
-static void select_peer(const struct route *r, const struct interest *interest)
+static void select_peer(const struct subject_route *r, const struct interest *interest)
 {
     subject_link_select(interest->set->link, interest->key.group);
     r->subjects->has_met_lag |= env_now_ms(r->subjects->service->env) < interest->lagging_until_ms;
@@ -223,7 +223,7 @@ static void select_peer(const struct route *r, const struct interest *interest)
 
 static void on_match(void *data, struct subject_trie_entry *entry)
 {
-    struct route *r = data;
+    struct subject_route *r = data;
     struct interest *interest = container_of(entry, struct interest, entry);
     struct subject_link *link = interest->set->link;
     if ((link != NULL && !is_at_origin(r)) || (r->envelope.hops > 0 && !is_in_group(interest)) ||
@@ -243,7 +243,7 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     }
 }
 
-static struct subject_subscription *next_member(const struct route *r, const struct interest *interest)
+static struct subject_subscription *next_member(const struct subject_route *r, const struct interest *interest)
 {
     if (is_pushed(r))
         LIST_FOR_EACH (node, &interest->subscriptions)
@@ -259,7 +259,7 @@ enum rank { RANK_NONE, RANK_WITHDRAWN, RANK_STALLED_PEER, RANK_PEER, RANK_HOST }
 
 /* A client cannot choose its core, so all cores of the host rank alike. One node sends all messages of a push
  * consumer, so it must not prefer its own members. */
-static enum rank rank_of(const struct route *r, struct interest *interest)
+static enum rank rank_of(const struct subject_route *r, struct interest *interest)
 {
     if (interest->set->link == NULL && next_member(r, interest) == NULL)
         return RANK_NONE;
@@ -277,7 +277,7 @@ static enum rank rank_of(const struct route *r, struct interest *interest)
 /* Selects one member of a queue group. The interests of the highest rank take turns in proportion to their
  * members (smooth weighted round robin), and so do the members of one interest. Returns false if there is
  * none. */
-static bool select_member(struct route *r, struct interest *const *candidates, size_t count)
+static bool select_member(struct subject_route *r, struct interest *const *candidates, size_t count)
 {
     struct interest *chosen = NULL;
     enum rank best = RANK_WITHDRAWN;
@@ -310,7 +310,7 @@ static bool select_member(struct route *r, struct interest *const *candidates, s
 
 /* Handles a peer's message for a queue group that has no member for it. The peer gets this node's withdrawal
  * first, so it selects another node. */
-static void return_to_origin(struct route *r, const char *group)
+static void return_to_origin(struct subject_route *r, const char *group)
 {
     if (is_at_origin(r) || r->envelope.hops == SUBJECT_HOPS_MAX ||
         env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_MESSAGE_DROPPED)) {
@@ -328,7 +328,7 @@ static int compare_groups(const void *a, const void *b)
 }
 
 /* Returns the position after the candidates of `group`, which begin at `first` if there are any. */
-static size_t find_group_end(const struct route *r, size_t first, const char *group)
+static size_t find_group_end(const struct subject_route *r, size_t first, const char *group)
 {
     while (first < r->candidate_count && strcmp(r->subjects->candidates[first]->key.group, group) == 0)
         first++;
@@ -336,7 +336,7 @@ static size_t find_group_end(const struct route *r, size_t first, const char *gr
 }
 
 /* Serves the groups that a peer's message names. */
-static void select_named_members(struct route *r)
+static void select_named_members(struct subject_route *r)
 {
     struct interest **candidates = r->subjects->candidates;
     size_t first = 0;
@@ -352,7 +352,7 @@ static void select_named_members(struct route *r)
 }
 
 /* As in NATS, the name alone identifies a queue group, whatever the patterns of its members. */
-static void select_members(struct route *r)
+static void select_members(struct subject_route *r)
 {
     struct interest **candidates = r->subjects->candidates;
     if (r->candidate_count > 1)
@@ -370,7 +370,7 @@ static void select_members(struct route *r)
 /* Charges the receiver's fetch quota. A message cannot wait, so a receiver may run ahead of its quota by the
  * longest wait, and misses messages beyond that. Responses are exempt, because reading their records has been
  * charged. A peer's response shows only in that its subject is not its address. */
-static bool admit_delivery(const struct route *r, const struct session *receiver)
+static bool admit_delivery(const struct subject_route *r, const struct session *receiver)
 {
     const struct subject_message *m = &r->envelope.message;
     if (is_pushed(r))
@@ -385,7 +385,7 @@ static bool admit_delivery(const struct route *r, const struct session *receiver
     return true;
 }
 
-static void check_lag(const struct route *r, struct subject_subscription *receiver)
+static void check_lag(const struct subject_route *r, struct subject_subscription *receiver)
 {
     bool lags = receiver->is_lagging != NULL && receiver->is_lagging(receiver->data);
     if (r->from == NULL) {
@@ -404,7 +404,7 @@ bool subject_take_lag(struct service *s)
 }
 
 /* Returns false if the message has no receiver. */
-static bool route_message(struct route *r)
+static bool route_message(struct subject_route *r)
 {
     struct subjects *subjects = r->subjects;
     ASSERT(!subjects->is_delivering);
@@ -439,12 +439,12 @@ static bool route_message(struct route *r)
 
 static void on_received(void *data, struct subject_link *from, const struct subject_envelope *e)
 {
-    route_message(&(struct route){.subjects = data, .envelope = *e, .from = from});
+    route_message(&(struct subject_route){.subjects = data, .envelope = *e, .from = from});
 }
 
 int subject_publish(const struct session *session, const struct subject_message *message)
 {
-    struct route r = {.subjects = subjects_of(session->service),
+    struct subject_route r = {.subjects = subjects_of(session->service),
                       .envelope = {.address = message->subject, .message = *message},
                       .publisher = session};
     if (!subject_envelope_is_valid(&r.envelope) || message->size > SUBJECT_MESSAGE_MAX_BYTES)
@@ -460,7 +460,7 @@ int subject_publish(const struct session *session, const struct subject_message 
 bool subjects_route(struct subjects *subjects, const struct subject_envelope *e)
 {
     return subject_envelope_is_valid(e) &&
-           route_message(&(struct route){.subjects = subjects, .envelope = *e});
+           route_message(&(struct subject_route){.subjects = subjects, .envelope = *e});
 }
 
 bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message)
@@ -471,7 +471,7 @@ bool subject_respond(struct service *s, const char *inbox, const struct subject_
 
 void subject_show(const struct session *session, const char *address, const struct subject_message *request)
 {
-    struct route r = {.subjects = subjects_of(session->service),
+    struct subject_route r = {.subjects = subjects_of(session->service),
                       .envelope = {.address = address, .message = *request},
                       .publisher = session};
     if (!subject_has_subscribers(session->service, address) || !subject_envelope_is_valid(&r.envelope))

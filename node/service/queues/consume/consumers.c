@@ -91,7 +91,7 @@ static void report_receiver(const struct listing *l, struct receiver *r)
     if (!o->settles_on_delivery)
         view.prefetch = o->prefetch == 0 && r->pool != NULL ? r->pool->limit : o->prefetch;
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        struct holder *h = r->holders[i];
+        struct receiver_holder *h = r->holders[i];
         view.number = h->id;
         view.age_ms = age_ms(l->now_ms, delivery_times_update(&h->times, &h->held, &h->buffered));
         view.times = &h->times;

@@ -166,7 +166,7 @@ size_t credit_window_bytes(const struct receiver *r)
 
 /* A message of any size can exceed the window, so the window alone does not limit the node's memory. The
  * holder must have no credit left, or later messages could overtake the returned ones. */
-bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
+bool credit_evicts_buffered(const struct receiver *r, const struct receiver_holder *h)
 {
     if (credit_of(r) == 0 && h->is_idle)
         return true;
@@ -175,7 +175,7 @@ bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
            !log_request_is_pending(&h->poll);
 }
 
-static void top_up(struct holder *h, size_t messages, size_t bytes)
+static void top_up(struct receiver_holder *h, size_t messages, size_t bytes)
 {
     if (!holder_may_ask(h))
         return;
@@ -186,7 +186,7 @@ static void top_up(struct holder *h, size_t messages, size_t bytes)
                           more_bytes > 0 ? (uint64_t)more_bytes : 0);
 }
 
-static bool can_poll(const struct receiver *r, const struct holder *h)
+static bool can_poll(const struct receiver *r, const struct receiver_holder *h)
 {
     return holder_may_ask(h) && (r->source.drained != NULL ? !h->is_drained : h->has_work);
 }
@@ -201,7 +201,7 @@ static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
         return 0;
     size_t bytes_each = bytes / r->logs.count + 1;
     while (candidates > 0 && asked < messages) {
-        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
+        struct receiver_holder *h = r->holders[r->next_poll++ % r->logs.count];
         if (!can_poll(r, h))
             continue;
         size_t share = (messages - asked + candidates - 1) / candidates;
@@ -218,7 +218,7 @@ static void select_mode(struct receiver *r)
     bool is_standing = r->logs.count == 1 && !has_limited_pool(r);
     if (is_standing == r->has_standing_credit)
         return;
-    struct holder *h = r->holders[0];
+    struct receiver_holder *h = r->holders[0];
     if (r->has_standing_credit || log_request_is_pending(&h->poll))
         holder_reattach(h);
     r->has_standing_credit = is_standing;
@@ -241,7 +241,7 @@ static void withdraw_excess(struct receiver *r)
         has_returned &= r->holders[i]->is_idle && r->holders[i]->buffered.size == 0;
     r->is_rewinding &= !has_returned;
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        struct holder *h = r->holders[i];
+        struct receiver_holder *h = r->holders[i];
         size_t allowed = r->source.drained != NULL ? 0 : room(credit_of(r), h->buffered.size);
         bool awaits_return =
             (r->is_rewinding || (r->source.credit == 0 && h->buffered.size > 0)) && !h->is_idle;

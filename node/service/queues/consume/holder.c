@@ -32,7 +32,7 @@ struct settlement {
 
 struct settle_request {
     struct list node;
-    struct holder *holder;
+    struct receiver_holder *holder;
     struct log_request request;
     uint64_t position;
     unsigned attempts;
@@ -45,7 +45,7 @@ static struct settle_request *settle_request_of(struct list *node)
     return LIST_ITEM(node, struct settle_request, node);
 }
 
-static Flotilla__QueueFrame frame_of(const struct holder *h, Flotilla__QueueFrame__BodyCase body)
+static Flotilla__QueueFrame frame_of(const struct receiver_holder *h, Flotilla__QueueFrame__BodyCase body)
 {
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = h->owner->queue_id;
@@ -55,14 +55,14 @@ static Flotilla__QueueFrame frame_of(const struct holder *h, Flotilla__QueueFram
     return frame;
 }
 
-static void fail(struct holder *h, int status, const char *text)
+static void fail(struct receiver_holder *h, int status, const char *text)
 {
     holder_end(h);
     h->owner->failed(h->owner, status, text);
 }
 
 /* Returns true for a success. After an error, the holder attaches again or ends. */
-static bool check_result(struct holder *h, const Flotilla__QueueResult *result)
+static bool check_result(struct receiver_holder *h, const Flotilla__QueueResult *result)
 {
     h->owner->changed(h->owner);
     if (result->error == 0)
@@ -83,12 +83,12 @@ static struct lease_range checked_range(int64_t first, uint32_t count, uint32_t 
     return is_valid ? (struct lease_range){first, count, delivery} : (struct lease_range){0};
 }
 
-static int64_t decode_offset(const struct holder *h, int64_t offset)
+static int64_t decode_offset(const struct receiver_holder *h, int64_t offset)
 {
     return offset >= 0 && offset < INBOX_FIRST_OFFSET ? h->first_offset + offset : -1;
 }
 
-static struct lease_range decode_range(const struct holder *h, const Flotilla__LeaseRange *range)
+static struct lease_range decode_range(const struct receiver_holder *h, const Flotilla__LeaseRange *range)
 {
     return checked_range(decode_offset(h, range->first), range->count, range->delivery);
 }
@@ -112,14 +112,14 @@ Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t fir
 
 /* ---- lost leases ---- */
 
-static void report_lost(struct holder *h, struct lease_range range, int cause)
+static void report_lost(struct receiver_holder *h, struct lease_range range, int cause)
 {
     for (uint32_t i = 0; i < range.count; i++)
         h->owner->lease_lost(h->owner, (struct message_ref){h->partition, range.delivery, range.first + i},
                              cause);
 }
 
-static void lose_leases(struct holder *h, Flotilla__LeaseRange *const *ranges, size_t count, int cause)
+static void lose_leases(struct receiver_holder *h, Flotilla__LeaseRange *const *ranges, size_t count, int cause)
 {
     for (size_t i = 0; i < count; i++) {
         struct lease_range range = decode_range(h, ranges[i]), taken;
@@ -152,7 +152,7 @@ static char *copy_error(const char *error)
 }
 
 /* Joins only the last settlement, because an extension must stay ahead of a later outcome of its message. */
-static void add_settlement(struct holder *h, struct lease_range range, enum message_outcome outcome,
+static void add_settlement(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                            int64_t delay_ms, const char *error)
 {
     if (h->has_ended)
@@ -176,7 +176,7 @@ static void add_settlement(struct holder *h, struct lease_range range, enum mess
         h->unsent_position = r->position;
 }
 
-static void remove_settle_request(struct holder *h, struct settle_request *r)
+static void remove_settle_request(struct receiver_holder *h, struct settle_request *r)
 {
     list_remove(&r->node);
     h->settle_count--;
@@ -205,7 +205,7 @@ static void on_settled(struct log_request *req, const Flotilla__QueueResult *res
 {
     (void)payload;
     struct settle_request *r = container_of(req, struct settle_request, request);
-    struct holder *h = r->holder;
+    struct receiver_holder *h = r->holder;
     if (!check_result(h, result))
         return;
     remove_settle_request(h, r);
@@ -224,7 +224,7 @@ static void on_settled(struct log_request *req, const Flotilla__QueueResult *res
     free_settle_request(r);
 }
 
-static void send_settle_request(struct holder *h, struct settle_request *r, bool is_awaited)
+static void send_settle_request(struct receiver_holder *h, struct settle_request *r, bool is_awaited)
 {
     Flotilla__QueueSettlement settlements[SETTLEMENTS_PER_REQUEST], *pointers[SETTLEMENTS_PER_REQUEST];
     for (size_t i = 0; i < r->count; i++) {
@@ -254,7 +254,7 @@ static void send_settle_request(struct holder *h, struct settle_request *r, bool
 }
 
 /* Ends the leader's wait for other operations, in which the settlements that were sent earlier may be. */
-static void send_haste(struct holder *h)
+static void send_haste(struct receiver_holder *h)
 {
     Flotilla__QueueSettle settle = FLOTILLA__QUEUE_SETTLE__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_SETTLE);
@@ -264,7 +264,7 @@ static void send_haste(struct holder *h)
 }
 
 /* The requests that are not pending are at the end of the list. */
-static void send_settlements(struct holder *h, bool is_awaited)
+static void send_settlements(struct receiver_holder *h, bool is_awaited)
 {
     struct list *node = list_last(&h->settlements);
     while (node != &h->settlements && !log_request_is_pending(&settle_request_of(node)->request))
@@ -275,13 +275,13 @@ static void send_settlements(struct holder *h, bool is_awaited)
         send_haste(h);
 }
 
-int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
+int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error)
 {
     return holder_settle_range(h, checked_range(ref.offset, 1, ref.delivery), outcome, delay_ms, error);
 }
 
-int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+int holder_settle_range(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error)
 {
     bool is_held = lease_set_overlaps(&h->held, range);
@@ -300,7 +300,7 @@ int holder_settle_range(struct holder *h, struct lease_range range, enum message
     return 0;
 }
 
-int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end)
+int holder_acknowledge_any(struct receiver_holder *h, int64_t first, int64_t end)
 {
     if (h->has_ended)
         return 0;
@@ -317,14 +317,14 @@ int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end)
     return 0;
 }
 
-bool holder_has_settled(const struct holder *h, uint64_t position)
+bool holder_has_settled(const struct receiver_holder *h, uint64_t position)
 {
     return list_empty(&h->settlements) || settle_request_of(list_first(&h->settlements))->position > position;
 }
 
 /* ---- buffered messages ---- */
 
-static struct buffered_run *first_run(const struct holder *h)
+static struct buffered_run *first_run(const struct receiver_holder *h)
 {
     return LIST_ITEM(list_first(&h->runs), struct buffered_run, node);
 }
@@ -334,7 +334,7 @@ static struct lease_range leases_of_run(const struct buffered_run *run)
     return (struct lease_range){run->run.first_offset, run->run.count, run->delivery};
 }
 
-static void drop_first_run(struct holder *h)
+static void drop_first_run(struct receiver_holder *h)
 {
     struct buffered_run *run = first_run(h);
     h->buffered_bytes -= run->bytes.size;
@@ -347,14 +347,14 @@ static void drop_first_run(struct holder *h)
     free(run);
 }
 
-static void drop_runs(struct holder *h)
+static void drop_runs(struct receiver_holder *h)
 {
     while (!list_empty(&h->runs))
         drop_first_run(h);
     lease_set_clear(&h->buffered);
 }
 
-static void buffer_run(struct holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
+static void buffer_run(struct receiver_holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
 {
     struct lease_range range = checked_range(decode_offset(h, wire->first), wire->count, wire->deliveries);
     struct buffered_run *run = memory_alloc(sizeof *run);
@@ -373,7 +373,7 @@ static void buffer_run(struct holder *h, const Flotilla__RecordRun *wire, struct
     h->owner->router->buffered_bytes += bytes.size;
 }
 
-static void use_credit(struct holder *h, const Flotilla__RecordRun *run)
+static void use_credit(struct receiver_holder *h, const Flotilla__RecordRun *run)
 {
     if (log_request_is_pending(&h->poll)) {
         h->polled_messages -= run->count < h->polled_messages ? run->count : h->polled_messages;
@@ -384,7 +384,7 @@ static void use_credit(struct holder *h, const Flotilla__RecordRun *run)
     }
 }
 
-static void receive_messages(struct holder *h, const Flotilla__QueueDeliver *deliver,
+static void receive_messages(struct receiver_holder *h, const Flotilla__QueueDeliver *deliver,
                              const struct slice *payload)
 {
     size_t at = 0;
@@ -402,19 +402,19 @@ static void receive_messages(struct holder *h, const Flotilla__QueueDeliver *del
 }
 
 /* Counts a failure for the messages that cannot be decoded, so that they end as dead letters. */
-static void fail_rest_of_run(struct holder *h, const struct buffered_run *run)
+static void fail_rest_of_run(struct receiver_holder *h, const struct buffered_run *run)
 {
     struct lease_range taken;
     while (lease_set_take(&h->buffered, leases_of_run(run), &taken))
         add_settlement(h, taken, OUTCOME_RETRY, -1, "the record cannot be decoded");
 }
 
-static bool is_waiting(const struct holder *h, const struct buffered_run *run)
+static bool is_waiting(const struct receiver_holder *h, const struct buffered_run *run)
 {
     return lease_set_overlaps(&h->buffered, leases_of_run(run));
 }
 
-static bool is_waiting_last_attempt(const struct holder *h, const struct buffered_run *run)
+static bool is_waiting_last_attempt(const struct receiver_holder *h, const struct buffered_run *run)
 {
     return run->is_alone && is_waiting(h, run);
 }
@@ -425,7 +425,7 @@ static bool is_selected(const struct buffered_run *run, enum holder_selection se
            (!run->is_alone && (selection == SELECT_ALL_BUT_LAST_ATTEMPTS || run->delivery == 1));
 }
 
-bool holder_has_last_attempt(const struct holder *h)
+bool holder_has_last_attempt(const struct receiver_holder *h)
 {
     if (h->last_attempt_runs == 0)
         return false;
@@ -435,13 +435,13 @@ bool holder_has_last_attempt(const struct holder *h)
     return false;
 }
 
-void holder_extend_buffered(struct holder *h)
+void holder_extend_buffered(struct receiver_holder *h)
 {
     for (size_t i = 0; i < h->buffered.range_count && h->settle_count < SETTLE_REQUESTS_MAX; i++)
         add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
 }
 
-bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery)
+bool holder_take(struct receiver_holder *h, enum holder_selection selection, struct delivery *delivery)
 {
     while (!list_empty(&h->runs)) {
         const struct buffered_run *run = first_run(h);
@@ -487,7 +487,7 @@ static bool slice_run(const struct buffered_run *run, struct lease_range part, s
     return true;
 }
 
-bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out)
+bool holder_take_run(struct receiver_holder *h, uint32_t max, struct delivered_run *out)
 {
     for (; !list_empty(&h->runs); drop_first_run(h)) {
         const struct buffered_run *run = first_run(h);
@@ -515,21 +515,21 @@ bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out)
     return false;
 }
 
-void holder_release_taken(struct holder *h)
+void holder_release_taken(struct receiver_holder *h)
 {
     if (h->buffered.size == 0)
         while (!list_empty(&h->runs))
             drop_first_run(h);
 }
 
-void holder_return_buffered(struct holder *h)
+void holder_return_buffered(struct receiver_holder *h)
 {
     for (size_t i = 0; i < h->buffered.range_count; i++)
         add_settlement(h, h->buffered.ranges[i], OUTCOME_UNSENT, -1, "");
     drop_runs(h);
 }
 
-void holder_release_held(struct holder *h)
+void holder_release_held(struct receiver_holder *h)
 {
     for (size_t i = 0; i < h->held.range_count; i++)
         add_settlement(h, h->held.ranges[i], OUTCOME_RELEASE, 0, "");
@@ -537,7 +537,7 @@ void holder_release_held(struct holder *h)
     lease_set_clear(&h->excusable);
 }
 
-void holder_release_excusable(struct holder *h)
+void holder_release_excusable(struct receiver_holder *h)
 {
     for (size_t i = 0; i < h->excusable.range_count; i++)
         for (struct lease_range range; lease_set_take(&h->held, h->excusable.ranges[i], &range);)
@@ -550,12 +550,12 @@ void holder_release_excusable(struct holder *h)
 /* OUTCOME_UNSENT frees a delivery number, so the message's next lease looks like the returned one. If the
  * result were lost, the next attachment would claim that lease, and the leader would resend only the later
  * messages. */
-bool holder_may_ask(const struct holder *h)
+bool holder_may_ask(const struct receiver_holder *h)
 {
     return h->is_attached && !log_request_is_pending(&h->poll) && holder_has_settled(h, h->unsent_position);
 }
 
-void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
+void holder_add_credit(struct receiver_holder *h, uint32_t messages, uint64_t bytes)
 {
     ASSERT(holder_may_ask(h));
     Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
@@ -569,7 +569,7 @@ void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)
     log_client_send(&h->client, &frame, NULL);
 }
 
-void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause)
+void holder_report_pause(struct receiver_holder *h, Flotilla__TransactionPause pause)
 {
     Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
     credit.pause = pause;
@@ -582,7 +582,7 @@ static void on_polled(struct log_request *req, const Flotilla__QueueResult *resu
                       const struct slice *payload)
 {
     (void)payload;
-    struct holder *h = container_of(req, struct holder, poll);
+    struct receiver_holder *h = container_of(req, struct receiver_holder, poll);
     h->polled_messages = 0;
     if (!check_result(h, result))
         return;
@@ -592,7 +592,7 @@ static void on_polled(struct log_request *req, const Flotilla__QueueResult *resu
     h->is_drained |= h->poll_is_empty;
 }
 
-static void send_poll(struct holder *h, Flotilla__QueuePoll *poll)
+static void send_poll(struct receiver_holder *h, Flotilla__QueuePoll *poll)
 {
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_POLL);
     poll->is_prefetch = h->owner->prefetches;
@@ -604,7 +604,7 @@ static void send_poll(struct holder *h, Flotilla__QueuePoll *poll)
     log_client_request(&h->client, &h->poll, &frame, NULL, on_polled);
 }
 
-void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify)
+void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, bool notify)
 {
     ASSERT(holder_may_ask(h));
     Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
@@ -614,7 +614,7 @@ void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notif
     send_poll(h, &poll);
 }
 
-void holder_withdraw_credit(struct holder *h)
+void holder_withdraw_credit(struct receiver_holder *h)
 {
     Flotilla__QueuePoll poll = FLOTILLA__QUEUE_POLL__INIT;
     poll.withdraws_credit = true;
@@ -622,7 +622,7 @@ void holder_withdraw_credit(struct holder *h)
     send_poll(h, &poll);
 }
 
-void holder_begin_drain(struct holder *h)
+void holder_begin_drain(struct receiver_holder *h)
 {
     h->is_drained = h->poll_is_empty = false;
 }
@@ -633,7 +633,7 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
                         const struct slice *payload)
 {
     (void)payload;
-    struct holder *h = container_of(req, struct holder, attach);
+    struct receiver_holder *h = container_of(req, struct receiver_holder, attach);
     h->owner->has_dropped_settlements |= result->error == ERR_LEASE_LOST && !list_empty(&h->settlements);
     if (result->error == ERR_OVERLOADED && !h->was_attached) {
         fail(h, result->error, log_result_text(result));
@@ -657,14 +657,14 @@ static size_t count_redeliveries(const struct lease_set *set)
     return count;
 }
 
-size_t holder_awaited_redeliveries(const struct holder *h)
+size_t holder_awaited_redeliveries(const struct receiver_holder *h)
 {
     size_t unsettled = count_redeliveries(&h->held) + count_redeliveries(&h->lost);
     size_t overdue = count_redeliveries(&h->overdue);
     return unsettled > overdue ? unsettled - overdue : 0;
 }
 
-void holder_mark_overdue(struct holder *h)
+void holder_mark_overdue(struct receiver_holder *h)
 {
     lease_set_clear(&h->overdue);
     add_all(&h->overdue, &h->held);
@@ -673,7 +673,7 @@ void holder_mark_overdue(struct holder *h)
 
 static void on_connected(struct log_client *c)
 {
-    struct holder *h = container_of(c, struct holder, client);
+    struct receiver_holder *h = container_of(c, struct receiver_holder, client);
     struct lease_set known = {0};
     add_all(&known, &h->held);
     add_all(&known, &h->buffered);
@@ -704,14 +704,14 @@ static void on_connected(struct log_client *c)
 
 static void on_disconnected(struct log_client *c)
 {
-    struct holder *h = container_of(c, struct holder, client);
+    struct receiver_holder *h = container_of(c, struct receiver_holder, client);
     h->is_attached = h->is_canceled = h->has_handed_over = h->is_idle = false;
     h->credit_messages = h->credit_bytes = 0;
     h->polled_messages = 0;
     h->owner->changed(h->owner);
 }
 
-void holder_reattach(struct holder *h)
+void holder_reattach(struct receiver_holder *h)
 {
     if (!h->has_ended)
         log_client_reconnect(&h->client);
@@ -719,7 +719,7 @@ void holder_reattach(struct holder *h)
 
 void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload)
 {
-    struct holder *h;
+    struct receiver_holder *h;
     HASH_FIND(hh, r->holders, &frame->holder, sizeof frame->holder, h);
     if (h == NULL || frame->attachment != h->attachment || !log_client_is_connected(&h->client))
         return;
@@ -760,7 +760,7 @@ static void on_canceled(struct log_request *req, const Flotilla__QueueResult *re
                         const struct slice *payload)
 {
     (void)payload;
-    struct holder *h = container_of(req, struct holder, cancel);
+    struct receiver_holder *h = container_of(req, struct receiver_holder, cancel);
     h->is_canceled = check_result(h, result);
 }
 
@@ -768,11 +768,11 @@ static void on_detached(struct log_request *req, const Flotilla__QueueResult *re
                         const struct slice *payload)
 {
     (void)payload;
-    struct holder *h = container_of(req, struct holder, detach);
+    struct receiver_holder *h = container_of(req, struct receiver_holder, detach);
     h->is_detached = check_result(h, result);
 }
 
-static void send_cancel(struct holder *h)
+static void send_cancel(struct receiver_holder *h)
 {
     Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
@@ -782,7 +782,7 @@ static void send_cancel(struct holder *h)
 }
 
 /* It needs no result, because a new connection repeats it. */
-static void send_handover(struct holder *h)
+static void send_handover(struct receiver_holder *h)
 {
     Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
@@ -791,7 +791,7 @@ static void send_handover(struct holder *h)
     log_client_send(&h->client, &frame, NULL);
 }
 
-static void send_detach(struct holder *h)
+static void send_detach(struct receiver_holder *h)
 {
     Flotilla__QueueDetach detach = FLOTILLA__QUEUE_DETACH__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_DETACH);
@@ -802,7 +802,7 @@ static void send_detach(struct holder *h)
 /* The cancel precedes the settlements, so that leftover credit does not lease the returned messages again.
  * The detach waits for the cancel's result, so that it counts no failure for a message that was still in
  * flight. So does the handover, so that the successor receives such a message before the later ones. */
-void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
+void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_awaited)
 {
     if (goal != HOLDER_STAY && (h->attachment == 0 || (h->is_detached && list_empty(&h->settlements))))
         holder_end(h);
@@ -818,7 +818,7 @@ void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
         send_detach(h);
 }
 
-void holder_end(struct holder *h)
+void holder_end(struct receiver_holder *h)
 {
     /* While the link is up, the leader would keep the holder and its leases. */
     if (log_client_is_connected(&h->client) && !h->is_detached && !log_request_is_pending(&h->detach))
@@ -834,11 +834,11 @@ void holder_end(struct holder *h)
     }
 }
 
-struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
+struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
 {
     static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
     struct queue_router *r = owner->router;
-    struct holder *h = memory_zalloc(sizeof *h);
+    struct receiver_holder *h = memory_zalloc(sizeof *h);
     h->owner = owner;
     h->partition = log.partition;
     h->first_offset = log.first_offset;
@@ -850,7 +850,7 @@ struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref lo
     return h;
 }
 
-void holder_destroy(struct holder *h)
+void holder_destroy(struct receiver_holder *h)
 {
     holder_end(h);
     drop_runs(h);

@@ -42,7 +42,7 @@ struct holder_owner {
 };
 
 /* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */
-struct holder {
+struct receiver_holder {
     struct holder_owner *owner;
     struct log_client client;
     uint32_t partition;
@@ -93,61 +93,61 @@ struct holder {
     bool is_awaited;     /* True if the leader knows that the last settlement is awaited. */
 };
 
-struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
-void holder_destroy(struct holder *h);
+struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
+void holder_destroy(struct receiver_holder *h);
 /* Drops the settlements, and sends a last detach without waiting for its result. */
-void holder_end(struct holder *h);
+void holder_end(struct receiver_holder *h);
 /* Attaches again, which withdraws the credit and applies the owner's current terms. */
-void holder_reattach(struct holder *h);
+void holder_reattach(struct receiver_holder *h);
 
 /* Returns true if holder_add_credit and holder_poll are allowed: the holder is attached, and awaits the
  * result of neither a poll nor an OUTCOME_UNSENT. */
-bool holder_may_ask(const struct holder *h);
+bool holder_may_ask(const struct receiver_holder *h);
 
 /* These three need an attachment. Only one poll may be pending. */
-void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
-void holder_report_pause(struct holder *h, Flotilla__TransactionPause pause);
-void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
+void holder_add_credit(struct receiver_holder *h, uint32_t messages, uint64_t bytes);
+void holder_report_pause(struct receiver_holder *h, Flotilla__TransactionPause pause);
+void holder_poll(struct receiver_holder *h, uint32_t messages, uint64_t bytes, bool notify);
 /* Removes the standing credit with a poll, whose result follows the last message that the credit leased. */
-void holder_withdraw_credit(struct holder *h);
-void holder_begin_drain(struct holder *h);
+void holder_withdraw_credit(struct receiver_holder *h);
+void holder_begin_drain(struct receiver_holder *h);
 
 enum holder_selection { SELECT_FIRST_DELIVERIES, SELECT_ALL_BUT_LAST_ATTEMPTS, SELECT_ALL };
 
 /* Takes the next buffered message if `selection` includes it, or returns false. The delivery is valid until
  * the next call of one of these three functions. */
-bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery);
+bool holder_take(struct receiver_holder *h, enum holder_selection selection, struct delivery *delivery);
 /* Frees the buffer if all of its messages have been taken. */
-void holder_release_taken(struct holder *h);
+void holder_release_taken(struct receiver_holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
-void holder_return_buffered(struct holder *h);
+void holder_return_buffered(struct receiver_holder *h);
 /* Takes up to `max` buffered messages, or returns false. The caller owns `out->bytes`. A holder serves either
  * this function or holder_take. */
-bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out);
+bool holder_take_run(struct receiver_holder *h, uint32_t max, struct delivered_run *out);
 /* Settles the held messages with OUTCOME_RELEASE. */
-void holder_release_held(struct holder *h);
-void holder_release_excusable(struct holder *h);
+void holder_release_held(struct receiver_holder *h);
+void holder_release_excusable(struct receiver_holder *h);
 /* Returns true if a last attempt is buffered. */
-bool holder_has_last_attempt(const struct holder *h);
-void holder_extend_buffered(struct holder *h);
+bool holder_has_last_attempt(const struct receiver_holder *h);
+void holder_extend_buffered(struct receiver_holder *h);
 /* Returns the number of unsettled messages that are redeliveries and not overdue. */
-size_t holder_awaited_redeliveries(const struct holder *h);
+size_t holder_awaited_redeliveries(const struct receiver_holder *h);
 /* Adds all delivered and unsettled messages to `overdue`. */
-void holder_mark_overdue(struct holder *h);
+void holder_mark_overdue(struct receiver_holder *h);
 /* Works like receiver_settle. */
-int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
+int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error);
 /* Works like holder_settle for a range that is completely in `held`, or completely in `lost`. */
-int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+int holder_settle_range(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error);
 /* Works like receiver_acknowledge_any. */
-int holder_acknowledge_any(struct holder *h, int64_t first, int64_t end);
+int holder_acknowledge_any(struct receiver_holder *h, int64_t first, int64_t end);
 /* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
-bool holder_has_settled(const struct holder *h, uint64_t position);
+bool holder_has_settled(const struct receiver_holder *h, uint64_t position);
 
 enum holder_goal { HOLDER_STAY, HOLDER_CANCEL, HOLDER_LEAVE };
 /* Sends the new settlements, and the next request towards the goal. A holder that has left has ended. */
-void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited);
+void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_awaited);
 
 /* Returns the set's ranges, relative to `first_offset`, in a single allocation, or NULL if it is empty. */
 Flotilla__LeaseRange **lease_set_encode(const struct lease_set *set, int64_t first_offset);

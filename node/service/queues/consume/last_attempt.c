@@ -173,7 +173,7 @@ bool last_attempt_may_begin(const struct receiver *r)
     return (turn_of(r) == NULL || turn_of(r)->running == NULL) && awaited_by(r) == 0;
 }
 
-void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref)
+void last_attempt_begin(struct receiver *r, struct receiver_holder *h, struct message_ref ref)
 {
     r->last_attempt.holder = h;
     if (turn_of(r) != NULL) {

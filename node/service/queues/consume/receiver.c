@@ -33,7 +33,7 @@ void receiver_wake(struct receiver *r)
 }
 
 /* Returns NULL if the receiver does not read the message's log, or is leaving. */
-static struct holder *holder_of(const struct receiver *r, uint32_t partition, int64_t offset)
+static struct receiver_holder *holder_of(const struct receiver *r, uint32_t partition, int64_t offset)
 {
     uint32_t index;
     return r->goal != HOLDER_LEAVE && queue_logs_find(&r->logs, partition, offset, &index) ? r->holders[index]
@@ -146,7 +146,7 @@ static bool isolates(const struct receiver *r)
 }
 
 /* This function and the next two return the number of bytes that they delivered. */
-static size_t deliver_runs(struct receiver *r, struct holder *h)
+static size_t deliver_runs(struct receiver *r, struct receiver_holder *h)
 {
     size_t bytes = 0;
     struct delivered_run run;
@@ -160,7 +160,7 @@ static size_t deliver_runs(struct receiver *r, struct holder *h)
     return bytes;
 }
 
-static size_t deliver_messages(struct receiver *r, struct holder *h, enum holder_selection selection)
+static size_t deliver_messages(struct receiver *r, struct receiver_holder *h, enum holder_selection selection)
 {
     size_t bytes = 0;
     struct delivery delivery;
@@ -181,7 +181,7 @@ static size_t deliver_messages(struct receiver *r, struct holder *h, enum holder
     return bytes;
 }
 
-static size_t deliver_from(struct receiver *r, struct holder *h, enum holder_selection selection)
+static size_t deliver_from(struct receiver *r, struct receiver_holder *h, enum holder_selection selection)
 {
     size_t bytes = r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h, selection);
     r->owner.router->counters.delivered_bytes += bytes;
@@ -229,7 +229,7 @@ static void deliver(struct receiver *r)
         bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count],
                               isolates(r) ? last_attempt_allows(r) : SELECT_ALL);
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        struct holder *h = r->holders[(r->next_delivery + i) % r->logs.count];
+        struct receiver_holder *h = r->holders[(r->next_delivery + i) % r->logs.count];
         if (holder_has_last_attempt(h) && last_attempt_may_begin(r))
             bytes += deliver_from(r, h, SELECT_ALL);
     }
@@ -273,7 +273,7 @@ static void advance_poll(struct receiver *r)
         return;
     }
     for (uint32_t i = 0; i < r->logs.count && wants_delivery(r); i++) {
-        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
+        struct receiver_holder *h = r->holders[r->next_poll++ % r->logs.count];
         if (holder_may_ask(h) && !h->was_polled) {
             size_t bytes = credit_window_bytes(r);
             holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
@@ -298,7 +298,7 @@ static void report_available(struct receiver *r)
 
 /* ---- other requests ---- */
 
-static bool holder_has_done(const struct holder *h, const struct source_req *req)
+static bool holder_has_done(const struct receiver_holder *h, const struct source_req *req)
 {
     switch ((enum request_kind)req->kind) {
     case REQUEST_FLUSH:
@@ -375,7 +375,7 @@ static void report_state(struct receiver *r)
 static void report_roles(struct receiver *r)
 {
     for (uint32_t i = 0; r->options.active_changed != NULL && i < r->logs.count; i++) {
-        struct holder *h = r->holders[i];
+        struct receiver_holder *h = r->holders[i];
         bool is_inbox = h->first_offset != 0; /* It shares the number of partition 0. */
         if (!r->is_opened || r->goal != HOLDER_STAY || is_inbox || h->role == h->reported_role)
             continue;
@@ -665,7 +665,7 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
 {
     if (r->goal == HOLDER_LEAVE)
         return 0;
-    struct holder *h = holder_of(r, ref.partition, ref.offset);
+    struct receiver_holder *h = holder_of(r, ref.partition, ref.offset);
     if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || delay_ms < -1 ||
         r->options.settles_on_delivery)
         return ERR_INVALID_ARGUMENT;
@@ -678,14 +678,14 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
 
 bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first, int64_t end)
 {
-    const struct holder *h = holder_of(r, partition, first);
+    const struct receiver_holder *h = holder_of(r, partition, first);
     struct lease_range range;
     while (h != NULL && lease_set_find(&h->held, first, end, &range) && range.first == first)
         first += range.count;
     return first >= end;
 }
 
-static int settle_held(struct receiver *r, struct holder *h, int64_t first, int64_t end,
+static int settle_held(struct receiver *r, struct receiver_holder *h, int64_t first, int64_t end,
                        enum message_outcome outcome, const char *error)
 {
     struct lease_range range;
@@ -702,7 +702,7 @@ static int settle_held(struct receiver *r, struct holder *h, int64_t first, int6
 int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
                           enum message_outcome outcome, const char *error)
 {
-    struct holder *h = holder_of(r, partition, first), *last = holder_of(r, partition, end - 1);
+    struct receiver_holder *h = holder_of(r, partition, first), *last = holder_of(r, partition, end - 1);
     receiver_wake(r);
     int status = settle_held(r, h, first, end, outcome, error);
     return status == 0 && last != h ? settle_held(r, last, first, end, outcome, error) : status;
@@ -712,7 +712,7 @@ int receiver_acknowledge_any(struct receiver *r, uint32_t partition, int64_t fir
 {
     if (r->goal == HOLDER_LEAVE)
         return 0;
-    struct holder *h = first >= 0 && first < end ? holder_of(r, partition, end - 1) : NULL;
+    struct receiver_holder *h = first >= 0 && first < end ? holder_of(r, partition, end - 1) : NULL;
     if (h == NULL || end - h->first_offset > INBOX_FIRST_OFFSET)
         return ERR_INVALID_ARGUMENT;
     receiver_wake(r);

@@ -31,7 +31,7 @@ struct receiver {
     struct env_timer quota_delay, leave_timeout;
 
     struct queue_logs logs;
-    struct holder **holders;           /* One for each log. */
+    struct receiver_holder **holders;           /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
     struct list requests;    /* The source_reqs other than the poll. */
@@ -63,7 +63,7 @@ struct receiver {
     bool has_standing_credit;
 
     struct {
-        struct holder *holder; /* Of the one that is running, or NULL. */
+        struct receiver_holder *holder; /* Of the one that is running, or NULL. */
         struct env_timer check;
         uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
         size_t awaited;       /* The messages that it waited for at the last check. */
@@ -84,7 +84,7 @@ void credit_close(struct receiver *r); /* Leaves the pool. May be called more th
 bool credit_allows_delivery(const struct receiver *r);
 /* Returns true if the holder's buffered messages must return: they exceed the client's credit, or the
  * consumer is paused and the node needs the memory. */
-bool credit_evicts_buffered(const struct receiver *r, const struct holder *h);
+bool credit_evicts_buffered(const struct receiver *r, const struct receiver_holder *h);
 void credit_delivered(struct receiver *r, uint32_t count);
 /* Returns true once the pending drain can deliver nothing more. */
 bool credit_is_drained(const struct receiver *r);
@@ -103,7 +103,7 @@ enum holder_selection last_attempt_allows(const struct receiver *r);
 /* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
 bool last_attempt_is_pending(const struct receiver *r);
 bool last_attempt_may_begin(const struct receiver *r);
-void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref);
+void last_attempt_begin(struct receiver *r, struct receiver_holder *h, struct message_ref ref);
 /* Starts or stops the timer. Call it after each change. */
 void last_attempt_advance(struct receiver *r);
 /* Call these two after the receiver has joined its pool, and before it leaves. */

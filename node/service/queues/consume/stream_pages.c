@@ -33,13 +33,13 @@ struct page_read {
     struct decode_job job;
     struct bytes batches;
     int64_t fetched_end;
-    struct page *page;
+    struct stream_page *page;
     int status;
 };
 
 /* ---- pages ---- */
 
-static void clear_page(struct page *page)
+static void clear_page(struct stream_page *page)
 {
     while (page->count > 0)
         buf_unref(page->records[--page->count].owner);
@@ -48,13 +48,13 @@ static void clear_page(struct page *page)
     page->size_bytes = 0;
 }
 
-struct page *page_ref(struct page *page)
+struct stream_page *page_ref(struct stream_page *page)
 {
     page->references++;
     return page;
 }
 
-void page_unref(struct page *page)
+void page_unref(struct stream_page *page)
 {
     if (page == NULL || --page->references > 0)
         return;
@@ -64,7 +64,7 @@ void page_unref(struct page *page)
 
 /* ---- on the worker ---- */
 
-static void add_record(struct page *page, const struct record *record)
+static void add_record(struct stream_page *page, const struct record *record)
 {
     enum { ALIGNMENT = _Alignof(struct record_header) };
     if ((page->count & (page->count - 1)) == 0)
@@ -144,7 +144,7 @@ static void on_fetched(struct partition_query *query, int status)
 {
     struct page_read *read = container_of(query, struct page_read, query);
     read->page = memory_alloc(sizeof *read->page);
-    *read->page = (struct page){.next_offset = query->next_offset, .references = 1};
+    *read->page = (struct stream_page){.next_offset = query->next_offset, .references = 1};
     if (status != 0 || query->batches.size == 0) {
         complete(read, status);
         return;

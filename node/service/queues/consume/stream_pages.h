@@ -15,21 +15,21 @@ struct page_record {
 };
 
 /* All fields are read-only. */
-struct page {
+struct stream_page {
     struct page_record *records; /* There may be none. */
     size_t count, size_bytes;
     int64_t next_offset; /* Where the next page begins. */
     bool is_at_end;      /* The stream had no further message. */
     unsigned references;
 };
-struct page *page_ref(struct page *page);
-void page_unref(struct page *page); /* Accepts NULL. */
+struct stream_page *page_ref(struct stream_page *page);
+void page_unref(struct stream_page *page); /* Accepts NULL. */
 
 /* A zeroed struct is idle. The caller keeps it in place until the callback or page_wait_stop. */
 struct page_wait {
     /* `page` is NULL after an error: one of partition_query.h, or ERR_UNSUPPORTED if a batch cannot be
      * decoded. */
-    void (*cb)(struct page_wait *wait, int status, struct page *page);
+    void (*cb)(struct page_wait *wait, int status, struct stream_page *page);
     const struct session *session; /* Performs the read, unless another wait has started it. */
     struct page_read *read;        /* Read-only: NULL unless it is pending. */
     struct list node;              /* Private. */

@@ -115,7 +115,7 @@ static void locate(struct stream_reader *r)
     partition_query_locate(&r->topic_session, &r->location, target, on_located);
 }
 
-static void on_page(struct page_wait *wait, int status, struct page *page)
+static void on_page(struct page_wait *wait, int status, struct stream_page *page)
 {
     struct stream_reader *r = container_of(wait, struct stream_reader, wait);
     if (status != 0) {
@@ -168,7 +168,7 @@ static bool offer(struct stream_reader *r, const struct page_record *p)
 
 static void deliver(struct stream_reader *r)
 {
-    const struct page *page = r->page;
+    const struct stream_page *page = r->page;
     uint64_t unpaced_cost = 0;
     size_t bytes = 0, quota_bytes = session_fetch_limit(r->session);
     if (page->count > 0 && wants_delivery(r))

@@ -32,7 +32,7 @@ struct stream_reader {
     struct partition_query location;
     struct page_wait wait;
     uint64_t asked_ms;
-    struct page *page; /* May be NULL. */
+    struct stream_page *page; /* May be NULL. */
     size_t page_index;
     struct fair_hold page_memory; /* Open while it keeps the page between runs. */
     bool keeps_page;

@@ -103,7 +103,7 @@ static int require_share(struct definition_op *op, enum definition_kind kind, si
         count = n.exchanges;
         count_max = EXCHANGES_MAX;
     }
-    const struct creation creation = {
+    const struct charged_creation creation = {
         .kind = CREATES_DEFINITION,
         .key = key.data,
         .key_size = key.size,
@@ -195,7 +195,7 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
     /* A binding that fills the budget exactly must not look like one that the budget rejects. */
     uint64_t used =
         MIN(metadata_bindings_cost(op_metadata(op), op->vhost) + cost, VHOST_BINDINGS_COST_MAX - 1);
-    const struct creation creation = {.kind = CREATES_ROUTING_COST,
+    const struct charged_creation creation = {.kind = CREATES_ROUTING_COST,
                                       .table = hash_bytes(op->vhost, strlen(op->vhost)),
                                       .key = key.data,
                                       .key_size = key.size,

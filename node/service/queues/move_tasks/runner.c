@@ -35,14 +35,14 @@ enum {
 struct move_task_runner {
     struct service *service;
     struct session session; /* Reads the final counts, even if the user has lost the right. */
-    struct run *runs;       /* By queue id. */
+    struct task_run *runs;       /* By queue id. */
     struct env_timer review;
     uint64_t messages, failures;
     struct metric runs_metric, messages_metric, failures_metric;
 };
 
 /* A run always waits for exactly one of `timer`, `inspection` and `change`. */
-struct run {
+struct task_run {
     struct move_task_runner
         *runner; /* NULL once that is destroyed. The pending callback then frees the run. */
     uint64_t queue_id, task_id;
@@ -85,7 +85,7 @@ static bool runs_here(const struct service *s, const struct queue_meta *q)
 }
 
 /* Returns the run's queue, or NULL if the run is over. */
-static const struct queue_meta *queue_of(const struct run *r)
+static const struct queue_meta *queue_of(const struct task_run *r)
 {
     if (r->runner == NULL)
         return NULL;
@@ -93,7 +93,7 @@ static const struct queue_meta *queue_of(const struct run *r)
     return runs_here(r->runner->service, q) && queue_active_move_task(q)->id == r->task_id ? q : NULL;
 }
 
-static void continue_in(struct run *r, uint64_t delay_ns)
+static void continue_in(struct task_run *r, uint64_t delay_ns)
 {
     if (r->runner != NULL)
         env_timer_start(r->runner->service->env, &r->timer, delay_ns, on_step);
@@ -101,14 +101,14 @@ static void continue_in(struct run *r, uint64_t delay_ns)
         free(r);
 }
 
-static void set_error(struct run *r, int error, const char *message)
+static void set_error(struct task_run *r, int error, const char *message)
 {
     r->error = error;
     snprintf(r->error_message, sizeof(r->error_message), "%s", message);
 }
 
 /* The messages on their way to a deleted target return to the queue, where the task has passed them. */
-static bool check_last_target(struct run *r)
+static bool check_last_target(struct task_run *r)
 {
     if (r->error == 0 && r->target_id != 0 &&
         metadata_queue_was_deleted(view_metadata(r->runner->service), r->target_id))
@@ -121,7 +121,7 @@ static bool check_last_target(struct run *r)
 /* The next step either finds the change, or tries again. */
 static void on_stored(struct cluster_op *change)
 {
-    struct run *r = container_of(change, struct run, change);
+    struct task_run *r = container_of(change, struct task_run, change);
     if (r->runner != NULL && change->status == 0 && r->error != 0)
         r->runner->failures++;
     continue_in(r, change->status == 0 ? 0 : RETRY_DELAY_MS * NS_PER_MS);
@@ -134,7 +134,7 @@ static bool is_selective(const Flotilla__MoveTaskRecord *task)
 
 /* The queue has no other task now and this one has moved nothing, so all growth of the total will be its own.
  */
-static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
+static void store_counts(struct task_run *r, Flotilla__MoveTaskRecord *task)
 {
     task->is_counting = false;
     task->total = is_selective(task) ? r->total : task->total;
@@ -143,7 +143,7 @@ static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
                    METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
 
-static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
+static void store_result(struct task_run *r, Flotilla__MoveTaskRecord *task)
 {
     check_last_target(r);
     /* The count is final when the moving messages have arrived, or have returned from a deleted target. */
@@ -166,7 +166,7 @@ static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
 
 static void on_described(struct inspect_req *inspection, int status)
 {
-    struct run *r = container_of(inspection, struct run, inspection);
+    struct task_run *r = container_of(inspection, struct task_run, inspection);
     const struct queue_meta *q = queue_of(r);
     if (q == NULL || status != 0) {
         continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
@@ -183,7 +183,7 @@ static void on_described(struct inspect_req *inspection, int status)
 
 /* ---- scans ---- */
 
-static void on_scan_failed(struct run *r, int status)
+static void on_scan_failed(struct task_run *r, int status)
 {
     if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED && status != ERR_NOT_ENOUGH_REPLICAS &&
         status != ERR_SHUTTING_DOWN && status != ERR_NOT_PRIMARY)
@@ -191,7 +191,7 @@ static void on_scan_failed(struct run *r, int status)
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }
 
-static void next_range(struct run *r)
+static void next_range(struct task_run *r)
 {
     r->range++;
     r->search_offset = r->pass_offset = 0;
@@ -218,7 +218,7 @@ static struct scan_cursor range_of_message(const Flotilla__MoveTaskRecord *task,
 
 /* Skips empty ranges, because a scan takes the end offset 0 for the present end. Returns false after the last
  * range. */
-static bool find_range(struct run *r, const Flotilla__MoveTaskRecord *task, struct scan_cursor *range)
+static bool find_range(struct task_run *r, const Flotilla__MoveTaskRecord *task, struct scan_cursor *range)
 {
     size_t listed = MIN(task->n_partitions, task->n_offsets);
     for (; r->range < (listed > 0 ? listed : task->n_end_offsets); next_range(r)) {
@@ -230,7 +230,7 @@ static bool find_range(struct run *r, const Flotilla__MoveTaskRecord *task, stru
     return false;
 }
 
-static struct scan scan_of(const struct run *r, enum scan_action action, struct scan_cursor range,
+static struct scan scan_of(const struct task_run *r, enum scan_action action, struct scan_cursor range,
                            int64_t from)
 {
     range.offset = MAX(range.offset, from);
@@ -240,7 +240,7 @@ static struct scan scan_of(const struct run *r, enum scan_action action, struct 
 
 static void on_counted(struct inspect_req *inspection, int status)
 {
-    struct run *r = container_of(inspection, struct run, inspection);
+    struct task_run *r = container_of(inspection, struct task_run, inspection);
     if (status != 0) {
         on_scan_failed(r, status);
         return;
@@ -252,7 +252,7 @@ static void on_counted(struct inspect_req *inspection, int status)
     continue_in(r, 0);
 }
 
-static void count(struct run *r, struct scan_cursor range)
+static void count(struct task_run *r, struct scan_cursor range)
 {
     const struct scan scan = scan_of(r, SCAN_COUNT, range, r->pass_offset);
     queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_counted);
@@ -260,7 +260,7 @@ static void count(struct run *r, struct scan_cursor range)
 
 static void on_message(struct inspect_req *inspection, const struct scanned_message *m)
 {
-    struct run *r = container_of(inspection, struct run, inspection);
+    struct task_run *r = container_of(inspection, struct task_run, inspection);
     if (r->origin[0] != '\0' || r->error != 0 || m->state == MESSAGE_LEASED || m->state == MESSAGE_MOVING)
         return;
     r->search_offset = r->pass_offset = m->ref.offset;
@@ -274,7 +274,7 @@ static void on_message(struct inspect_req *inspection, const struct scanned_mess
 
 static void on_searched(struct inspect_req *inspection, int status)
 {
-    struct run *r = container_of(inspection, struct run, inspection);
+    struct task_run *r = container_of(inspection, struct task_run, inspection);
     if (status != 0) {
         on_scan_failed(r, status);
         return;
@@ -286,7 +286,7 @@ static void on_searched(struct inspect_req *inspection, int status)
     continue_in(r, 0);
 }
 
-static void search(struct run *r, struct scan_cursor range)
+static void search(struct task_run *r, struct scan_cursor range)
 {
     struct scan scan = scan_of(r, SCAN_LIST, range, r->search_offset);
     scan.max_messages = SEARCH_MESSAGES;
@@ -296,7 +296,7 @@ static void search(struct run *r, struct scan_cursor range)
 
 static void on_redriven(struct inspect_req *inspection, int status)
 {
-    struct run *r = container_of(inspection, struct run, inspection);
+    struct task_run *r = container_of(inspection, struct task_run, inspection);
     if (status != 0) {
         on_scan_failed(r, status);
         return;
@@ -315,7 +315,7 @@ static void on_redriven(struct inspect_req *inspection, int status)
     continue_in(r, share_ns > spent_ns ? share_ns - spent_ns : 0);
 }
 
-static void redrive(struct run *r, const char *vhost, const char *name, struct scan_cursor range)
+static void redrive(struct task_run *r, const char *vhost, const char *name, struct scan_cursor range)
 {
     struct service *s = r->runner->service;
     const struct queue_meta *target = metadata_queue(view_metadata(s), vhost, name);
@@ -339,7 +339,7 @@ static void redrive(struct run *r, const char *vhost, const char *name, struct s
 
 static void on_step(struct env_timer *timer)
 {
-    struct run *r = container_of(timer, struct run, timer);
+    struct task_run *r = container_of(timer, struct task_run, timer);
     struct move_task_runner *runner = r->runner;
     const struct queue_meta *q = queue_of(r);
     if (q == NULL) {
@@ -374,7 +374,7 @@ static void on_step(struct env_timer *timer)
 static void start_if_missing(void *data, const struct queue_meta *q)
 {
     struct move_task_runner *runner = data;
-    struct run *r;
+    struct task_run *r;
     if (!runs_here(runner->service, q))
         return;
     HASH_FIND(hh, runner->runs, &q->id, sizeof(q->id), r);
@@ -382,7 +382,7 @@ static void start_if_missing(void *data, const struct queue_meta *q)
         return;
     const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
     r = memory_alloc(sizeof(*r));
-    *r = (struct run){runner,
+    *r = (struct task_run){runner,
                       q->id,
                       task->id,
                       task->rate,
@@ -399,7 +399,7 @@ static void on_review(struct env_timer *timer)
 {
     struct move_task_runner *runner = container_of(timer, struct move_task_runner, review);
     /* A scan can wait indefinitely for a full target. */
-    for (struct run *r = runner->runs; r != NULL; r = r->hh.next) {
+    for (struct task_run *r = runner->runs; r != NULL; r = r->hh.next) {
         const struct queue_meta *q = queue_of(r);
         if (q == NULL || queue_active_move_task(q)->state == MOVE_TASK_CANCELING)
             async_cancel(&r->inspection.async);
@@ -437,7 +437,7 @@ void move_task_runner_destroy(struct move_task_runner *runner)
 {
     struct env *env = runner->service->env;
     while (runner->runs != NULL) {
-        struct run *r = runner->runs;
+        struct task_run *r = runner->runs;
         HASH_DEL(runner->runs, r);
         r->runner = NULL;
         async_cancel(&r->inspection.async);

@@ -17,7 +17,7 @@
 
 enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
-int attempt_reject(struct attempt *a, int status, const char *format, ...)
+int attempt_reject(struct placement_attempt *a, int status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -34,7 +34,7 @@ static void add_header(struct bytes *headers, const char *name, const char *valu
     bytes_append(headers, &header, sizeof header);
 }
 
-static bool is_replaced(const struct record_header *h, const struct attempt *a)
+static bool is_replaced(const struct record_header *h, const struct placement_attempt *a)
 {
     if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
         return !a->is_imported;
@@ -43,7 +43,7 @@ static bool is_replaced(const struct record_header *h, const struct attempt *a)
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message
  * for a topic has no routing key. */
-static bool routing_key_is_implied(const struct attempt *a)
+static bool routing_key_is_implied(const struct placement_attempt *a)
 {
     if (a->publication->topic.name != NULL)
         return a->publication->routing_key[0] == '\0';
@@ -51,7 +51,7 @@ static bool routing_key_is_implied(const struct attempt *a)
 }
 
 /* Stores the record in the placement, with the placer's headers. */
-static void set_record(struct attempt *a, struct record record)
+static void set_record(struct placement_attempt *a, struct record record)
 {
     const struct placer *p = a->placer;
     record.headers = (const struct record_header *)p->headers.data;
@@ -78,7 +78,7 @@ static void convert_time(struct placer *p, const char *name, int64_t lead_ms, ch
     headers[i].value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
 }
 
-static void build_record(struct attempt *a)
+static void build_record(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
     const struct publication *pub = a->publication;
@@ -117,7 +117,7 @@ static void build_record(struct attempt *a)
     set_record(a, record);
 }
 
-static void build_bcc(struct attempt *a)
+static void build_bcc(struct placement_attempt *a)
 {
     const struct publication *pub = a->publication;
     struct bytes *keys = &a->placer->bcc;
@@ -132,7 +132,7 @@ static void build_bcc(struct attempt *a)
 
 /* ---- routing ---- */
 
-static void collect_routing_keys(struct attempt *a)
+static void collect_routing_keys(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
     const struct publication *pub = a->publication;
@@ -156,7 +156,7 @@ static void collect_routing_keys(struct attempt *a)
     a->input.routing_key_count = p->keys.size / sizeof *a->input.routing_keys;
 }
 
-static int route(struct attempt *a)
+static int route(struct placement_attempt *a)
 {
     const struct routing_input *in = &a->input;
     const struct exchange_meta *exchange =
@@ -191,7 +191,7 @@ static int route(struct attempt *a)
 /* ---- queues ---- */
 
 /* The right to write to an exchange covers its queues, but does not override their policies. */
-static int add_routed_target(struct attempt *a, const struct queue_meta *q)
+static int add_routed_target(struct placement_attempt *a, const struct queue_meta *q)
 {
     if (a->input.exchange[0] != '\0' && !queue_policy_permits(a->session, q, ACL_WRITE))
         return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
@@ -201,7 +201,7 @@ static int add_routed_target(struct attempt *a, const struct queue_meta *q)
 
 static int add_subscriber(void *data, const struct queue_meta *q, struct append_target **target)
 {
-    struct attempt *a = data;
+    struct placement_attempt *a = data;
     struct bytes *targets = &a->placer->targets;
     int status = attempt_add_target(a, q);
     if (status == 0)
@@ -210,7 +210,7 @@ static int add_subscriber(void *data, const struct queue_meta *q, struct append_
 }
 
 /* Returns true if the message has a deduplication id, and is published directly to a FIFO topic. */
-static bool is_for_fifo_topic(const struct attempt *a)
+static bool is_for_fifo_topic(const struct placement_attempt *a)
 {
     const char *name = a->input.exchange;
     const struct exchange_meta *e =
@@ -218,7 +218,7 @@ static bool is_for_fifo_topic(const struct attempt *a)
     return e != NULL && e->type == EXCHANGE_NOTIFICATION && fan_out_has_fifo_id(name, &a->placement->record);
 }
 
-static int place_in_queues(struct attempt *a)
+static int place_in_queues(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
     collect_routing_keys(a);
@@ -265,7 +265,7 @@ static bool captures_subject(const struct topic_meta *topic, const char *subject
            subject_list_overlaps(&list, subject);
 }
 
-static int find_topic(struct attempt *a, const struct topic_meta **topic)
+static int find_topic(struct placement_attempt *a, const struct topic_meta **topic)
 {
     const struct topic_destination *to = &a->publication->topic;
     int status = attempt_authorize_topic(a, to->name);
@@ -283,7 +283,7 @@ static int find_topic(struct attempt *a, const struct topic_meta **topic)
     return 0;
 }
 
-static int place_in_topic(struct attempt *a)
+static int place_in_topic(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
     const struct topic_destination *to = &a->publication->topic;
@@ -323,7 +323,7 @@ static int place_in_topic(struct attempt *a)
 
 /* ---- the replies to stored requests ---- */
 
-static void build_result(struct attempt *a, const struct result_address *address)
+static void build_result(struct placement_attempt *a, const struct result_address *address)
 {
     struct placer *p = a->placer;
     struct record record = a->placement->admitted;
@@ -338,7 +338,7 @@ static void build_result(struct attempt *a, const struct result_address *address
     set_record(a, record);
 }
 
-static int add_internal_target(struct attempt *a, const struct queue_meta *q, const char *contents)
+static int add_internal_target(struct placement_attempt *a, const struct queue_meta *q, const char *contents)
 {
     return q != NULL
                ? attempt_add_target(a, q)
@@ -347,7 +347,7 @@ static int add_internal_target(struct attempt *a, const struct queue_meta *q, co
                                 contents);
 }
 
-static int place_result(struct attempt *a)
+static int place_result(struct placement_attempt *a)
 {
     struct placer *p = a->placer;
     const char *key = a->publication->routing_key;
@@ -387,7 +387,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
 {
     *placement =
         (struct placement){.error = p->error, .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
-    struct attempt a = {
+    struct placement_attempt a = {
         .placer = p,
         .metadata = router_metadata(p->router),
         .session = session,

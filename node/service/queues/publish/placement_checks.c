@@ -30,7 +30,7 @@ void write_rights_close(struct write_rights *rights)
         free(rights->entries[i].name);
 }
 
-int attempt_authorize_source(struct attempt *a)
+int attempt_authorize_source(struct placement_attempt *a)
 {
     const struct routing_input *in = &a->input;
     if (in->exchange[0] != '\0') {
@@ -52,7 +52,7 @@ int attempt_authorize_source(struct attempt *a)
     return 0;
 }
 
-int attempt_authorize_topic(struct attempt *a, const char *name)
+int attempt_authorize_topic(struct placement_attempt *a, const char *name)
 {
     int status =
         authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, name), ACL_WRITE, ACL_TOPIC, name);
@@ -61,7 +61,7 @@ int attempt_authorize_topic(struct attempt *a, const char *name)
                : attempt_reject(a, status, "user '%s' may not write to topic '%s'", a->session->user, name);
 }
 
-static int check_import(struct attempt *a)
+static int check_import(struct placement_attempt *a)
 {
     if (a->publication->exchange[0] != '\0' || a->publication->topic.name != NULL)
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
@@ -75,7 +75,7 @@ static int check_import(struct attempt *a)
 
 /* ---- the message ---- */
 
-static int check_header(struct attempt *a, const struct record_header *h)
+static int check_header(struct placement_attempt *a, const struct record_header *h)
 {
     bool is_origin = a->is_imported && (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY));
     if ((is_origin || is_named(h, HEADER_CC)) &&
@@ -88,7 +88,7 @@ static int check_header(struct attempt *a, const struct record_header *h)
 
 /* A redrive sends the message to that queue with another user's rights. No received message has the mark of
  * a report, so a rejection never affects a copy. */
-static int authorize_reported_origin(struct attempt *a)
+static int authorize_reported_origin(struct placement_attempt *a)
 {
     const struct record_header *h = death_reported_queue(&a->publication->record);
     char name[QUEUE_NAME_MAX + 1];
@@ -104,7 +104,7 @@ static int authorize_reported_origin(struct attempt *a)
                           a->session->user, name, a->input.vhost);
 }
 
-static int admit_headers(struct attempt *a)
+static int admit_headers(struct placement_attempt *a)
 {
     const struct publication *pub = a->publication;
     struct record *admitted = &a->placement->admitted;
@@ -129,7 +129,7 @@ static int admit_headers(struct attempt *a)
     return 0;
 }
 
-int attempt_check_message(struct attempt *a)
+int attempt_check_message(struct placement_attempt *a)
 {
     const struct publication *pub = a->publication;
     const struct record *record = &pub->record;

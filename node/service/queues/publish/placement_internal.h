@@ -28,7 +28,7 @@ struct placer {
 };
 
 /* The arguments and the progress of one placer_place. */
-struct attempt {
+struct placement_attempt {
     struct placer *placer;
     const struct metadata *metadata;
     const struct session *session;
@@ -46,25 +46,25 @@ static inline bool is_named(const struct record_header *header, const char *name
 }
 
 /* Writes the placer's error, and returns `status`. */
-__attribute__((format(printf, 3, 4))) int attempt_reject(struct attempt *a, int status, const char *format,
+__attribute__((format(printf, 3, 4))) int attempt_reject(struct placement_attempt *a, int status, const char *format,
                                                          ...);
 
 /* ---- placement_checks.c ---- */
 
 /* Checks the sizes and the headers, and sets `is_imported` and the placement's `admitted`. */
-int attempt_check_message(struct attempt *a);
+int attempt_check_message(struct placement_attempt *a);
 /* Requires the right to write to the exchange or, for the default one, to the queues. */
-int attempt_authorize_source(struct attempt *a);
-int attempt_authorize_topic(struct attempt *a, const char *name);
+int attempt_authorize_source(struct placement_attempt *a);
+int attempt_authorize_topic(struct placement_attempt *a, const char *name);
 
 /* ---- placement_targets.c, which needs the placement's record ---- */
 
-uint32_t attempt_choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates);
+uint32_t attempt_choose_partition(struct placement_attempt *a, uint32_t partitions, bool drops_duplicates);
 /* Checks the message against the topic's settings, and completes the target. The partition would reject the
  * entire batch, which also has other publishers' messages. */
-int attempt_fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target);
-void attempt_add_contract(struct attempt *a, const struct contract_owner *owner);
+int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic, struct append_target *target);
+void attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
 /* Checks the message against the queue's settings, and adds the queue's target and contract. */
-int attempt_add_target(struct attempt *a, const struct queue_meta *q);
+int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q);
 
 #endif

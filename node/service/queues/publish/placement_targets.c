@@ -22,7 +22,7 @@ static uint32_t sticky_partition(struct placer *p, uint32_t partitions)
     return p->sticky % partitions;
 }
 
-uint32_t attempt_choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates)
+uint32_t attempt_choose_partition(struct placement_attempt *a, uint32_t partitions, bool drops_duplicates)
 {
     const struct record *record = &a->placement->record;
     if (partitions == 1)
@@ -42,7 +42,7 @@ static bool is_delayed(const struct record *record)
            due_ms > record->timestamp_ms;
 }
 
-int attempt_fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target)
+int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic, struct append_target *target)
 {
     const struct record *record = &a->placement->record;
     size_t size = BATCH_HEADER_SIZE + a->placement->size;
@@ -63,7 +63,7 @@ int attempt_fit_to_topic(struct attempt *a, const struct topic_meta *topic, stru
                                         a->placer->error, sizeof a->placer->error);
 }
 
-static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta *q)
+static int64_t default_delay_ms(const struct placement_attempt *a, const struct queue_meta *q)
 {
     if (q->settings.delay_ms == 0 || a->publication->has_delay ||
         env_sabotaged(a->placer->router->env, SABOTAGE_QUEUE_DELAY_IGNORED))
@@ -71,14 +71,14 @@ static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta
     return message_header(&a->placement->record, HEADER_DUE) == NULL ? q->settings.delay_ms : 0;
 }
 
-void attempt_add_contract(struct attempt *a, const struct contract_owner *owner)
+void attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner)
 {
     bytes_append(&a->placer->contracts, owner, sizeof *owner);
     a->placement->contracts = (const struct contract_owner *)a->placer->contracts.data;
     a->placement->contract_count++;
 }
 
-int attempt_add_target(struct attempt *a, const struct queue_meta *q)
+int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q)
 {
     if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,

@@ -39,7 +39,7 @@ static bool node_is_full(const struct queue_router *r)
 }
 #define NS_PER_MS UINT64_C(1000000)
 
-struct message {
+struct publisher_message {
     struct append_req append;
     struct publisher *publisher; /* NULL once the message has been reported. */
     struct queue_router *router;
@@ -191,7 +191,7 @@ static bool exceeds_limits(const struct publisher *p)
            (p->bytes > 0 && fair_hold_must_wait(&p->user, 0, node_is_full(p->router)));
 }
 
-static void charge(struct message *m, size_t bytes)
+static void charge(struct publisher_message *m, size_t bytes)
 {
     m->size += bytes;
     m->publisher->bytes += bytes;
@@ -199,7 +199,7 @@ static void charge(struct message *m, size_t bytes)
     fair_hold_set(&m->hold, m->size);
 }
 
-static void free_message(struct message *m)
+static void free_message(struct publisher_message *m)
 {
     struct queue_router *r = m->router;
     bool was_full = node_is_full(r);
@@ -223,13 +223,13 @@ static void on_quota_delay(struct env_timer *timer)
 
 /* ---- outcomes ---- */
 
-static bool is_done(const struct message *m)
+static bool is_done(const struct publisher_message *m)
 {
     return m->open_appends == 0 && list_empty(&m->held_node);
 }
 
 /* The first error of a message is reported. */
-static void set_error(struct message *m, int status, const char *text)
+static void set_error(struct publisher_message *m, int status, const char *text)
 {
     if (m->status != 0)
         return;
@@ -239,7 +239,7 @@ static void set_error(struct message *m, int status, const char *text)
 
 static void on_appended(struct append_req *req, const struct append_outcome *outcome)
 {
-    struct message *m = container_of(req, struct message, append);
+    struct publisher_message *m = container_of(req, struct publisher_message, append);
     if (outcome->status != 0)
         set_error(m, outcome->status, outcome->text);
     if (outcome->is_log_deleted && m->is_for_topic)
@@ -263,7 +263,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
 
 static void on_blocked(struct append_req *req)
 {
-    struct message *m = container_of(req, struct message, append);
+    struct publisher_message *m = container_of(req, struct publisher_message, append);
     if (m->is_blocked || m->publisher == NULL)
         return;
     m->is_blocked = true;
@@ -271,7 +271,7 @@ static void on_blocked(struct append_req *req)
     report_soon(m->publisher);
 }
 
-static struct publish_result result_of(const struct message *m)
+static struct publish_result result_of(const struct publisher_message *m)
 {
     struct publish_result result = {.sequence = m->sequence,
                                     .message = "",
@@ -288,7 +288,7 @@ static struct publish_result result_of(const struct message *m)
     return result;
 }
 
-static void report_unroutable(struct queue_router *r, const struct message *m)
+static void report_unroutable(struct queue_router *r, const struct publisher_message *m)
 {
     char quoted[2 * sizeof r->unroutable.reason];
     r->unroutable.time_ms = env_now_ms(r->env);
@@ -300,7 +300,7 @@ static void report_unroutable(struct queue_router *r, const struct message *m)
 }
 
 /* Reports the oldest message. If it has timed out, its appenders or its check free it later. */
-static void report_message(struct publisher *p, struct message *m)
+static void report_message(struct publisher *p, struct publisher_message *m)
 {
     struct router_counters *counters = &p->router->counters;
     ++*(m->status == 0 ? &counters->confirmed
@@ -330,7 +330,7 @@ static void on_timeout(struct env_timer *timer)
 }
 
 /* Returns true if the message has timed out. Otherwise, makes sure that the timer fires by its deadline. */
-static bool check_deadline(struct publisher *p, const struct message *m)
+static bool check_deadline(struct publisher *p, const struct publisher_message *m)
 {
     if (p->options.timeout_ms == 0)
         return false;
@@ -346,7 +346,7 @@ static bool check_deadline(struct publisher *p, const struct message *m)
 static void report_messages(struct publisher *p)
 {
     while (!list_empty(&p->messages)) {
-        struct message *m = LIST_ITEM(list_first(&p->messages), struct message, node);
+        struct publisher_message *m = LIST_ITEM(list_first(&p->messages), struct publisher_message, node);
         if (!is_done(m)) {
             if (!check_deadline(p, m))
                 return;
@@ -398,7 +398,7 @@ static void on_report(struct env_task *task)
 
 /* ---- placing ---- */
 
-static void store(struct message *m, const struct publication *pub, const struct placement *placement)
+static void store(struct publisher_message *m, const struct publication *pub, const struct placement *placement)
 {
     const struct publisher *owner = m->publisher;
     if (owner->divert != NULL) {
@@ -438,7 +438,7 @@ static void on_leased(struct routing_wait *wait);
 static void on_inbox_created(struct cluster_op *op);
 
 /* Returns true if the definitions are recent enough for the message. Otherwise starts to wait for that. */
-static bool may_route(struct publisher *p, const struct message *m)
+static bool may_route(struct publisher *p, const struct publisher_message *m)
 {
     struct cluster *cluster = p->router->service->cluster;
     if (m->sequence > p->leased_sequence && cluster_may_route(cluster))
@@ -461,7 +461,7 @@ static void catch_up(struct publisher *p)
     cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
 }
 
-static void create_inbox(struct publisher *p, const struct message *m, const struct queue_meta *q)
+static void create_inbox(struct publisher *p, const struct publisher_message *m, const struct queue_meta *q)
 {
     if (is_waiting(p))
         return;
@@ -497,7 +497,7 @@ static bool pay(struct publisher *p)
     return true;
 }
 
-static int find_placement(struct publisher *p, const struct message *m, const struct publication *pub,
+static int find_placement(struct publisher *p, const struct publisher_message *m, const struct publication *pub,
                           struct placement *placement)
 {
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub,
@@ -511,7 +511,7 @@ static int find_placement(struct publisher *p, const struct message *m, const st
 }
 
 /* Stores or fails the message. If it must wait first, it starts that wait and returns false. */
-static bool place(struct publisher *p, struct message *m, const struct publication *pub)
+static bool place(struct publisher *p, struct publisher_message *m, const struct publication *pub)
 {
     if (p->router->is_stopped) {
         set_error(m, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
@@ -570,14 +570,14 @@ static bool must_hold(const struct publisher *p)
            !(p->catch_up_sequence == 0 && env_sabotaged(p->router->env, SABOTAGE_CHECK_OVERTAKEN));
 }
 
-static void hold(struct publisher *p, struct message *m, const struct publication *pub)
+static void hold(struct publisher *p, struct publisher_message *m, const struct publication *pub)
 {
     m->copy = publication_copy(pub);
     charge(m, publication_size(pub));
     list_push(&p->held, &m->held_node);
 }
 
-static void set_verdict(struct message *m, struct verdict *verdict)
+static void set_verdict(struct publisher_message *m, struct verdict *verdict)
 {
     free(m->verdict);
     m->verdict = verdict;
@@ -587,7 +587,7 @@ static void place_held(struct publisher *p)
 {
     report_soon(p);
     while (!list_empty(&p->held)) {
-        struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
+        struct publisher_message *m = LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
         if (!place(p, m, m->copy))
             return;
         list_remove(&m->held_node);
@@ -622,8 +622,8 @@ static void on_leased(struct routing_wait *wait)
 static void on_inbox_created(struct cluster_op *op)
 {
     struct publisher *p = container_of(op, struct publisher, inbox_creation);
-    struct message *m =
-        list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct message, held_node);
+    struct publisher_message *m =
+        list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
     bool is_rejected = op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION ||
                        op->status == ERR_TOO_LARGE;
     if (is_rejected && m != NULL && m->sequence == p->inbox_sequence) {
@@ -634,7 +634,7 @@ static void on_inbox_created(struct cluster_op *op)
     place_held(p);
 }
 
-static void replace_with_original(struct message *m, const struct fifo_message *original)
+static void replace_with_original(struct publisher_message *m, const struct fifo_message *original)
 {
     struct publication *sent = m->copy, replaced = *sent;
     replaced.record = original->record;
@@ -650,7 +650,7 @@ static void replace_with_original(struct message *m, const struct fifo_message *
 static void on_claimed(void *data, const struct fifo_outcome *outcome)
 {
     struct publisher *p = data;
-    struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
+    struct publisher_message *m = LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
     p->claim = NULL;
     m->is_duplicate = outcome->is_duplicate;
     if (outcome->status == 0) {
@@ -664,7 +664,7 @@ static void on_claimed(void *data, const struct fifo_outcome *outcome)
 
 static void on_decided(void *message, struct verdict *verdict)
 {
-    struct message *m = message;
+    struct publisher_message *m = message;
     m->is_in_check = false;
     set_verdict(m, verdict);
     if (m->publisher == NULL)
@@ -680,7 +680,7 @@ static void check_held(struct publisher *p)
 {
     size_t work = 0;
     LIST_FOR_EACH (node, &p->held) {
-        struct message *m = LIST_ITEM(node, struct message, held_node);
+        struct publisher_message *m = LIST_ITEM(node, struct publisher_message, held_node);
         struct placement placement;
         int status = find_placement(p, m, m->copy, &placement);
         m->is_in_check = status == 0 && placement.contract_count > 0;
@@ -701,8 +701,8 @@ static void check_held(struct publisher *p)
 uint64_t publisher_send(struct publisher *p, const struct publication *publication)
 {
     struct queue_router *r = p->router;
-    struct message *m = memory_alloc(sizeof *m);
-    *m = (struct message){
+    struct publisher_message *m = memory_alloc(sizeof *m);
+    *m = (struct publisher_message){
         .append = {.done = on_appended, .blocked = on_blocked, .waits_for_disk = p->options.waits_for_disk},
         .publisher = p,
         .router = r,

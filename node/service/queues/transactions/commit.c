@@ -235,7 +235,7 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
     return 0;
 }
 
-void commit_add_acknowledgement(struct commit *c, const struct holder *h, struct message_ref ref)
+void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref)
 {
     if (is_transient(h->client.log_id))
         return;

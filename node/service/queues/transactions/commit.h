@@ -18,7 +18,7 @@ bool commit_awaits_memory(const struct commit *c);
 int commit_add_message(struct commit *c, const char *routing_key, const struct placement *placement,
                        const char **error);
 /* Adds the acknowledgement of a message that the holder has. */
-void commit_add_acknowledgement(struct commit *c, const struct holder *h, struct message_ref ref);
+void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref);
 /* `done` runs once, never from inside this call, with a result of `committed` in queue_transaction.h.
  * `is_decided` is true if the acknowledgements have taken effect. */
 void commit_start(struct commit *c,

@@ -81,14 +81,14 @@ static int fail(struct queue_transaction *t, int status, const char *text)
     return status;
 }
 
-static struct receiver *receiver_of(const struct holder *h)
+static struct receiver *receiver_of(const struct receiver_holder *h)
 {
     return container_of(h->owner, struct receiver, owner);
 }
 
-static struct holder *find_holder(const struct queue_transaction *t, uint64_t id)
+static struct receiver_holder *find_holder(const struct queue_transaction *t, uint64_t id)
 {
-    struct holder *h;
+    struct receiver_holder *h;
     HASH_FIND(hh, t->router->holders, &id, sizeof id, h);
     return h;
 }
@@ -113,7 +113,7 @@ static void clear(struct queue_transaction *t)
     t->messages = t->outcomes = (struct bytes){0};
     while (t->planned != NULL) {
         struct planned_leases *p = t->planned;
-        const struct holder *h = find_holder(t, p->holder_id);
+        const struct receiver_holder *h = find_holder(t, p->holder_id);
         if (h != NULL)
             receiver_of(h)->planned -= p->leases.size;
         HASH_DEL(t->planned, p);
@@ -132,7 +132,7 @@ static void add_acknowledgements(struct queue_transaction *t)
 {
     const struct planned_outcome *o = (const struct planned_outcome *)t->outcomes.data;
     for (size_t left = t->outcomes.size / sizeof *o; left > 0; left--, o++) {
-        const struct holder *h = find_holder(t, o->holder_id);
+        const struct receiver_holder *h = find_holder(t, o->holder_id);
         if (o->outcome != OUTCOME_DONE ||
             metadata_queue_by_id(router_metadata(t->router), o->queue_id) == NULL)
             continue;
@@ -149,7 +149,7 @@ static void apply_outcomes(struct queue_transaction *t)
 {
     const struct planned_outcome *o = (const struct planned_outcome *)t->outcomes.data;
     for (size_t left = t->outcomes.size / sizeof *o; left > 0; left--, o++) {
-        const struct holder *h = find_holder(t, o->holder_id);
+        const struct receiver_holder *h = find_holder(t, o->holder_id);
         if (h == NULL)
             continue;
         pauses_note_commit(receiver_of(h));
@@ -176,7 +176,7 @@ static int plan_outcome(struct queue_transaction *t, struct receiver *r, struct 
         r->options.settles_on_delivery || ref.offset < 0 || ref.offset == INT64_MAX ||
         !queue_logs_find(&r->logs, ref.partition, ref.offset, &index))
         return ERR_INVALID_ARGUMENT;
-    const struct holder *h = r->holders[index];
+    const struct receiver_holder *h = r->holders[index];
     const struct lease_range range = {ref.offset, 1, ref.delivery};
     struct planned_leases *p;
     HASH_FIND(hh, t->planned, &h->id, sizeof h->id, p);

@@ -146,7 +146,7 @@ static void assert_same_identity(const struct batch_header *old, const struct by
         assert_int_equal(batch_codec_of(&new), new.record_count > 0 ? batch_codec_of(old) : BATCH_NONE);
 }
 
-static void rewrite(struct test_log *log, struct filter *f)
+static void rewrite(struct test_log *log, struct compaction_filter *f)
 {
     struct bytes kept = {0}, replacement = {0};
     struct batch_header h;
@@ -168,7 +168,7 @@ static void rewrite(struct test_log *log, struct filter *f)
 
 static void run_pass(struct test_log *log, int64_t target, int64_t horizon, size_t map_bytes)
 {
-    struct filter f;
+    struct compaction_filter f;
     struct batch_header h;
     filter_init(&f, &(struct filter_options){.dirty_offset = log->cleaned_offset,
                                              .target_offset = target,

@@ -14,7 +14,7 @@ enum { WAITING_DEFAULT = 512, NUMBER_SIZE = 48 };
 #define DURATION_MAX_MS (INT64_C(36500) * 86400 * 1000) /* The limit of a queue's settings. */
 
 /* The fields that are stored. */
-static const struct property {
+static const struct consumer_property {
     const char *name, *key; /* The key is the attribute or the setting that stores the field. */
     const char *standard;   /* The default as JSON, or NULL if it is empty. */
     const char *fixed;      /* If no update may change the field, its name in the error. */
@@ -107,13 +107,13 @@ const char *js_consumer_name(const struct queue_meta *q)
 /* ---- attributes ---- */
 
 /* Without acknowledgements, the time to wait for them and their limit have no default. */
-static const char *standard_of(const struct property *p, bool has_acks)
+static const char *standard_of(const struct consumer_property *p, bool has_acks)
 {
     return has_acks || !p->needs_acks || strcmp(p->name, "max_deliver") == 0 ? p->standard : NULL;
 }
 
 /* Returns the text of the field's attribute, which the caller frees, or NULL for the default. */
-static char *stored_form(const json_t *config, const struct property *p)
+static char *stored_form(const json_t *config, const struct consumer_property *p)
 {
     json_t *value = json_object_get(config, p->name);
     if (js_is_empty(value) && json_object_size(value) == 0)
@@ -127,7 +127,7 @@ static char *stored_form(const json_t *config, const struct property *p)
     return NULL;
 }
 
-static bool differs(const json_t *config, const struct queue_meta *q, const struct property *p)
+static bool differs(const json_t *config, const struct queue_meta *q, const struct consumer_property *p)
 {
     char *value = stored_form(config, p);
     bool is_equal = texts_equal(value, stored(q, p->key));
@@ -137,7 +137,7 @@ static bool differs(const json_t *config, const struct queue_meta *q, const stru
 
 static bool changes_filters(const json_t *config, const struct queue_meta *q)
 {
-    for (const struct property *p = properties; p->name != NULL; p++)
+    for (const struct consumer_property *p = properties; p->name != NULL; p++)
         if (strncmp(p->name, "filter_", strlen("filter_")) == 0 && differs(config, q, p))
             return true;
     return false;
@@ -145,7 +145,7 @@ static bool changes_filters(const json_t *config, const struct queue_meta *q)
 
 bool js_consumer_config_fits(const json_t *config, struct js_error *error)
 {
-    for (const struct property *p = properties; p->name != NULL; p++) {
+    for (const struct consumer_property *p = properties; p->name != NULL; p++) {
         char *value = stored_form(config, p);
         bool fits = value == NULL || strlen(value) <= ATTRIBUTE_VALUE_MAX;
         free(value);
@@ -159,7 +159,7 @@ bool js_consumer_config_fits(const json_t *config, struct js_error *error)
 
 bool js_consumer_config_equals(const json_t *config, const struct queue_meta *q)
 {
-    const struct property *p = properties;
+    const struct consumer_property *p = properties;
     while (p->name != NULL && !differs(config, q, p))
         p++;
     return p->name == NULL;
@@ -168,7 +168,7 @@ bool js_consumer_config_equals(const json_t *config, const struct queue_meta *q)
 bool js_consumer_config_check_update(const json_t *config, const struct queue_meta *q, struct js_error *error)
 {
     bool was_push = q->settings.deliver_subject != NULL;
-    for (const struct property *p = properties; p->name != NULL; p++) {
+    for (const struct consumer_property *p = properties; p->name != NULL; p++) {
         if (p->fixed != NULL && differs(config, q, p))
             return js_error_set(error, JS_CONSUMER_INVALID, "%s can not be updated", p->fixed);
         if (strcmp(p->name, "deliver_subject") == 0 && was_push == has_text(config, p->name, ""))
@@ -197,7 +197,7 @@ void js_consumer_settings_close(struct js_consumer_settings *s)
         free((char *)s->attributes[--s->management.attribute_count].value);
 }
 
-static void add_setting(struct js_consumer_settings *s, const struct property *p, int64_t number,
+static void add_setting(struct js_consumer_settings *s, const struct consumer_property *p, int64_t number,
                         const struct queue_meta *q)
 {
     char text[NUMBER_SIZE] = "none";
@@ -242,7 +242,7 @@ void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_
     if (has_text(config, "replay_policy", "original"))
         s->management.rules |= RULE_KEEPS_ORIGINAL_PACE;
     s->management.attributes = s->attributes;
-    for (const struct property *p = properties; p->name != NULL; p++) {
+    for (const struct consumer_property *p = properties; p->name != NULL; p++) {
         char *value = stored_form(config, p);
         if (differs(config, q, p))
             add(s, p->key, value);
@@ -299,7 +299,7 @@ json_t *js_consumer_attribute(const struct queue_meta *q, const char *field)
 }
 
 /* Returns a new value, or NULL if the field is omitted. */
-static json_t *value_of(const struct queue_meta *q, const struct property *p)
+static json_t *value_of(const struct queue_meta *q, const struct consumer_property *p)
 {
     if (p->is_plain)
         return stored(q, p->key) != NULL ? value_of_text(stored(q, p->key)) : NULL;
@@ -345,7 +345,7 @@ json_t *js_consumer_config_of(const struct queue_meta *q)
     /* Another protocol may have created the queue. A policy's expires does not change its kind. */
     if (stored(q, "expires") == NULL || texts_equal(stored(q, "expires"), "none"))
         json_object_set(config, "durable_name", json_object_get(config, "name"));
-    for (const struct property *p = properties; p->name != NULL; p++) {
+    for (const struct consumer_property *p = properties; p->name != NULL; p++) {
         json_t *value = value_of(q, p);
         if (value != NULL)
             json_object_set_new(config, p->name, value);

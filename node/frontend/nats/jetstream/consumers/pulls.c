@@ -32,7 +32,7 @@ struct js_pulls {
 };
 
 /* A consumer that has pulls at this node. */
-struct consumer {
+struct pull_consumer {
     struct list pulls; /* Oldest first. */
     size_t count;
     uint64_t last_consumer_sequence, last_stream_sequence;
@@ -41,7 +41,7 @@ struct consumer {
 struct pull {
     struct js_pulls *pulls;
     struct jetstream_client *client; /* NULL if it has closed during `find`. */
-    struct consumer *consumer;       /* NULL during `find`. */
+    struct pull_consumer *consumer;       /* NULL during `find`. */
     struct list client_node, consumer_node;
     struct fair_hold slot;
     struct js_pull_request request;
@@ -107,7 +107,7 @@ static void leave_client(struct pull *p)
 
 static void leave_consumer(struct pull *p)
 {
-    struct consumer *c = p->consumer;
+    struct pull_consumer *c = p->consumer;
     list_remove(&p->consumer_node);
     if (--c->count == 0) {
         id_map_remove(&p->pulls->consumers, p->receive.queue_id);
@@ -366,7 +366,7 @@ static void on_received(void *data, int status)
 /* ---- starting ---- */
 
 /* Ends the consumer's pulls whose inbox has no subscriber: those of one client, or with NULL those of all. */
-static void end_abandoned(struct consumer *c, const struct jetstream_client *client)
+static void end_abandoned(struct pull_consumer *c, const struct jetstream_client *client)
 {
     struct list *node = c != NULL ? list_first(&c->pulls) : NULL;
     for (size_t left = c != NULL ? c->count : 0; left > 0; left--) { /* The last pull frees the consumer. */
@@ -538,7 +538,7 @@ void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id)
 
 size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id)
 {
-    const struct consumer *c = id_map_find(&pulls->consumers, queue_id);
+    const struct pull_consumer *c = id_map_find(&pulls->consumers, queue_id);
     return c != NULL ? c->count : 0;
 }
 

@@ -46,7 +46,7 @@ struct query {
 };
 
 /* The work for one generation of the push interest. A zeroed struct has not begun. */
-struct run {
+struct pusher_run {
     uint64_t generation;
     struct session session; /* A copy of a member's. */
     struct receiver
@@ -84,7 +84,7 @@ struct pusher {
     struct js_rate rate;
     struct js_delivery delivery;
 
-    struct run run;
+    struct pusher_run run;
 };
 
 static void advance(struct pusher *p);
@@ -125,7 +125,7 @@ static void send_status(struct pusher *p, const char *text, const char *reply)
 
 static void send_heartbeat(struct pusher *p)
 {
-    const struct run *run = &p->run;
+    const struct pusher_run *run = &p->run;
     bool is_awaited = run->flow_subject != NULL;
     char text[SUBJECT_MAX];
     snprintf(text, sizeof text,
@@ -136,7 +136,7 @@ static void send_heartbeat(struct pusher *p)
     send_status(p, text, NULL);
 }
 
-static void end_flow_request(struct run *run)
+static void end_flow_request(struct pusher_run *run)
 {
     if (run->flow_response != NULL)
         subject_unsubscribe(run->flow_response);
@@ -157,7 +157,7 @@ static void on_flow_response(void *data, const struct subject_message *message)
 /* The response may arrive at any node, so the pusher subscribes to it. Returns false if that fails. */
 static bool request_flow_if_due(struct pusher *p)
 {
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     if (!js_window_needs_request(&run->window))
         return true;
     char subject[QUEUE_NAME_MAX + 32];
@@ -180,7 +180,7 @@ void js_push_confirm(struct service *s, const char *subject)
 
 /* ---- runs ---- */
 
-static void end_run(struct run *run)
+static void end_run(struct pusher_run *run)
 {
     if (run->is_receiving)
         lease_receive_stop(&run->receive);
@@ -191,7 +191,7 @@ static void end_run(struct run *run)
     if (run->presence != NULL)
         receiver_close(run->presence, NULL, NULL);
     end_flow_request(run);
-    *run = (struct run){0};
+    *run = (struct pusher_run){0};
 }
 
 /* The next run finds out whether the cause lasts. No heartbeat is sent meanwhile, so that clients notice. */
@@ -210,7 +210,7 @@ static void on_presence_ended(void *data, int status, const char *message)
 
 static void begin_run(struct pusher *p, const struct session *member, const char *name)
 {
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     run->generation = push_interest_generation(service_of(p), p->queue_id);
     run->session = *member;
     run->suspects_end = INT64_MAX;
@@ -237,7 +237,7 @@ static void begin_drain(struct pusher *p)
 
 static void check_drain(struct pusher *p, const struct queue_stats *stats)
 {
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     run->is_drained = stats->in_flight == 0 || now_ns(p) >= run->drain_until_ns;
     run->needs_query = !run->is_drained;
     if (run->is_drained) {
@@ -249,7 +249,7 @@ static void check_drain(struct pusher *p, const struct queue_stats *stats)
 }
 
 /* This follows an empty receive, so the total no longer includes messages that this node has returned. */
-static void note_position(struct run *run, const struct queue_stats *stats)
+static void note_position(struct pusher_run *run, const struct queue_stats *stats)
 {
     run->consumer_sequence = max_u64(run->consumer_sequence, stats->delivered);
     run->stream_sequence = max_u64(run->stream_sequence, (uint64_t)stats->delivered_end);
@@ -293,7 +293,7 @@ static bool may_deliver(struct pusher *p)
 
 static void note_delivery(struct pusher *p, const struct delivery *d, const struct subject_message *message)
 {
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     size_t size = strlen(message->subject) + strlen(message->reply) + message->size;
     run->accepted++;
     run->knows_sequences = true;
@@ -310,7 +310,7 @@ static void note_delivery(struct pusher *p, const struct delivery *d, const stru
 static bool on_delivery(void *data, const struct delivery *d)
 {
     struct pusher *p = data;
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     struct service *s = service_of(p);
     bool ignores_push_interest = run->accepted > 0 && env_sabotaged(s->env, SABOTAGE_PUSHED_UNHEARD);
     if (!may_deliver(p) && !ignores_push_interest)
@@ -333,7 +333,7 @@ static bool on_delivery(void *data, const struct delivery *d)
 static void on_received(void *data, int status)
 {
     struct pusher *p = data;
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     run->is_receiving = false;
     p->pushers->pushed += run->accepted;
     if (run->accepted > 0) {
@@ -350,7 +350,7 @@ static void on_received(void *data, int status)
 
 static int receive(struct pusher *p, uint64_t max_bytes)
 {
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     run->receive = (struct lease_receive){
         .queue_id = p->queue_id,
         .max_messages = (uint32_t)min_u64(max_bytes / MESSAGE_MIN_BYTES + 1, LEASE_BATCH_MAX),
@@ -425,7 +425,7 @@ static void start_request(struct pusher *p, const struct push_interest_state *pu
 static void advance(struct pusher *p)
 {
     struct service *s = service_of(p);
-    struct run *run = &p->run;
+    struct pusher_run *run = &p->run;
     struct push_interest_state push_interest = push_interest_state(s, p->queue_id);
     const struct queue_meta *q =
         push_interest.host != NULL ? view_queue(&p->pushers->own_session, p->queue_id) : NULL;
