@@ -74,10 +74,10 @@ static int repair_other_cores(struct repair_run *r)
             data_dir_read_identity(r->env, config->data_dir, &identity) == ERR_NOT_FOUND)
             continue;
         struct repair_run other = {.env = r->env,
-                               .config = config,
-                               .command = r->command,
-                               .message = r->message,
-                               .message_size = r->message_size};
+                                   .config = config,
+                                   .command = r->command,
+                                   .message = r->message,
+                                   .message_size = r->message_size};
         rv = repair_directory(&other);
         r->count += other.count;
     }
@@ -292,10 +292,10 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
 {
     struct node_config complete = *config;
     struct repair_run r = {.env = env,
-                       .config = &complete,
-                       .command = command,
-                       .message = message,
-                       .message_size = message_size};
+                           .config = &complete,
+                           .command = command,
+                           .message = message,
+                           .message_size = message_size};
     int rv = config_complete(&complete, message, message_size);
     if (rv == 0 && node_must_join(env, &complete)) {
         snprintf(message, message_size,

@@ -22,8 +22,9 @@ struct verify_report {
     char message[BUCKET_MESSAGE_SIZE];
     uint64_t cuts, total_cuts;       /* The progress. The total is 0 until the cuts have been listed. */
     uint64_t objects, bytes;         /* The data objects and remote objects that have been read. */
-    uint64_t restore_points, whole_restore_points; /* Those among the readable cuts, and those that can be restored. */
-    uint64_t newest_whole_restore_point;    /* The number of its cut, or 0. */
+    uint64_t restore_points,
+        whole_restore_points;            /* Those among the readable cuts, and those that can be restored. */
+    uint64_t newest_whole_restore_point; /* The number of its cut, or 0. */
     int64_t newest_whole_restore_point_ms;
     uint64_t damage_count; /* The number of damaged or missing objects. `damage` has the first ones. */
     struct verify_damage damage[VERIFY_DAMAGE_MAX];

@@ -54,7 +54,8 @@ static EVP_CIPHER_CTX *create_cipher(const uint8_t key[SECRET_KEY_SIZE], const u
 }
 
 /* Transforms `in` into the frame's content, and writes or checks the tag. */
-static bool run_cipher(EVP_CIPHER_CTX *cipher, bool encrypts, struct envelope_frame f, const unsigned char *in)
+static bool run_cipher(EVP_CIPHER_CTX *cipher, bool encrypts, struct envelope_frame f,
+                       const unsigned char *in)
 {
     unsigned char nonce[NONCE_SIZE] = {0}, *content = f.header + HEADER_SIZE, *tag = content + f.size;
     int written;
@@ -88,7 +89,7 @@ void envelope_seal(const struct envelope_keys *k, const char *name, const uint8_
     size_t left = content.size;
     for (uint64_t number = 0; number == 0 || left > 0; number++) {
         struct envelope_frame f = {number, out + number * ENVELOPE_FRAME_BYTES,
-                          min_size(left, ENVELOPE_CONTENT_BYTES)};
+                                   min_size(left, ENVELOPE_CONTENT_BYTES)};
         left -= f.size;
         memcpy(f.header, MAGIC, KEY_ID_AT);
         store_be32(f.header + KEY_ID_AT, cipher != NULL ? k->keys.ids.items[0] : 0);

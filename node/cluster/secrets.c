@@ -226,8 +226,7 @@ void secrets_step(struct cluster *c)
         c->metadata_log.is_ready && !s->is_proposing && !env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR);
     uint32_t key_id = leads ? best_key(c) : 0;
     bool can_encrypt = has_key(c, key_id);
-    if (!take_tally(c,
-                     can_encrypt && (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)) ||
+    if (!take_tally(c, can_encrypt && (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)) ||
         !can_encrypt)
         return;
     if (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)

@@ -287,8 +287,8 @@ void coordinator_join(struct group_coordinator *c, struct engine_join *join)
     coordinator_run_soon(c);
 }
 
-int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id, int64_t epoch,
-                          struct partition_set *owned)
+int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id,
+                          int64_t epoch, struct partition_set *owned)
 {
     bool reports = owned != NULL;
     int status = engine_heartbeat(c->engine, group, member_id, epoch, owned, coordinator_time(c));
@@ -316,7 +316,8 @@ int coordinator_check_poller(const struct group_coordinator *c, const char *grou
     return engine_check_poller(c->engine, group, member_id, epoch);
 }
 
-bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group, const char *member_id)
+bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group,
+                                    const char *member_id)
 {
     return engine_has_classic_member(c->engine, group, member_id);
 }

@@ -1,9 +1,9 @@
 /* The consumer group coordinators of one node.
  *
- * A node has one struct group_coordinator for each partition of __consumer_offsets that it leads, and one struct
- * groups that they all share. A coordinator drives the partition's two group state machines (native/engine.h
- * and classic/classic.h) with the node's clock, appends their records to the partition's log, and delivers
- * their responses.
+ * A node has one struct group_coordinator for each partition of __consumer_offsets that it leads, and one
+ * struct groups that they all share. A coordinator drives the partition's two group state machines
+ * (native/engine.h and classic/classic.h) with the node's clock, appends their records to the partition's
+ * log, and delivers their responses.
  *
  * A coordinator exists for one leader term only. Everything that must outlive it is in the replicated state
  * (state.h). All functions run on the event loop thread. */
@@ -72,14 +72,15 @@ struct engine_time coordinator_time(const struct group_coordinator *c);
 
 /* These functions call their counterparts in engine.h. */
 void coordinator_join(struct group_coordinator *c, struct engine_join *join);
-int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id, int64_t epoch,
-                          struct partition_set *owned);
+int coordinator_heartbeat(struct group_coordinator *c, const char *group, const char *member_id,
+                          int64_t epoch, struct partition_set *owned);
 void coordinator_leave(struct group_coordinator *c, const char *group, const char *member_id,
                        const char *instance_id, void *request);
 void coordinator_poll(struct group_coordinator *c, const char *group, struct engine_poll *poll);
 int coordinator_check_poller(const struct group_coordinator *c, const char *group, const char *member_id,
                              int64_t epoch);
-bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group, const char *member_id);
+bool coordinator_has_classic_member(const struct group_coordinator *c, const char *group,
+                                    const char *member_id);
 /* Returns true while the group changes between Kafka's protocols. Its requests must wait until then. */
 bool coordinator_is_converting(const struct group_coordinator *c, const char *group);
 /* Marks all members that used the connection as disconnected, which starts their grace period. */
@@ -142,7 +143,8 @@ struct group_subscriptions {
 /* Collects the group's subscriptions. The caller must close `out->topics` before the group changes. */
 void coordinator_subscriptions(const struct group_coordinator *c, const char *group,
                                struct group_subscriptions *out);
-uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group, const char *member_id);
+uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group,
+                                      const char *member_id);
 
 /* Appends the offsets and the classic groups to the log again, in the background, unless the log still has
  * all of them. A Kafka client that starts at the log start offset expects that, as of a compacted topic. */

@@ -40,7 +40,8 @@ void coordinator_run_soon(struct group_coordinator *c);
 void coordinator_stop_repetition(struct group_coordinator *c);
 
 /* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
-void coordinator_delete_group_state(struct group_coordinator *c, const char *group, struct group_records *records);
+void coordinator_delete_group_state(struct group_coordinator *c, const char *group,
+                                    struct group_records *records);
 /* Deletes the state of an empty classic group whose name a native group has taken. The offsets remain. */
 void coordinator_convert_classic(struct group_coordinator *c, const char *group);
 /* Returns true if the set includes the topic, or if this node does not know the topic's name. */

@@ -39,7 +39,8 @@ static void add_tombstone(const char *group, Flotilla__GroupRecord kind, struct 
     group_records_add(records, &key, NULL);
 }
 
-static void delete_classic_state(struct group_coordinator *c, const char *group, struct group_records *records)
+static void delete_classic_state(struct group_coordinator *c, const char *group,
+                                 struct group_records *records)
 {
     if (classic_table_find(&c->state->classic, group) != NULL)
         add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
@@ -65,7 +66,8 @@ void coordinator_convert_classic(struct group_coordinator *c, const char *group)
     group_records_close(&records);
 }
 
-void coordinator_delete_group_state(struct group_coordinator *c, const char *group, struct group_records *records)
+void coordinator_delete_group_state(struct group_coordinator *c, const char *group,
+                                    struct group_records *records)
 {
     if (group_table_find(&c->state->groups, group) != NULL)
         add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);

@@ -31,7 +31,8 @@ static struct group_counts count_groups(const struct groups *g)
 {
     struct group_counts counts = {0};
     LIST_FOR_EACH (node, &g->coordinators) {
-        const struct group_coordinator *c = counts.coordinator = LIST_ITEM(node, struct group_coordinator, node);
+        const struct group_coordinator *c = counts.coordinator =
+            LIST_ITEM(node, struct group_coordinator, node);
         counts.groups += HASH_COUNT(c->state->groups.groups);
         counts.members += engine_member_count(c->engine);
         classic_each(classic_coordinator_groups(c->classic), count_classic, &counts);
@@ -362,7 +363,8 @@ bool coordinator_is_subscribed(const struct group_coordinator *c, const struct s
     return name == NULL || subscriptions_include(topics, name);
 }
 
-uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group, const char *member_id)
+uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const char *group,
+                                      const char *member_id)
 {
     return engine_heartbeat_age_ms(c->engine, group, member_id, coordinator_time(c));
 }

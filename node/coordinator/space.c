@@ -34,7 +34,8 @@ size_t coordinator_group_bytes(const struct group_coordinator *c, enum group_spa
     return bytes;
 }
 
-uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group_space space, const char *group)
+uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group_space space,
+                                   const char *group)
 {
     if (space == SPACE_OFFSETS)
         return offsets_table_group_creator(c->state->offsets, group);

@@ -19,7 +19,8 @@ struct space_usage coordinator_space(const struct group_coordinator *c, enum gro
 /* Returns the group's part of a space. That may visit all of its members. */
 size_t coordinator_group_bytes(const struct group_coordinator *c, enum group_space space, const char *group);
 /* Returns the user_tag of the group's creator in a space, or 0. */
-uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group_space space, const char *group);
+uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group_space space,
+                                   const char *group);
 /* These two visit all groups, and return those of a creator: their number, and their part of a space. */
 size_t coordinator_created_groups(const struct group_coordinator *c, uint64_t creator);
 size_t coordinator_created_bytes(const struct group_coordinator *c, enum group_space space, uint64_t creator);

@@ -16,7 +16,7 @@ struct group_state {
     struct classic_table classic;
     struct outbox outbox;
     struct list commits;                 /* Offset commits that are in the outbox or being replicated. */
-    struct group_coordinator *coordinator;     /* NULL unless this replica is a ready leader. */
+    struct group_coordinator *coordinator; /* NULL unless this replica is a ready leader. */
     int64_t history;                     /* The members belong to this history; see restored.c. */
     struct history_write *history_write; /* NULL unless the leader is storing a new history. */
 };

@@ -65,8 +65,10 @@
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(CYCLE_UNBROKEN, "full queues that dead-letter into each other wait forever")                           \
-    X(SCAN_POSTPONES_RELOCATION, "every scan postpones the relocation, so a monitor keeps a log from shrinking")       \
-    X(RELOCATION_RENUMBERS, "a relocation gives every delayed message a new offset, which browsers then miss")         \
+    X(SCAN_POSTPONES_RELOCATION,                                                                             \
+      "every scan postpones the relocation, so a monitor keeps a log from shrinking")                        \
+    X(RELOCATION_RENUMBERS,                                                                                  \
+      "a relocation gives every delayed message a new offset, which browsers then miss")                     \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
@@ -74,7 +76,7 @@
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
     X(TAKEN_STILL_COUNTED, "count-backlog includes messages that have left the backlog")                     \
     X(OFFSETS_COUNT_AS_MESSAGES, "a queue's totals include markers, aborted and filtered records")           \
-    X(COPIES_COUNT_AS_MESSAGES, "a relocated message counts as published again")                               \
+    X(COPIES_COUNT_AS_MESSAGES, "a relocated message counts as published again")                             \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(HEADERS_TRUSTED, "a client may set the headers that the broker vouches for")                           \
@@ -174,13 +176,13 @@
     X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(CUT_STAGGERED, "a cut takes the positions of the Raft groups at different instants")                   \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
-    X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                       \
+    X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \
     X(TAIL_SKIPS, "a queue's tail skips a message between two polls")                                        \
     X(CLASSIC_GROUPS_UNLISTED, "a coordinator omits the classic groups from its groups")                     \
-    X(CONTRIBUTIONS_UNCOUNTED, "a point of a history is reported although a partition's share is missing")          \
+    X(CONTRIBUTIONS_UNCOUNTED, "a point of a history is reported although a partition's share is missing")   \
     X(LAGGARD_COUNTED, "the stop check counts a live voter that lacks committed entries")                    \
     X(RETURN_UNDELAYED, "a returned node gets its leaderships before leader-return-delay has passed")        \
     X(STREAM_READ_UNCONFIRMED, "a stream's leader responds before its state is confirmed and committed")     \
@@ -203,7 +205,7 @@
     X(REMOTE_CORRUPTION_SERVED, "the bytes of a corrupt chunk are served")                                   \
     X(REMOTE_READ_BLOCKS, "a fetch of local partitions waits for the bucket")                                \
     X(REMOTE_ORPHANS_KEPT, "the sweep keeps chunks that were never committed")                               \
-    X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a restore point of the window needs")                      \
+    X(REMOTE_SWEPT_EARLY, "the sweep deletes chunks that a restore point of the window needs")               \
     X(PURGE_TAKES_HELD, "a purge also removes the messages that consumers hold")                             \
     X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \

@@ -91,7 +91,8 @@ static bool measure_range(const struct service *s, struct lag_range_key key, int
         *end = partition_high_watermark(p);
         return true;
     }
-    const struct queue_figures *f = queue_manager_find_figures(s->queue_manager, key.queue_id, key.raft_group_id);
+    const struct queue_figures *f =
+        queue_manager_find_figures(s->queue_manager, key.queue_id, key.raft_group_id);
     if (f == NULL)
         return false;
     *start = f->first_unsettled_offset;

@@ -1,5 +1,6 @@
 /* An hour of the cluster's traffic: a ring with one sample per interval of the cluster's clock. A sample is
- * the sum of the nodes' contributions. Quantiles cannot be summed, so the newest samples also keep a histogram. */
+ * the sum of the nodes' contributions. Quantiles cannot be summed, so the newest samples also keep a
+ * histogram. */
 #ifndef MONITOR_HISTORY_H
 #define MONITOR_HISTORY_H
 
@@ -23,8 +24,9 @@ enum sample_value {
     SAMPLE_PRODUCE_P50_US, /* These two are 0 if nothing was produced. */
     SAMPLE_PRODUCE_P99_US,
     /* These three show whether the sums are complete. A contribution counts the nodes, the partitions of
-     * __consumer_offsets and the queue partitions that it covers. The node that keeps the history subtracts the
-     * cluster's totals from its own contribution, so each sum is 0 if no part is missing or counted twice. */
+     * __consumer_offsets and the queue partitions that it covers. The node that keeps the history subtracts
+     * the cluster's totals from its own contribution, so each sum is 0 if no part is missing or counted
+     * twice. */
     SAMPLE_COVERED_NODES,
     SAMPLE_COVERED_COORDINATORS,
     SAMPLE_COVERED_QUEUE_PARTITIONS,
@@ -54,8 +56,8 @@ static inline int64_t sample_time_at(int64_t time_ms)
 /* Returns false if the value of a sample in the ring lacks a part, so that it must be shown as unknown. */
 bool sample_is_complete(const struct sample *sample, enum sample_value value);
 
-/* Adds a node's contribution, with the first `bucket_count` buckets of its latencies. Ignores it unless the sample
- * is open. */
+/* Adds a node's contribution, with the first `bucket_count` buckets of its latencies. Ignores it unless the
+ * sample is open. */
 void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *contribution,
                       const uint64_t *buckets, size_t bucket_count);
 /* Stores a complete sample from another node's history, unless a newer one has its place. */

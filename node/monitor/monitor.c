@@ -216,7 +216,8 @@ static void subtract_totals(const struct service *s, struct sample *contribution
     uint64_t coordinators = offsets != NULL ? offsets->partition_count : 0;
     /* Without the metadata, the totals are unknown, and no sum may match them. */
     contribution->values[SAMPLE_COVERED_COORDINATORS] -= view_is_loaded(s) ? coordinators : UINT32_MAX;
-    contribution->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -= view_is_loaded(s) ? tally.partitions : UINT32_MAX;
+    contribution->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -=
+        view_is_loaded(s) ? tally.partitions : UINT32_MAX;
 }
 
 static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)
@@ -235,9 +236,10 @@ static int accept_report(struct monitor *m, uint32_t node_id, const void *packed
     if (contribution.time_ms != member->sample_time_ms && !precedes_start(m, contribution.time_ms)) {
         if (node_id == m->service->config->node_id)
             subtract_totals(m->service, &contribution);
-        history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &contribution, report->latency_counts,
-                         report->n_latency_counts);
-        objects_add_contributions(&m->series, contribution.time_ms, report->objects.data, report->objects.len);
+        history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &contribution,
+                         report->latency_counts, report->n_latency_counts);
+        objects_add_contributions(&m->series, contribution.time_ms, report->objects.data,
+                                  report->objects.len);
     }
     member->sample_time_ms = contribution.time_ms;
     return 0;

@@ -90,7 +90,8 @@ static void count_topic(void *data, const struct topic_meta *topic)
     struct entry *e = entry_of(&c->entries, &key);
     e->message.partitions = (uint32_t)contribution.partitions;
     e->message.all_partitions = topic->partition_count;
-    if (env_sabotaged(c->service->env, SABOTAGE_CONTRIBUTIONS_UNCOUNTED)) /* One contribution then completes the point. */
+    if (env_sabotaged(c->service->env,
+                      SABOTAGE_CONTRIBUTIONS_UNCOUNTED)) /* One contribution then completes the point. */
         e->message.partitions = c->service->config->node_id == 1 ? topic->partition_count : 0;
     e->values[TOPIC_SERIES_APPENDED] = (uint64_t)contribution.end_offsets;
     e->values[TOPIC_SERIES_RECORDS] = (uint64_t)contribution.records;
@@ -191,10 +192,12 @@ static bool is_valid_key(ProtobufCBinaryData key)
 
 void objects_add_contributions(struct series_table *t, int64_t time_ms, const void *packed, size_t size)
 {
-    Flotilla__Monitor__ObjectContributions *all = flotilla__monitor__object_contributions__unpack(NULL, size, packed);
+    Flotilla__Monitor__ObjectContributions *all =
+        flotilla__monitor__object_contributions__unpack(NULL, size, packed);
     for (size_t i = 0; all != NULL && i < all->n_contributions; i++) {
         const Flotilla__Monitor__ObjectContribution *m = all->contributions[i];
-        struct series_contribution contribution = {m->partitions, m->all_partitions, m->siblings, m->basis, {0}};
+        struct series_contribution contribution = {
+            m->partitions, m->all_partitions, m->siblings, m->basis, {0}};
         struct series_key key = {0};
         if (!is_valid_key(m->key) || m->n_values < SERIES_VALUES)
             continue;

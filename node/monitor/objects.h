@@ -1,5 +1,6 @@
 /* The history of each topic, queue and consumer group: what its series (series.h) hold, how a node measures
- * its contributions, and who may read them. Exclusive queues have none. All functions run on the event loop. */
+ * its contributions, and who may read them. Exclusive queues have none. All functions run on the event loop.
+ */
 #ifndef MONITOR_OBJECTS_H
 #define MONITOR_OBJECTS_H
 

@@ -335,7 +335,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",
                       o->disk.minutes_left);
         queue_manager_describe_space(o->service->queue_manager, list->messages[list->count - 1],
-                                  ALERT_MESSAGE_SIZE);
+                                     ALERT_MESSAGE_SIZE);
     }
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
     if (unroutable != NULL)

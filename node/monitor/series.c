@@ -57,7 +57,8 @@ void series_table_add(struct series_table *t, int64_t time_ms, const struct seri
         HASH_ADD_KEYPTR(hh, t->series, s->key, key->size, s);
     }
     s->open.partitions += contribution->partitions;
-    if (s->open.all_partitions < contribution->all_partitions) /* A node may not know of new partitions yet. */
+    if (s->open.all_partitions <
+        contribution->all_partitions) /* A node may not know of new partitions yet. */
         s->open.all_partitions = contribution->all_partitions;
     s->open.siblings = contribution->siblings;
     s->open.basis += contribution->basis;

@@ -1,8 +1,8 @@
 /* An hour of figures for each topic, queue and consumer group. A series is a list of points, and a point is
  * stored only if it differs from the previous one, so an idle object needs one.
  *
- * Each node makes a contribution for the partitions that it leads. A point is the sum of the contributions, and is
- * unknown unless they cover every partition exactly once.
+ * Each node makes a contribution for the partitions that it leads. A point is the sum of the contributions,
+ * and is unknown unless they cover every partition exactly once.
  *
  * The table holds at most SERIES_MAX series and SERIES_POINTS_MAX points, which take less than 16 MiB. Beyond
  * the first limit, new series are omitted. Beyond the second, the longest series lose their oldest points. */
@@ -37,14 +37,15 @@ struct series_contribution {
 /* A zeroed table is empty. */
 struct series_table {
     struct series *series; /* Hash table. */
-    int64_t newest_ms;     /* The time of the newest points. Contributions are accepted for the following one. */
+    int64_t newest_ms; /* The time of the newest points. Contributions are accepted for the following one. */
     size_t points;
 };
 
 /* Adds a node's contribution. Ignores it if it is late or early. */
 void series_table_add(struct series_table *t, int64_t time_ms, const struct series_key *key,
                       const struct series_contribution *contribution);
-/* Turns the contributions into points when they are due. The caller must call it several times per interval. */
+/* Turns the contributions into points when they are due. The caller must call it several times per interval.
+ */
 void series_table_advance(struct series_table *t, int64_t now_ms);
 bool series_table_is_full(const struct series_table *t);
 void series_table_close(struct series_table *t);

@@ -217,12 +217,14 @@ void queue_manager_note_in_use(struct queue_manager *manager, uint64_t queue_id,
 }
 
 void queue_manager_each_of_session(const struct queue_manager *manager, uint64_t session_id,
-                                void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
-                                void *data)
+                                   void (*each)(void *data, uint64_t queue_id,
+                                                const struct queue_stats *stats),
+                                   void *data)
 {
     for (const struct known_queue *k = manager->queues; k != NULL; k = k->hh.next)
         if (k->session_id == session_id)
-            queue_engine_each_stats(manager_find_engine(manager, QUEUE_LOG_TRANSIENT | k->id)->engine, each, data);
+            queue_engine_each_stats(manager_find_engine(manager, QUEUE_LOG_TRANSIENT | k->id)->engine, each,
+                                    data);
 }
 
 void queue_manager_drain(struct queue_manager *manager)
@@ -295,15 +297,16 @@ struct queue_log_leader queue_manager_leader(const struct queue_manager *manager
     if (manager->cluster == NULL)
         return (struct queue_log_leader){0};
     if (log_id & QUEUE_LOG_TRANSIENT) {
-        const struct queue_meta *q = metadata_queue_by_id(manager_metadata(manager), log_id & ~QUEUE_LOG_TRANSIENT);
+        const struct queue_meta *q =
+            metadata_queue_by_id(manager_metadata(manager), log_id & ~QUEUE_LOG_TRANSIENT);
         return (struct queue_log_leader){q != NULL ? q->owner.node_id : 0, 1};
     }
     uint32_t node_id = cluster_leader(manager->cluster, log_id, &epoch);
     return (struct queue_log_leader){node_id, (uint64_t)epoch};
 }
 
-struct message_fate queue_manager_fate(const struct queue_manager *manager, uint64_t log_id, uint64_t queue_id,
-                                    const struct record *record)
+struct message_fate queue_manager_fate(const struct queue_manager *manager, uint64_t log_id,
+                                       uint64_t queue_id, const struct record *record)
 {
     const struct managed_engine *managed = manager_find_engine(manager, log_id);
     return managed != NULL ? queue_engine_fate(managed->engine, queue_id, record) : (struct message_fate){0};
@@ -311,7 +314,8 @@ struct message_fate queue_manager_fate(const struct queue_manager *manager, uint
 
 struct queue_log *queue_manager_transient_log(const struct queue_manager *manager, uint64_t log_id)
 {
-    const struct managed_engine *managed = log_id & QUEUE_LOG_TRANSIENT ? manager_find_engine(manager, log_id) : NULL;
+    const struct managed_engine *managed =
+        log_id & QUEUE_LOG_TRANSIENT ? manager_find_engine(manager, log_id) : NULL;
     return managed != NULL ? managed->log : NULL;
 }
 
@@ -350,8 +354,9 @@ static bool is_ending(void *data, uint64_t queue_id)
 {
     const struct queue_manager *manager = data;
     const struct known_queue *k = manager_find_queue(manager, queue_id);
-    return k != NULL && (k->is_ending || (manager->is_draining &&
-                                          manager_find_engine(manager, QUEUE_LOG_TRANSIENT | queue_id) != NULL));
+    return k != NULL &&
+           (k->is_ending ||
+            (manager->is_draining && manager_find_engine(manager, QUEUE_LOG_TRANSIENT | queue_id) != NULL));
 }
 
 static void delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
@@ -446,38 +451,39 @@ struct queue_manager *queue_manager_create(const struct queue_manager_options *o
     struct queue_manager *manager = memory_zalloc(sizeof *manager);
     manager->options = *options;
     manager->no_metadata = metadata_create();
-    snprintf(manager->transient_directory, sizeof manager->transient_directory, "%s/transient", options->data_dir);
+    snprintf(manager->transient_directory, sizeof manager->transient_directory, "%s/transient",
+             options->data_dir);
     manager->transient_budget = (struct memory_log_budget){.env = options->env,
-                                                        .logger = options->logger,
-                                                        .reserve = options->reserve,
-                                                        .directory = manager->transient_directory,
-                                                        .limit_bytes = options->transient_bytes,
-                                                        .admit = options->admit,
-                                                        .admit_data = options->admit_data};
+                                                           .logger = options->logger,
+                                                           .reserve = options->reserve,
+                                                           .directory = manager->transient_directory,
+                                                           .limit_bytes = options->transient_bytes,
+                                                           .admit = options->admit,
+                                                           .admit_data = options->admit_data};
     memory_log_budget_init(&manager->transient_budget);
     manager->services =
         (struct queue_engine_manager){.data = manager,
-                                   .logger = options->logger,
-                                   .records = record_budget_create(options->cache_bytes),
-                                   .relocation = RELOCATION_LIMITS_DEFAULT,
-                                   .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
-                                   .metadata = get_metadata,
-                                   .may_route = may_route,
-                                   .served_time = served_time,
-                                   .each_queue = each_queue,
-                                   .queue_was_deleted = queue_was_deleted,
-                                   .leader = get_leader,
-                                   .has_ended = has_ended,
-                                   .admit_move = admit_move,
-                                   .send = send_frame,
-                                   .create_dead_letter_queue = create_dead_letter_queue,
-                                   .create_inbox = create_inbox,
-                                   .trip_breaker = trip_breaker,
-                                   .lift_fence = manager_lift_fence,
-                                   .delete_unused = delete_unused,
-                                   .found_in_use_ns = found_in_use_ns,
-                                   .is_ending = is_ending,
-                                   .removed = manager_report_removed};
+                                      .logger = options->logger,
+                                      .records = record_budget_create(options->cache_bytes),
+                                      .relocation = RELOCATION_LIMITS_DEFAULT,
+                                      .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
+                                      .metadata = get_metadata,
+                                      .may_route = may_route,
+                                      .served_time = served_time,
+                                      .each_queue = each_queue,
+                                      .queue_was_deleted = queue_was_deleted,
+                                      .leader = get_leader,
+                                      .has_ended = has_ended,
+                                      .admit_move = admit_move,
+                                      .send = send_frame,
+                                      .create_dead_letter_queue = create_dead_letter_queue,
+                                      .create_inbox = create_inbox,
+                                      .trip_breaker = trip_breaker,
+                                      .lift_fence = manager_lift_fence,
+                                      .delete_unused = delete_unused,
+                                      .found_in_use_ns = found_in_use_ns,
+                                      .is_ending = is_ending,
+                                      .removed = manager_report_removed};
     manager->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     manager->receiver = (struct queue_link_receiver){.data = manager, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(manager->link, QUEUE_LINK_ENGINES, &manager->receiver);

@@ -54,11 +54,12 @@ struct queue_link *queue_manager_link(struct queue_manager *manager);
 /* Returns the leader of a queue log, as far as this node knows. */
 struct queue_log_leader queue_manager_leader(const struct queue_manager *manager, uint64_t log_id);
 /* Returns false while a node with a routing lease may know a queue of this log but not the log, so that its
- * scans and counts would omit a message. The manager then completes the definitions, and the caller retries. */
+ * scans and counts would omit a message. The manager then completes the definitions, and the caller retries.
+ */
 bool queue_manager_takes_messages(struct queue_manager *manager, uint64_t log_id);
 /* Calls queue_engine_fate on the engine of that log. */
-struct message_fate queue_manager_fate(const struct queue_manager *manager, uint64_t log_id, uint64_t queue_id,
-                                    const struct record *record);
+struct message_fate queue_manager_fate(const struct queue_manager *manager, uint64_t log_id,
+                                       uint64_t queue_id, const struct record *record);
 /* Returns the log of a transient queue of this process, or NULL. It is valid until control returns to the
  * event loop. */
 struct queue_log *queue_manager_transient_log(const struct queue_manager *manager, uint64_t log_id);
@@ -76,14 +77,15 @@ void queue_manager_expect_deletion(struct queue_manager *manager, uint64_t queue
 void queue_manager_note_in_use(struct queue_manager *manager, uint64_t queue_id, uint64_t reported_ns);
 /* Calls `each` with the counts of the session's exclusive queues. `session_id` must not be 0. */
 void queue_manager_each_of_session(const struct queue_manager *manager, uint64_t session_id,
-                                void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
-                                void *data);
+                                   void (*each)(void *data, uint64_t queue_id,
+                                                const struct queue_stats *stats),
+                                   void *data);
 
 /* Visits some of the queues that have dropped a message within the last `window_ms`, at `max-attempts` or for
  * lack of a route. `cause` completes "messages that". */
 void queue_manager_each_drop(const struct queue_manager *manager, uint64_t window_ms,
-                          void (*each)(void *data, const char *vhost, const char *name, const char *cause),
-                          void *data);
+                             void (*each)(void *data, const char *vhost, const char *name, const char *cause),
+                             void *data);
 /* Appends to `text` a clause that names the topics and queues which use most of this node's disk. */
 void queue_manager_describe_space(const struct queue_manager *manager, char *text, size_t size);
 /* Returns the messages that this node's transient queues have stored. */

@@ -25,13 +25,14 @@ typedef void (*queue_figures_visitor)(void *data, const struct queue_meta *q, co
 void queue_manager_each_figures(const struct queue_manager *manager, queue_figures_visitor each, void *data);
 /* Returns the figures of one of those partitions, or NULL. They are valid during the loop iteration. */
 const struct queue_figures *queue_manager_find_figures(const struct queue_manager *manager, uint64_t queue_id,
-                                                    uint64_t log_id);
+                                                       uint64_t log_id);
 
 /* `target` is that of the blocked move, or NULL. */
 typedef void (*queue_obstacles_visitor)(void *data, const struct queue_meta *q,
                                         const struct queue_obstacles *obstacles,
                                         const struct queue_meta *target);
 /* Visits those of the partitions that have an obstacle. */
-void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each, void *data);
+void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each,
+                                 void *data);
 
 #endif

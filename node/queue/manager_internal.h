@@ -120,7 +120,7 @@ void manager_requests_stop(struct queue_manager *manager);
 
 /* Implements `removed` of struct queue_engine_manager. */
 bool manager_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
-                         uint64_t count, uint64_t total);
+                            uint64_t count, uint64_t total);
 
 /* ---- manager_metrics.c ---- */
 

@@ -221,9 +221,10 @@ static void set_removed(const struct walk *walk, struct queue_series *series, co
             char labels[LABELS_SIZE];
             size_t used = format_labels(labels, q, walk->log);
             snprintf(labels + used, sizeof labels - used, ",rule=\"%s\"", queue_rules[rule].name);
-            metrics_add_counter(
-                walk->manager->options.metrics, &series->removed_metrics[rule], "flotilla_queue_removed_total",
-                "Messages that a rule has removed from the queue.", labels, &series->removed[rule]);
+            metrics_add_counter(walk->manager->options.metrics, &series->removed_metrics[rule],
+                                "flotilla_queue_removed_total",
+                                "Messages that a rule has removed from the queue.", labels,
+                                &series->removed[rule]);
         }
         series->removed[rule] = stats->removed[rule];
     }
@@ -310,7 +311,7 @@ void queue_manager_each_figures(const struct queue_manager *manager, queue_figur
 }
 
 const struct queue_figures *queue_manager_find_figures(const struct queue_manager *manager, uint64_t queue_id,
-                                                    uint64_t log_id)
+                                                       uint64_t log_id)
 {
     const struct queue_series_key key = {queue_id, log_id};
     const struct queue_series *series;
@@ -318,7 +319,8 @@ const struct queue_figures *queue_manager_find_figures(const struct queue_manage
     return series != NULL ? &series->figures : NULL;
 }
 
-void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each, void *data)
+void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each,
+                                 void *data)
 {
     for (const struct queue_series *s = manager->metrics.series; s != NULL; s = s->hh.next) {
         if (!has_obstacle(&s->obstacles))

@@ -35,7 +35,7 @@ static bool may_log(struct report_budget *budget, uint64_t now_ms)
 }
 
 bool manager_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
-                         uint64_t count, uint64_t total)
+                            uint64_t count, uint64_t total)
 {
     struct queue_manager *manager = data;
     const struct queue_meta *q = metadata_queue_by_id(manager_metadata(manager), queue_id);
@@ -61,8 +61,8 @@ bool manager_report_removed(void *data, const struct queue_log *log, uint64_t qu
 }
 
 void queue_manager_each_drop(const struct queue_manager *manager, uint64_t window_ms,
-                          void (*each)(void *data, const char *vhost, const char *name, const char *cause),
-                          void *data)
+                             void (*each)(void *data, const char *vhost, const char *name, const char *cause),
+                             void *data)
 {
     for (const struct recent_drop *d = manager->drops; d < manager->drops + RECENT_DROPS; d++) {
         if (d->name[0] != '\0' && env_now_ms(manager->options.env) - d->time_ms < window_ms)
@@ -80,18 +80,21 @@ struct space_user {
 };
 
 /* Returns the queue that still needs a record from the first quarter of the log, or NULL. */
-static const struct queue_meta *slowest_queue(const struct queue_manager *manager, const struct managed_engine *h)
+static const struct queue_meta *slowest_queue(const struct queue_manager *manager,
+                                              const struct managed_engine *h)
 {
     int64_t start = h->log->ops->start_offset(h->log), end = h->log->ops->stable_offset(h->log), offset;
     uint64_t id = queue_engine_slowest_queue(h->engine, &offset);
-    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(manager_metadata(manager), id) : NULL;
+    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(manager_metadata(manager), id)
+                                                  : NULL;
 }
 
-static void add_partition(const struct queue_manager *manager, const struct managed_engine *h, struct id_map *topics,
-                          struct space_user *user)
+static void add_partition(const struct queue_manager *manager, const struct managed_engine *h,
+                          struct id_map *topics, struct space_user *user)
 {
     const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(manager_metadata(manager), h->log_id, &partition);
+    const struct topic_meta *topic =
+        metadata_topic_by_group(manager_metadata(manager), h->log_id, &partition);
     const struct partition *p = broker_partition(manager->options.broker, h->log_id);
     if (topic == NULL || p == NULL)
         return;

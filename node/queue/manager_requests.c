@@ -104,7 +104,8 @@ static void lift_fence(struct manager_request *r)
     const struct topic_meta *topic;
     if (r->key.kind == REQUEST_QUEUE_FENCE)
         object.queue_id = r->key.queue_id;
-    else if ((topic = metadata_topic_by_group(manager_metadata(r->manager), r->key.queue_id, &partition)) != NULL)
+    else if ((topic = metadata_topic_by_group(manager_metadata(r->manager), r->key.queue_id, &partition)) !=
+             NULL)
         removal.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     object.fence = r->fence;
     removal.objects = objects;

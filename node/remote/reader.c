@@ -292,8 +292,8 @@ static void on_scanned(struct decode_job *job)
 static void enter_block(struct remote_operation *op)
 {
     op->scan = (struct remote_scan){.batches = batches_above(&op->pin.entry->content, op->first_offset),
-                             .from_offset = op->first_offset,
-                             .limit_offset = op->limit_offset};
+                                    .from_offset = op->first_offset,
+                                    .limit_offset = op->limit_offset};
     if (op->goal == GOAL_BATCHES && (op->first_position = scan_first_batch(&op->scan, NULL)) != SIZE_MAX) {
         deliver_batches(op);
         return;

@@ -49,13 +49,13 @@ struct service {
     struct throttle *throttle;
     const struct disk_reserve *reserve;
     struct coordinators *coordinators;         /* See groups/coordinators.h. */
-    struct queue_manager *queue_manager;             /* See node/queue/manager.h. */
+    struct queue_manager *queue_manager;       /* See node/queue/manager.h. */
     struct transaction_manager *transaction_manager; /* See node/transaction/manager.h. */
     struct bucket *bucket;                     /* That of the setting `archive`, or NULL. */
     struct remote_store *remote;               /* See node/remote/store.h. */
     struct backup *backup;                     /* See node/archive/backup/backup.h. */
     struct restore *restore;                   /* See node/archive/restore/restore.h. */
-    struct clone_runner *clone_runner;           /* See node/archive/clone/runner.h. */
+    struct clone_runner *clone_runner;         /* See node/archive/clone/runner.h. */
 
     struct service_extensions extensions; /* Set by frontends. */
 

@@ -45,7 +45,8 @@ static void remove_entry(struct creator *c, struct created *e)
     free(e);
 }
 
-static void sweep(struct creator *c, const char *user, const struct charged_creation *creation, uint64_t now_ms)
+static void sweep(struct creator *c, const char *user, const struct charged_creation *creation,
+                  uint64_t now_ms)
 {
     uint64_t stored = 0;
     for (struct created *e = c->entries, *next; e != NULL; e = next) {

@@ -112,8 +112,8 @@ static void encode(const struct address_book *book, struct bytes *out)
 {
     append_line(out, FIRST_LINE);
     if (book->generation.directory_id != 0)
-        append_line(out, "directory_id=%016" PRIx64 " generation=%" PRIu64 "\n", book->generation.directory_id,
-                    book->generation.count);
+        append_line(out, "directory_id=%016" PRIx64 " generation=%" PRIu64 "\n",
+                    book->generation.directory_id, book->generation.count);
     if (book->time.time_ms != 0)
         append_line(out, "time=%" PRId64 " wall=%" PRId64 " clock=%" PRId64 " uptime=%" PRId64 "\n",
                     book->time.time_ms, book->time.wall_ms, book->time.clock_ms, book->time.uptime_ms);

@@ -151,8 +151,8 @@ static void send_markers(struct active_id *a, const struct transaction *t, int64
                                   .decision = decision};
     if (a->markers != NULL)
         marker_job_stop(a->markers);
-    a->markers = marker_job_start(&a->coordinator->manager->markers, &marker, t->partitions, t->partition_count,
-                                  on_markers_written, a);
+    a->markers = marker_job_start(&a->coordinator->manager->markers, &marker, t->partitions,
+                                  t->partition_count, on_markers_written, a);
 }
 
 /* Adopts the committed state, and sends the markers if it is a decision. */

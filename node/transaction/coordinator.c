@@ -59,7 +59,8 @@ void transaction_coordinator_start(struct transaction_replica *replica, uint64_t
         if (transaction_is_unfinished(&e->transaction))
             (void)active_id_wake(c, e->id);
     if (manager->options.expiry_check_ms > 0)
-        env_timer_start(manager->options.env, &c->expiry, manager->options.expiry_check_ms * NS_PER_MS, on_expiry);
+        env_timer_start(manager->options.env, &c->expiry, manager->options.expiry_check_ms * NS_PER_MS,
+                        on_expiry);
     verifier_leader_changed(manager, partition_group_id(replica->partition));
 }
 

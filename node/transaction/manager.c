@@ -69,12 +69,13 @@ static void leading(void *state, bool leads, uint64_t term)
 const struct topic_meta *transaction_manager_topic(const struct transaction_manager *manager)
 {
     const struct topic_meta *topic =
-        manager->cluster != NULL ? metadata_topic(cluster_metadata(manager->cluster), TRANSACTIONS_TOPIC) : NULL;
+        manager->cluster != NULL ? metadata_topic(cluster_metadata(manager->cluster), TRANSACTIONS_TOPIC)
+                                 : NULL;
     return topic != NULL && topic->internal ? topic : NULL;
 }
 
 const struct partition_meta *transaction_manager_partition(const struct transaction_manager *manager,
-                                                        const char *transactional_id)
+                                                           const char *transactional_id)
 {
     const struct topic_meta *topic = transaction_manager_topic(manager);
     if (topic == NULL)
@@ -110,12 +111,12 @@ struct transaction_manager *transaction_manager_create(const struct transaction_
     struct transaction_manager *manager = memory_zalloc(sizeof(*manager));
     manager->options = *options;
     manager->machine = (struct partition_state_machine){.create = create,
-                                                     .destroy = destroy,
-                                                     .apply = apply,
-                                                     .snapshot = snapshot,
-                                                     .restore = restore,
-                                                     .leading = leading,
-                                                     .data = manager};
+                                                        .destroy = destroy,
+                                                        .apply = apply,
+                                                        .snapshot = snapshot,
+                                                        .restore = restore,
+                                                        .leading = leading,
+                                                        .data = manager};
     list_init(&manager->coordinators);
     list_init(&manager->verifications);
     broker_register_state_machine(options->broker, TRANSACTIONS_TOPIC, &manager->machine);

@@ -42,6 +42,6 @@ const struct topic_meta *transaction_manager_topic(const struct transaction_mana
 int transaction_manager_require_topic(struct transaction_manager *manager);
 /* Returns the partition of that topic whose leader coordinates the id, or NULL if there is no topic. */
 const struct partition_meta *transaction_manager_partition(const struct transaction_manager *manager,
-                                                        const char *transactional_id);
+                                                           const char *transactional_id);
 
 #endif

@@ -23,7 +23,8 @@ struct own_call {
     void *private_;
 };
 
-/* `done` runs once, within a few seconds and never from inside this call. The manager must not have stopped. */
+/* `done` runs once, within a few seconds and never from inside this call. The manager must not have stopped.
+ */
 void own_call_start(struct transaction_manager *manager, struct own_call *call);
 /* Prevents the callback of a pending call. The call may still take effect. */
 void own_call_stop(struct own_call *call);

@@ -42,8 +42,9 @@ static bool submit(struct transaction_manager *manager, const struct transaction
 {
     const struct partition_meta *meta = transaction_manager_partition(manager, claim->transactional_id);
     struct transaction_coordinator *c =
-        meta != NULL ? transaction_coordinator_of(broker_partition(manager->options.broker, meta->raft_group_id))
-                     : NULL;
+        meta != NULL
+            ? transaction_coordinator_of(broker_partition(manager->options.broker, meta->raft_group_id))
+            : NULL;
     if (c == NULL)
         return false;
     transaction_coordinator_submit(c, claim->transactional_id, req, COORDINATOR_WAIT_MS, cb);
@@ -180,7 +181,8 @@ static void on_limit(struct env_timer *timer)
                                                                              : ERR_UNKNOWN_PRODUCER);
 }
 
-static void start(struct transaction_manager *manager, struct transaction_question *question, struct own_call *call)
+static void start(struct transaction_manager *manager, struct transaction_question *question,
+                  struct own_call *call)
 {
     struct verification *v = memory_zalloc(sizeof(*v));
     bool is_valid = transactional_id_is_valid(question->claim.transactional_id);
@@ -245,7 +247,8 @@ static void respond(struct coordinator_req *req, int status)
     free(q);
 }
 
-static void serve(struct transaction_manager *manager, struct rpc_call *call, const Flotilla__VerifyRequest *m)
+static void serve(struct transaction_manager *manager, struct rpc_call *call,
+                  const Flotilla__VerifyRequest *m)
 {
     const struct transaction_claim claim = {.transactional_id = m->transactional_id,
                                             .producer_id = m->producer_id,

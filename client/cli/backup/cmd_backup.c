@@ -133,7 +133,8 @@ static void print_restore_points(const json_t *r)
                                                 {0}};
     char text[DISPLAY_TEXT_SIZE];
     display_field("Cluster", "%s%s", cli_member_text(r, "cluster"),
-                  cli_member_is_true(r, "final") ? " (demoted: the newest restore point has everything)" : "");
+                  cli_member_is_true(r, "final") ? " (demoted: the newest restore point has everything)"
+                                                 : "");
     if (!has(r, "oldest_ms"))
         display_field("Window", "no restore point yet");
     print_window(r);
@@ -151,7 +152,8 @@ static int list(const struct cli_command *self, int argc, char **argv)
     const char *at = NULL;
     int64_t count = 10, at_ms = 0;
     const struct cli_option options[] = {
-        {"at", 0, CLI_TEXT, &at, "TIME", "list the restore points up to this UTC time, or one such as -5m", 0, 0},
+        {"at", 0, CLI_TEXT, &at, "TIME", "list the restore points up to this UTC time, or one such as -5m", 0,
+         0},
         {"count", 'n', CLI_NUMBER, &count, "N", "number of restore points to list", 1, 100},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
@@ -194,7 +196,8 @@ static void print_verification(const json_t *r)
                   cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "bytes")));
     if (has_state(r, "passed") || has_state(r, "damaged")) {
         display_field("Intact", "%" PRId64 " of %" PRId64 " restore point(s)",
-                      cli_member_integer(r, "intact_restore_points"), cli_member_integer(r, "restore_points"));
+                      cli_member_integer(r, "intact_restore_points"),
+                      cli_member_integer(r, "restore_points"));
         display_field("Newest intact", "%s",
                       has(r, "newest_intact_ms") ? time_of(text, r, "newest_intact_ms") : "none");
     }

@@ -42,8 +42,9 @@ static bool is_working(const json_t *status)
 
 static const char *restore_point_of(char out[DISPLAY_TEXT_SIZE], const json_t *status)
 {
-    return has(status, "restore_point_ms") ? display_exact_time(out, cli_member_integer(status, "restore_point_ms"))
-                                    : "none";
+    return has(status, "restore_point_ms")
+               ? display_exact_time(out, cli_member_integer(status, "restore_point_ms"))
+               : "none";
 }
 
 /* ---- printing ---- */
@@ -129,7 +130,8 @@ static void print_outcome(const json_t *status)
                "`flotilla restore URL --allow-stale --at %s` on another empty cluster\n",
                display_exact_time(restore_point, cli_member_integer(status, "stale_ms")));
     if (cli_member_is_true(status, "standby")) {
-        printf("this cluster is the primary, as of the restore point %s\n%s\n", restore_point_of(restore_point, status),
+        printf("this cluster is the primary, as of the restore point %s\n%s\n",
+               restore_point_of(restore_point, status),
                cli_member_is_true(status, "final")
                    ? "that restore point is final, so nothing is lost"
                    : "whatever the old primary acknowledged after that restore point is missing here;\n"
@@ -271,8 +273,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     int64_t at_ms = 0;
     char restore_point[DISPLAY_TEXT_SIZE];
     struct cli_option options[] = {
-        {"at", 0, CLI_TEXT, &at, "TIME", "the newest restore point at or before this UTC time, or time ago (-5m)", 0,
-         0},
+        {"at", 0, CLI_TEXT, &at, "TIME",
+         "the newest restore point at or before this UTC time, or time ago (-5m)", 0, 0},
         {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
          "also accept a state in which partitions without a leader are older", 0, 0},
         {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
@@ -299,8 +301,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         return rc;
     json_t *status, *arguments = clone.name == NULL
                                      ? json_pack("{sb}", "allow_stale", allows_stale)
-                                     : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue", clone.queue,
-                                                 "vhost", clone.vhost, "name", clone.name);
+                                     : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue",
+                                                 clone.queue, "vhost", clone.vhost, "name", clone.name);
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
     int error = call_start(&s, clone.name != NULL ? "startClone" : "startRestore", arguments, &status);
@@ -408,8 +410,9 @@ static int promote(const struct cli_command *self, int argc, char **argv)
     json_t *status = NULL;
     int error = is_planned ? cli_call(&s, "getRestore", json_object(), &status) : 0;
     if (error == 0 && is_planned && judge_final_restore_point(status) == PENDING) {
-        fprintf(stderr,
-                "waiting for the final restore point, which `flotilla standby demote` on the primary writes\n");
+        fprintf(
+            stderr,
+            "waiting for the final restore point, which `flotilla standby demote` on the primary writes\n");
         error = await(&s, &status, judge_final_restore_point);
     }
     json_decref(status);

@@ -74,7 +74,8 @@ static void print_omitted(const json_t *job, const char *kind)
 static void print_outcome(const json_t *job)
 {
     char restore_point[DISPLAY_TEXT_SIZE];
-    cli_line(stdout, "restored %s %s of the restore point %s as %s", kind_of(job), cli_member_text(job, "source"),
+    cli_line(stdout, "restored %s %s of the restore point %s as %s", kind_of(job),
+             cli_member_text(job, "source"),
              display_exact_time(restore_point, cli_member_integer(job, "restore_point_ms")),
              cli_member_text(job, kind_of(job)));
     if (cli_member(job, "queue") != NULL && cli_member(job, "topic") != NULL)
@@ -92,7 +93,8 @@ void restore_clone_print_status(const json_t *job)
     }
     display_field("Copy", "%s %s as %s: %s", kind_of(job), cli_member_text(job, "source"),
                   cli_member_text(job, kind_of(job)), cli_member_text(job, "state"));
-    display_field("Restore point", "%s", display_exact_time(text, cli_member_integer(job, "restore_point_ms")));
+    display_field("Restore point", "%s",
+                  display_exact_time(text, cli_member_integer(job, "restore_point_ms")));
     if (restore_clone_is_running(job))
         display_field("Downloaded", "%s, on all nodes together", describe_download(text, sizeof(text), job));
     if (cli_member_text(job, "obstacle")[0] != '\0')

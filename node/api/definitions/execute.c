@@ -178,7 +178,8 @@ static bool add_changes(json_t *arguments, const struct step *step)
 {
     bool is_topic = step->definition->kind == KIND_TOPIC;
     json_t *settings = json_object();
-    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++) {
+    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count;
+         c++) {
         bool is_replicas = strcmp(c->name, "replicas") == 0;
         if ((is_replicas && step->action == STEP_CHANGE) || managed_is_property(c->name))
             continue;
@@ -247,7 +248,8 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
     }
     const struct step *step = step_of(task);
     json_t *settings = json_object();
-    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++)
+    for (const struct property_change *c = step->changes; c != NULL && c < step->changes + step->change_count;
+         c++)
         if (exchange_setting_exists(c->name))
             json_object_set_new(settings, c->name,
                                 c->new_value != NULL ? json_string(c->new_value) : json_null());

@@ -31,10 +31,10 @@ static void push_change(struct step *step, struct property_change change)
 static void add_change(struct planner *p, const char *name)
 {
     const struct definition *d = p->step->definition;
-    push_change(
-        p->step,
-        (struct property_change){name, p->old != NULL ? definition_get(p->old, name) : NULL, definition_get(d, name),
-                        definition_hides(d, name) || (p->old != NULL && definition_hides(p->old, name))});
+    push_change(p->step, (struct property_change){name, p->old != NULL ? definition_get(p->old, name) : NULL,
+                                                  definition_get(d, name),
+                                                  definition_hides(d, name) ||
+                                                      (p->old != NULL && definition_hides(p->old, name))});
 }
 
 bool apply_step_changes(const struct step *step, const char *name)
@@ -275,8 +275,8 @@ static void add_schema_change(struct planner *p)
     const char *path = p->step->definition->schema.path;
     const char *old =
         p->old != NULL ? definitions_format(p->current, "version %d", p->old->schema.version) : NULL;
-    push_change(p->step,
-                (struct property_change){"schema", old, path != NULL ? path : "(the text in the file)", false});
+    push_change(p->step, (struct property_change){"schema", old,
+                                                  path != NULL ? path : "(the text in the file)", false});
 }
 
 static void compare_schema(struct planner *p)

@@ -19,7 +19,7 @@ struct property_change {
 struct step {
     enum step_action action;
     const struct definition *definition; /* The file's, or for STEP_DELETE and STEP_KEEP the cluster's. */
-    struct property_change *changes;              /* For STEP_CREATE, the settings of the new definition. */
+    struct property_change *changes;     /* For STEP_CREATE, the settings of the new definition. */
     size_t change_count;
     const char *contents; /* What a deletion would destroy, or NULL. */
     bool has_run;

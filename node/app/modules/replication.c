@@ -190,25 +190,25 @@ static int create_queue_manager(struct module_start *s)
 {
     struct node *n = s->node;
     const struct queue_manager_options options = {.env = n->env,
-                                               .logger = n->logger,
-                                               .metrics = &n->metrics,
-                                               .rpc = n->rpc,
-                                               .broker = n->broker,
-                                               .reserve = n->reserve,
-                                               .data_dir = n->config.data_dir,
-                                               .node_id = n->config.node_id,
-                                               .cache_bytes = n->config.queue_cache_bytes,
-                                               .index_bytes = memory_budget_index_bytes(&n->config),
-                                               .transient_bytes = n->config.queue_transient_bytes,
-                                               .transaction_max_timeout_ms =
-                                                   n->config.transaction_max_timeout_ms,
-                                               .admit = storage_quota_admit,
-                                               .admit_data = &n->service,
-                                               .republish = server_republish,
-                                               .republish_data = &n->server,
-                                               .exclusive_queue_lost = node_on_exclusive_queue_lost,
-                                               .queue_unused = node_on_queue_unused,
-                                               .data = n};
+                                                  .logger = n->logger,
+                                                  .metrics = &n->metrics,
+                                                  .rpc = n->rpc,
+                                                  .broker = n->broker,
+                                                  .reserve = n->reserve,
+                                                  .data_dir = n->config.data_dir,
+                                                  .node_id = n->config.node_id,
+                                                  .cache_bytes = n->config.queue_cache_bytes,
+                                                  .index_bytes = memory_budget_index_bytes(&n->config),
+                                                  .transient_bytes = n->config.queue_transient_bytes,
+                                                  .transaction_max_timeout_ms =
+                                                      n->config.transaction_max_timeout_ms,
+                                                  .admit = storage_quota_admit,
+                                                  .admit_data = &n->service,
+                                                  .republish = server_republish,
+                                                  .republish_data = &n->server,
+                                                  .exclusive_queue_lost = node_on_exclusive_queue_lost,
+                                                  .queue_unused = node_on_queue_unused,
+                                                  .data = n};
     n->service.queue_manager = queue_manager_create(&options);
     return 0;
 }

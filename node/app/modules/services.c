@@ -169,16 +169,16 @@ static int start_clone_runner(struct module_start *s)
 {
     struct node *n = s->node;
     n->service.clone_runner = clone_runner_create(&(struct clone_options){.env = n->env,
-                                                                       .logger = n->logger,
-                                                                       .cluster = n->cluster,
-                                                                       .config = &n->config.archive,
-                                                                       .bucket = n->service.bucket,
-                                                                       .remote = n->service.remote,
-                                                                       .data_dir = n->data_dir,
-                                                                       .journal = n->journal,
-                                                                       .flusher = n->flusher,
-                                                                       .reserve = n->reserve,
-                                                                       .throttle = &n->throttle});
+                                                                          .logger = n->logger,
+                                                                          .cluster = n->cluster,
+                                                                          .config = &n->config.archive,
+                                                                          .bucket = n->service.bucket,
+                                                                          .remote = n->service.remote,
+                                                                          .data_dir = n->data_dir,
+                                                                          .journal = n->journal,
+                                                                          .flusher = n->flusher,
+                                                                          .reserve = n->reserve,
+                                                                          .throttle = &n->throttle});
     return 0;
 }
 

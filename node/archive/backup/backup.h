@@ -2,8 +2,8 @@
  *
  * Once per interval the controller takes a cut: it holds all nodes' proposals for one round trip, learns
  * where each leader's log ends, has the leaders upload what the archive lacks, and writes the cut's object.
- * It also deletes the objects that no restore point in the window needs. The bucket holds all of the backup's state,
- * so a new controller continues from there.
+ * It also deletes the objects that no restore point in the window needs. The bucket holds all of the backup's
+ * state, so a new controller continues from there.
  *
  * Invariants:
  * - The archive holds only committed entries.
@@ -59,7 +59,8 @@ const Flotilla__Archive__Status *backup_status(const struct backup *b);
 /* Returns for how long, in ms, acknowledged writes may be missing from the archive, or -1 if that is unknown.
  */
 int64_t backup_lag_ms(const struct backup *b);
-/* Returns true if the cluster should have a backup, and several intervals have passed without a restore point. */
+/* Returns true if the cluster should have a backup, and several intervals have passed without a restore
+ * point. */
 bool backup_is_behind(const struct backup *b);
 /* Returns true if the lag is known and small. For a short time after a start, neither this nor the above
  * holds. */

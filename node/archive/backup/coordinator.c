@@ -148,13 +148,13 @@ void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
     coordinator_note_failure(c, "%s", reason);
     c->backup->failures++;
     c->failed_rounds++;
-    /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's restore points
-     * have passed, and its new objects would then look like garbage. */
+    /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's restore
+     * points have passed, and its new objects would then look like garbage. */
     if (c->failed_rounds > LEADERLESS_ROUNDS)
         coordinator_stop_remote_sweep(c);
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
-        LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restore point",
-            "attempts=%u reason=%s", c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
+        LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restore point", "attempts=%u reason=%s",
+            c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
     uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1);
     coordinator_end_round(c,
                           c->round.has_late_node ? max_u64(pause_ms, PAUSE_PER_HOLD * c->hold_ms) : pause_ms);

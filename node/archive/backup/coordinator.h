@@ -56,7 +56,8 @@ struct backup_coordinator {
     uint32_t stale_groups;
     int64_t confirmed_ms;
     uint64_t anchor_cut;                        /* See Status. */
-    uint64_t confirmed_round, confirmed_cut_id; /* The last round that gave a restore point, and that restore point. */
+    uint64_t confirmed_round,
+        confirmed_cut_id; /* The last round that gave a restore point, and that restore point. */
     uint64_t appended_bytes;
     struct rewrite_policy policy;
     struct sweeper sweeper;
@@ -64,8 +65,9 @@ struct backup_coordinator {
     struct remote_sweep *remote_sweep; /* NULL unless one is running. */
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
-    struct inventory *inventory;              /* NULL unless one is running. */
-    uint64_t inventory_ms, next_inventory_ms; /* The env_now_ms at which the last one began, and the next is due. */
+    struct inventory *inventory; /* NULL unless one is running. */
+    uint64_t inventory_ms,
+        next_inventory_ms; /* The env_now_ms at which the last one began, and the next is due. */
     char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
 };
 
@@ -86,10 +88,11 @@ void coordinator_publish_status(struct backup_coordinator *c);
 /* Publishes the status, and begins the next round after the pause. */
 void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms);
 /* Keeps only the round's first failure. */
-__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct backup_coordinator *c, const char *format,
-                                                                    ...);
+__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct backup_coordinator *c,
+                                                                    const char *format, ...);
 void coordinator_stop_remote_sweep(void *data);
-/* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log nothing. */
+/* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log
+ * nothing. */
 void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
 /* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
 void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote);
@@ -119,8 +122,8 @@ void coordinator_finish_cut(struct backup_coordinator *c);
 
 /* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
 bool coordinator_extend_location(struct backup_coordinator *c);
-/* Returns true, and ends the round, if the Location is removed. The catalog must be a current restore point, unless
- * the operator has given up the archive. A running copy may be writing remote objects. */
+/* Returns true, and ends the round, if the Location is removed. The catalog must be a current restore point,
+ * unless the operator has given up the archive. A running copy may be writing remote objects. */
 bool coordinator_remove_location(struct backup_coordinator *c);
 /* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
  * must be a current restore point. */

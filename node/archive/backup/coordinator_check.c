@@ -92,7 +92,8 @@ static void start_archive(struct backup_coordinator *c)
     c->anchor_cut = 0;
     catalog_clear(&c->catalog);
     backup_set_status(c->backup, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
-    /* A new archive would hide the loss of all restore points, or fill the local disk below a missing mount. */
+    /* A new archive would hide the loss of all restore points, or fill the local disk below a missing mount.
+     */
     if (coordinator_would_lose_records(c)) {
         c->round.awaits_accepted_loss = true;
         c->round.failure[0] = '\0';

@@ -1,4 +1,5 @@
-/* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance. */
+/* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance.
+ */
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/metadata/archive/clone_job.h"
@@ -46,7 +47,8 @@ static void maintain_bucket(struct backup_coordinator *c)
     c->next_period_ms = env_now_ms(c->env) + period_ms(c);
     if (c->catalog.header->time_ms > now_ms + FUTURE_MAX_MS)
         LOG(options(c)->logger, LOG_ERROR,
-            "the archive has a time in the future, which all new restore points get; use a new prefix, or wait",
+            "the archive has a time in the future, which all new restore points get; use a new prefix, or "
+            "wait",
             "ahead_ms=%" PRId64, c->catalog.header->time_ms - now_ms);
     rewrite_select_objects(&c->policy, &c->catalog, now_ms - (int64_t)period_ms(c), window_start_ms);
     if (!c->sweeper.is_running && c->sweeper.kept_from < c->catalog.header->full_cut)
@@ -92,7 +94,8 @@ static void complete_round(struct backup_coordinator *c)
     c->failed_rounds = c->leaderless_rounds = 0;
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
-        coordinator_note_failure(c, "the final restore point waits until every node has stopped accepting writes");
+        coordinator_note_failure(
+            c, "the final restore point waits until every node has stopped accepting writes");
     coordinator_look_for_lost_records(c);
     if (!coordinator_remove_location(c) && !coordinator_reduce_location(c))
         coordinator_end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
@@ -139,7 +142,8 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
 }
 
 /* The result points into `previous`. */
-static Flotilla__Archive__Header next_header(struct backup_coordinator *c, const Flotilla__Archive__Header *previous)
+static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
+                                             const Flotilla__Archive__Header *previous)
 {
     Flotilla__Archive__Header h = *previous;
     h.format = ARCHIVE_FORMAT;
@@ -193,7 +197,7 @@ static bool is_final(const struct backup_coordinator *c)
 
 /* `gaps` and `gap` receive what the header points to. */
 static void make_restore_point(const struct backup_coordinator *c, Flotilla__Archive__Header *h,
-                        Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
+                               Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
     int64_t window_start_ms = h->time_ms - (int64_t)options(c)->config->window_ms;
     size_t count = 0;
@@ -244,9 +248,9 @@ void coordinator_finish_cut(struct backup_coordinator *c)
     bool is_full =
         h.number - h.full_cut >= env_limit(c->env, SCALED_LIMIT_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
         (previous->number != h.full_cut && h.time_ms - h.full_cut_ms >= (int64_t)period_ms(c));
-    bool has_news =
-        is_restore_point && (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
-                      previous->settled_group_id != h.settled_group_id);
+    bool has_news = is_restore_point &&
+                    (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
+                     previous->settled_group_id != h.settled_group_id);
     result.cut.header = &h;
     if (result.cut.n_groups > 0 || result.cut.n_deleted_groups > 0 || has_news)
         write_cut(c, &result.cut, is_full);

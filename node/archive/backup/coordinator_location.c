@@ -118,8 +118,8 @@ static void on_inventory(void *data, int status, uint64_t raft_group_id, const c
             c->remote_loss, sizeof c->remote_loss,
             "remote records were lost with the earlier archive, such as the object %.80s of %.80s/%" PRIu32,
             name, topic->name, partition->index);
-    coordinator_stop_inventory(c,
-                            status == 0 ? UINT64_MAX : now_ms + PAUSE_PER_INVENTORY * (now_ms - c->inventory_ms));
+    coordinator_stop_inventory(c, status == 0 ? UINT64_MAX
+                                              : now_ms + PAUSE_PER_INVENTORY * (now_ms - c->inventory_ms));
 }
 
 /* A loss is reported until the objects are back, or no remote log needs them. While archives are inherited,

@@ -16,7 +16,8 @@ enum {
     FUTURE_MAX_MS = 10000,
 };
 
-/* Only the simulator sets this. It learns of each round's instant, and of the restore point that equals it. */
+/* Only the simulator sets this. It learns of each round's instant, and of the restore point that equals it.
+ */
 struct backup_probe {
     void *data;
     void (*instant)(void *data, const struct backup *b, uint64_t round);
@@ -29,7 +30,7 @@ struct backup {
     struct agent *agent;
     struct guard *guard;
     struct adopter *adopter;           /* It may have to finish a write after the coordinator is gone. */
-    struct backup_coordinator *coordinator;   /* NULL unless this node is the controller. */
+    struct backup_coordinator *coordinator; /* NULL unless this node is the controller. */
     Flotilla__Archive__Status *status; /* Never NULL. */
     uint64_t expected_since_ms;        /* The env_now_ms since which the cluster should have a backup. */
     struct list calls;                 /* Of struct backup_call. */

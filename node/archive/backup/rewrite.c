@@ -91,7 +91,7 @@ bool rewrite_is_sound(const struct catalog_group *g, size_t from, size_t to,
 
 /* Selects the least cleaned extents, but first those that prevent the replacement of later ones. */
 static struct extent_run choose_least_cleaned(const struct rewrite_policy *p, const struct catalog_group *g,
-                                       size_t first, const Flotilla__Archive__Image *leader)
+                                              size_t first, const Flotilla__Archive__Image *leader)
 {
     size_t from = first;
     for (size_t i = first; i < g->extent_count && g->extents[from].cleaned_offset >= leader->horizon_offset;
@@ -108,8 +108,8 @@ static struct extent_run choose_least_cleaned(const struct rewrite_policy *p, co
 /* A log that frees removed records has no cleaned offset, and shows it only by its size. The extents that
  * were uploaded first have had the most time to lose records. The first extent does not count, because the
  * log may start inside it. */
-static struct extent_run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
-                                const Flotilla__Archive__Image *leader)
+static struct extent_run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g,
+                                       size_t first, const Flotilla__Archive__Image *leader)
 {
     size_t from = first;
     uint64_t bytes = 0;
@@ -129,8 +129,8 @@ static struct extent_run choose_oldest(const struct rewrite_policy *p, const str
 /* ---- choosing ---- */
 
 /* Returns the first run of small extents that is long or large enough. */
-static struct extent_run choose_small(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
-                               bool mixes_levels)
+static struct extent_run choose_small(const struct rewrite_policy *p, const struct catalog_group *g,
+                                      size_t first, bool mixes_levels)
 {
     struct extent_run run = {first, first, 0};
     uint64_t bytes = 0;
@@ -151,7 +151,8 @@ static struct extent_run choose_small(const struct rewrite_policy *p, const stru
     return (struct extent_run){0};
 }
 
-static struct extent_run choose_emptied(const struct rewrite_policy *p, const struct catalog_group *g, size_t first)
+static struct extent_run choose_emptied(const struct rewrite_policy *p, const struct catalog_group *g,
+                                        size_t first)
 {
     struct extent_run run = {first, first, 0};
     while (run.from < g->extent_count && !rewrite_empties(p, &g->extents[run.from]))
@@ -165,13 +166,14 @@ static struct extent_run choose_emptied(const struct rewrite_policy *p, const st
     return run;
 }
 
-static bool is_usable(const struct catalog_group *g, struct extent_run run, const Flotilla__Archive__Image *leader)
+static bool is_usable(const struct catalog_group *g, struct extent_run run,
+                      const Flotilla__Archive__Image *leader)
 {
     return run.from < run.to && rewrite_is_sound(g, run.from, run.to, leader);
 }
 
-static struct extent_run choose_run(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
-                             const Flotilla__Archive__Image *leader)
+static struct extent_run choose_run(const struct rewrite_policy *p, const struct catalog_group *g,
+                                    size_t first, const Flotilla__Archive__Image *leader)
 {
     struct extent_run run = choose_small(p, g, first, false);
     if (is_usable(g, run, leader))
@@ -196,7 +198,8 @@ uint64_t rewrite_choose(const struct rewrite_policy *p, const struct catalog_gro
     uint64_t bytes = 0;
     while (first < g->extent_count && g->extents[first].last_index < leader->first_index)
         first++;
-    struct extent_run run = first < g->extent_count ? choose_run(p, g, first, leader) : (struct extent_run){0};
+    struct extent_run run =
+        first < g->extent_count ? choose_run(p, g, first, leader) : (struct extent_run){0};
     if (run.from == run.to)
         return 0;
     const Flotilla__Archive__Extent *front = &g->extents[run.from], *back = &g->extents[run.to - 1];

@@ -103,7 +103,9 @@ static void mark(struct sweeper *s, const Flotilla__Archive__Extent *e)
 
 static void note_oldest(struct sweeper *s, const Flotilla__Archive__Header *h)
 {
-    s->oldest_ms = h->first_restore_point_ms == 0 ? 0 : h->restore_point == h->number ? h->restore_point_ms : h->time_ms;
+    s->oldest_ms = h->first_restore_point_ms == 0  ? 0
+                   : h->restore_point == h->number ? h->restore_point_ms
+                                                   : h->time_ms;
 }
 
 static void on_boundary(struct history_req *req, int status)

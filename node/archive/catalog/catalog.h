@@ -47,8 +47,8 @@ void catalog_init(struct catalog *c);
 void catalog_clear(struct catalog *c);
 /* Returns the number of the cut, or 0 for an empty catalog. */
 uint64_t catalog_number(const struct catalog *c);
-/* Returns NULL if the group is missing. In a restore point, a partition that the metadata has and the catalog lacks
- * is empty. The pointer is valid until the catalog changes. */
+/* Returns NULL if the group is missing. In a restore point, a partition that the metadata has and the catalog
+ * lacks is empty. The pointer is valid until the catalog changes. */
 const struct catalog_group *catalog_group(const struct catalog *c, uint64_t raft_group_id);
 /* Returns the total size of the group's snapshot and extents. */
 uint64_t catalog_group_bytes(const struct catalog_group *g);
@@ -62,12 +62,12 @@ int catalog_apply(struct catalog *c, const Flotilla__Archive__Cut *cut);
 /* Returns the packed full cut that has this header and the catalog's groups. */
 struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Header *header);
 /* Returns the packed cut with which `owner` takes over the archive. It follows the cut `newest`, and repeats
- * the catalog, which must be at the newest restore point. `id` is a random number. `time_ms` is 0 if the time is
- * unknown. */
+ * the catalog, which must be at the newest restore point. `id` is a random number. `time_ms` is 0 if the time
+ * is unknown. */
 struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
                                     uint64_t owner, uint64_t id, int64_t time_ms);
-/* Returns the time at which a query that allows stale cuts finds one that is newer than the restore point of `h`, or
- * 0. */
+/* Returns the time at which a query that allows stale cuts finds one that is newer than the restore point of
+ * `h`, or 0. */
 int64_t archive_stale_time_ms(const Flotilla__Archive__Header *h);
 /* Returns true if a promotion up to this cut has taken the archive from `owner`. */
 bool archive_has_superseded(const Flotilla__Archive__Header *h, uint64_t owner);

@@ -28,7 +28,7 @@ struct history_search {
     uint64_t *numbers; /* The listed cuts, in order. */
     size_t count;
     size_t low, high; /* The cuts before `low` are early enough, and those from `high` on are too late. */
-    uint64_t restore_point;  /* That of the cut before `low`. */
+    uint64_t restore_point; /* That of the cut before `low`. */
 
     Flotilla__Archive__Cut *target;
     struct chain_read reads[PARALLEL_READS]; /* Cut n uses the slot n % PARALLEL_READS. */

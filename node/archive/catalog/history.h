@@ -5,9 +5,9 @@
 #include "node/archive/catalog/catalog.h"
 
 enum history_target {
-    HISTORY_NEWEST_CUT, /* Whatever its consistency is. */
-    HISTORY_RESTORE_POINT,     /* The newest restore point at or before `at_ms`. */
-    HISTORY_CUT,        /* The cut `number`. This lists nothing, so the results lack `newest`. */
+    HISTORY_NEWEST_CUT,    /* Whatever its consistency is. */
+    HISTORY_RESTORE_POINT, /* The newest restore point at or before `at_ms`. */
+    HISTORY_CUT,           /* The cut `number`. This lists nothing, so the results lack `newest`. */
 };
 
 struct history_query {
@@ -37,8 +37,8 @@ struct history_req {
  * must not use the catalog meanwhile. After a failure, the catalog is empty or at any cut.
  *
  * `cb` runs exactly once unless the request is closed, and never from inside this call. It receives 0,
- * ERR_NOT_FOUND if the archive has no such restore point or no cut at all, ERR_CORRUPT if a needed cut is missing or
- * damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
+ * ERR_NOT_FOUND if the archive has no such restore point or no cut at all, ERR_CORRUPT if a needed cut is
+ * missing or damaged, ERR_UNSUPPORTED_VERSION for another format, or another error of bucket.h. */
 void history_load(struct history_req *req, struct bucket *b, struct history_query query,
                   struct catalog *catalog, void (*cb)(struct history_req *req, int status));
 /* Cancels the request if it is pending, and frees the results. The request may be used again. */

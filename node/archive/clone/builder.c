@@ -95,8 +95,8 @@ static void wake(struct clone_builder *b)
     env_defer(b->options->env, &b->task, advance);
 }
 
-__attribute__((format(printf, 3, 4))) static void fail(struct clone_builder *b, int status, const char *format,
-                                                       ...)
+__attribute__((format(printf, 3, 4))) static void fail(struct clone_builder *b, int status,
+                                                       const char *format, ...)
 {
     va_list arguments;
     if (b->status != 0)
@@ -317,14 +317,15 @@ static struct slice configuration_of(const struct part *p)
     return configuration_encode_voters(p->target->replicas, (unsigned)p->target->n_replicas);
 }
 
-/* A coordinator begins no transaction before all markers of the previous one are stored, and a restore point has no
- * effect without its cause. An open transaction is therefore the one that the coordinator's state describes.
+/* A coordinator begins no transaction before all markers of the previous one are stored, and a restore point
+ * has no effect without its cause. An open transaction is therefore the one that the coordinator's state
+ * describes.
  */
 static void append_marker(struct part *p, const struct open_transaction *t)
 {
     const struct clone_builder *b = p->builder;
     const struct commit *commits = (const struct commit *)(const void *)b->commits.data;
-    struct marker marker = {t->producer_id,   t->producer_epoch, false, -1, t->first_offset, -1,
+    struct marker marker = {t->producer_id,          t->producer_epoch, false, -1, t->first_offset, -1,
                             b->job->restore_point_ms};
     struct bytes batch = {0};
     for (size_t i = 0; i < b->commits.size / sizeof *commits; i++) {
@@ -363,7 +364,7 @@ static struct slice pack_snapshot(const struct part *p)
     record.next_offset = log_end_offset(p->log);
     record.log_start_offset = log_start_offset(p->log);
     replay_encode_clone(&p->replay, p->source != NULL ? p->source->start_offset : 0,
-                       job->queue != NULL ? job->queue->id : 0, &state);
+                        job->queue != NULL ? job->queue->id : 0, &state);
     record.state = (ProtobufCBinaryData){state.size, state.data};
     struct slice packed = archive_pack(&record.base);
     bytes_close(&state);
@@ -678,7 +679,7 @@ static void load_catalog(struct clone_builder *b)
 }
 
 struct clone_builder *builder_start(const struct clone_options *o, const Flotilla__CloneJob *job,
-                                   void (*done)(void *data, int status, const char *message), void *data)
+                                    void (*done)(void *data, int status, const char *message), void *data)
 {
     struct clone_builder *b = memory_zalloc(sizeof *b);
     b->options = o;

@@ -1,5 +1,5 @@
-/* Derives the definition of a clone from that of the archived topic or queue. It omits the settings that would
- * delete the restored data, or connect the clone to anything that is in use. */
+/* Derives the definition of a clone from that of the archived topic or queue. It omits the settings that
+ * would delete the restored data, or connect the clone to anything that is in use. */
 #include "node/archive/clone/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
@@ -33,7 +33,8 @@ static char *copy_text(struct clone_definition *d, const char *text)
 /* ---- settings ---- */
 
 /* These two clear the list. */
-static Flotilla__TopicConfigRecord **topic_records(struct clone_definition *d, struct settings *s, size_t *count)
+static Flotilla__TopicConfigRecord **topic_records(struct clone_definition *d, struct settings *s,
+                                                   size_t *count)
 {
     Flotilla__TopicConfigRecord **list = allocate(d, s->count * sizeof *list);
     for (size_t i = 0; i < s->count; i++) {
@@ -46,7 +47,8 @@ static Flotilla__TopicConfigRecord **topic_records(struct clone_definition *d, s
     return list;
 }
 
-static Flotilla__QueueSettingRecord **queue_records(struct clone_definition *d, struct settings *s, size_t *count)
+static Flotilla__QueueSettingRecord **queue_records(struct clone_definition *d, struct settings *s,
+                                                    size_t *count)
 {
     Flotilla__TopicConfigRecord **texts = topic_records(d, s, count);
     Flotilla__QueueSettingRecord **list = allocate(d, *count * sizeof *list);
@@ -272,7 +274,7 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
                     Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
 {
     struct clone_definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
-                           o->bucket != NULL};
+                                 o->bucket != NULL};
     const struct queue_meta *queue =
         query->vhost != NULL ? metadata_queue(archived, query->vhost, query->source) : NULL;
     const struct topic_meta *topic = queue != NULL ? metadata_topic_by_id(archived, queue->topic_id)

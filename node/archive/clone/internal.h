@@ -33,14 +33,14 @@ struct clone_runner {
 struct bucket_options clone_bucket_options(const struct clone_options *o, const char *url);
 /* Returns 0, or an error and a message. */
 int clone_open_bucket(const struct clone_options *o, const char *url, struct bucket **bucket,
-                     char message[CLONE_MESSAGE_SIZE]);
+                      char message[CLONE_MESSAGE_SIZE]);
 
 /* ---- definition.c ---- */
 
 /* Returns true if the archived metadata has the topic or queue. */
 bool definition_exists(const struct metadata *archived, const struct clone_query *query);
-/* Describes the clone of a topic or queue that exists. `job` then points into `arena`, `archived` and `query`.
- * Returns 0, or an error and a message. */
+/* Describes the clone of a topic or queue that exists. `job` then points into `arena`, `archived` and
+ * `query`. Returns 0, or an error and a message. */
 int definition_fill(const struct clone_options *o, const struct metadata *archived,
                     const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
                     Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE]);
@@ -50,7 +50,7 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
 /* Builds this node's replicas, except those that are complete. Copies the job. `done` runs exactly once, when
  * no log is open any more, and the builder is freed afterwards. A status of 0 means that all are durable. */
 struct clone_builder *builder_start(const struct clone_options *o, const Flotilla__CloneJob *job,
-                                   void (*done)(void *data, int status, const char *message), void *data);
+                                    void (*done)(void *data, int status, const char *message), void *data);
 void builder_abort(struct clone_builder *b);
 uint64_t builder_done_bytes(const struct clone_builder *b); /* Includes those of earlier attempts. */
 bool builder_is_duplicating(const struct clone_builder *b); /* That adds nothing to the above. */

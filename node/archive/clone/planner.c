@@ -1,5 +1,5 @@
-/* Finds the restore point of a clone. If the newest one lacks the name, it searches backwards, first restore point by
- * restore point and then in doubling steps, and bisects, to report when the name was deleted. */
+/* Finds the restore point of a clone. If the newest one lacks the name, it searches backwards, first restore
+ * point by restore point and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
 #include "node/archive/clone/internal.h"
 #include "node/archive/restore/reader.h"
@@ -62,14 +62,15 @@ static void fail_as_missing(struct clone_planner *p)
                  format_time(p->catalog.header->time_ms, time), kind, p->query.source);
     else if (p->found_ms != 0)
         snprintf(message, sizeof message,
-                 "the newest restore point has no %s %s; to restore the last one that has it, add --at %s", kind,
-                 p->query.source, format_time(p->found_ms, time));
+                 "the newest restore point has no %s %s; to restore the last one that has it, add --at %s",
+                 kind, p->query.source, format_time(p->found_ms, time));
     else
-        snprintf(message, sizeof message,
-                 "neither the newest restore point nor a sample of earlier ones has the %s %s; check the name, or "
-                 "add --at "
-                 "with a time at which it existed (flotilla backup list shows the window)",
-                 kind, p->query.source);
+        snprintf(
+            message, sizeof message,
+            "neither the newest restore point nor a sample of earlier ones has the %s %s; check the name, or "
+            "add --at "
+            "with a time at which it existed (flotilla backup list shows the window)",
+            kind, p->query.source);
     finish(p, ERR_NOT_FOUND, NULL, message);
 }
 
@@ -152,7 +153,7 @@ static void on_history(struct history_req *req, int status)
 }
 
 int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
-              char message[CLONE_MESSAGE_SIZE])
+               char message[CLONE_MESSAGE_SIZE])
 {
     struct bucket *bucket;
     if (r->planner != NULL || r->stopped != NULL) {
@@ -165,12 +166,12 @@ int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_pl
         return status;
     struct clone_planner *p = r->planner = memory_alloc(sizeof *p);
     *p = (struct clone_planner){.runner = r,
-                               .query = *query,
-                               .cb = cb,
-                               .data = data,
-                               .bucket = bucket,
-                               .history.data = p,
-                               .load.data = p};
+                                .query = *query,
+                                .cb = cb,
+                                .data = data,
+                                .bucket = bucket,
+                                .history.data = p,
+                                .load.data = p};
     catalog_init(&p->catalog);
     history_load(&p->history, bucket, (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms},
                  &p->catalog, on_history);

@@ -276,7 +276,7 @@ static int64_t start_of_copy(const struct replay *r, int64_t local_start_offset)
 }
 
 void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
-                        struct bytes *out)
+                         struct bytes *out)
 {
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     struct compaction_encoder compaction;

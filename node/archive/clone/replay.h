@@ -58,6 +58,6 @@ void replay_decide_ids(struct replay *r, int64_t producer_id, bool commits);
  * `queue_id` and whose messages have neither a holder nor a move. `local_start_offset` is that of the
  * archived leader's log. */
 void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uint64_t queue_id,
-                        struct bytes *out);
+                         struct bytes *out);
 
 #endif

@@ -25,7 +25,7 @@ struct bucket_options clone_bucket_options(const struct clone_options *o, const 
 }
 
 int clone_open_bucket(const struct clone_options *o, const char *url, struct bucket **bucket,
-                     char message[CLONE_MESSAGE_SIZE])
+                      char message[CLONE_MESSAGE_SIZE])
 {
     const struct bucket_options options = clone_bucket_options(o, url);
     if (options.url[0] != '\0')

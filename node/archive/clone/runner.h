@@ -56,7 +56,7 @@ typedef void (*clone_plan_cb)(void *data, int status, const Flotilla__CloneJob *
 /* Reads the archive and plans a job. Returns 0, or an error and a message, in which case `cb` does not run. A
  * node plans one job at a time. */
 int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
-              char message[CLONE_MESSAGE_SIZE]);
+               char message[CLONE_MESSAGE_SIZE]);
 /* Calls the callback of a pending plan with `status`, from inside this call. */
 void clone_plan_abort(struct clone_runner *r, int status);
 

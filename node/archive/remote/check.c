@@ -197,8 +197,8 @@ static bool walk_next_part(struct remote_check *c)
             continue;
         if (c->inheritance.url != NULL) {
             history_load(&c->history, c->options.bucket,
-                         (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX}, &c->newest,
-                         on_newest_restore_point);
+                         (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX},
+                         &c->newest, on_newest_restore_point);
             return true;
         }
         struct checked_group *g = progress(c);

@@ -26,11 +26,11 @@ int inheritance_pack(const struct archive_meta *archived, const char *url, int64
     if (fits)
         *packed = archive_pack(&l.base);
     else
-        snprintf(
-            message, message_size,
-            "the restore point's remote records are spread over more than %d archives, because no earlier restore "
-            "had copied them; restore a later point, or the archive %.120s",
-            INHERITED_URLS_MAX, urls[1]);
+        snprintf(message, message_size,
+                 "the restore point's remote records are spread over more than %d archives, because no "
+                 "earlier restore "
+                 "had copied them; restore a later point, or the archive %.120s",
+                 INHERITED_URLS_MAX, urls[1]);
     location_free(old);
     return fits ? 0 : ERR_TOO_LARGE;
 }

@@ -63,7 +63,7 @@ static void on_walked(struct remote_walk *w, int status)
 }
 
 struct inventory *inventory_start(struct env *env, struct bucket *bucket, const struct catalog *restore_point,
-                            inventory_cb cb, void *data)
+                                  inventory_cb cb, void *data)
 {
     struct inventory *c = memory_alloc(sizeof *c);
     size_t capacity = 1;

@@ -1,9 +1,10 @@
-/* An object is deleted only if two restore points prove that it is garbage: the boundary, for the window, and the
- * newest one, because the loss of a majority can have taken a partition back since.
+/* An object is deleted only if two restore points prove that it is garbage: the boundary, for the window, and
+ * the newest one, because the loss of a majority can have taken a partition back since.
  *
- * A restore point proves that for an object which its remote log does not reach and which no later entry can add: a
- * ready leader has applied the entries of all earlier terms, and a change applies only with its own sequence
- * number. Garbage thus stays garbage, so the sweep keeps no state, and is safe on a deposed controller.
+ * A restore point proves that for an object which its remote log does not reach and which no later entry can
+ * add: a ready leader has applied the entries of all earlier terms, and a change applies only with its own
+ * sequence number. Garbage thus stays garbage, so the sweep keeps no state, and is safe on a deposed
+ * controller.
  *
  * The names of one Raft group are adjacent. Those that could be garbage are collected as candidates, both
  * remote logs are walked to strike out what they reach, and the rest is deleted. */
@@ -264,7 +265,8 @@ static void on_boundary(struct history_req *req, int status)
     witness_init(boundary, &s->catalog);
     catalog_clear(&s->catalog);
     s->has_boundary = true;
-    if (boundary->is_restore_point && newest->is_restore_point && boundary->restarted_ms == newest->restarted_ms)
+    if (boundary->is_restore_point && newest->is_restore_point &&
+        boundary->restarted_ms == newest->restarted_ms)
         collect(s);
     else
         finish(s);

@@ -1,5 +1,5 @@
-/* Deletes the remote objects that neither a partition nor a restore point needs (docs/internals/remote-storage.md).
- * All functions run on the event loop. */
+/* Deletes the remote objects that neither a partition nor a restore point needs
+ * (docs/internals/remote-storage.md). All functions run on the event loop. */
 #ifndef ARCHIVE_REMOTE_SWEEP_H
 #define ARCHIVE_REMOTE_SWEEP_H
 

@@ -164,8 +164,8 @@ static void store_role(struct restore_change *c, enum cluster_role role)
 static void search(struct restore_change *c, uint64_t below_cut,
                    void (*cb)(struct history_req *req, int status))
 {
-    struct history_query query = {.target =
-                                      c->asked.action == STANDBY_START ? HISTORY_NEWEST_CUT : HISTORY_RESTORE_POINT,
+    struct history_query query = {.target = c->asked.action == STANDBY_START ? HISTORY_NEWEST_CUT
+                                                                             : HISTORY_RESTORE_POINT,
                                   .number = below_cut,
                                   .at_ms = c->asked.at_ms,
                                   .allows_stale = c->asked.allows_stale};
@@ -188,16 +188,17 @@ static bool skip_bad_cut(struct restore_change *c, int status,
     return true;
 }
 
-/* `status` is that of the search before the bad object. Whether that restore point's objects are intact is unknown.
+/* `status` is that of the search before the bad object. Whether that restore point's objects are intact is
+ * unknown.
  */
 static const char *explain_damage(const struct restore_change *c, int status, char out[RESTORE_MESSAGE_SIZE])
 {
     char time[TIME_SIZE];
     if (status == 0)
-        snprintf(
-            out, RESTORE_MESSAGE_SIZE,
-            "%s. The newest earlier restore point, which does not need this object, is %s: restore it with --at",
-            c->bad_message, format_time(time, c->history.found->time_ms));
+        snprintf(out, RESTORE_MESSAGE_SIZE,
+                 "%s. The newest earlier restore point, which does not need this object, is %s: restore it "
+                 "with --at",
+                 c->bad_message, format_time(time, c->history.found->time_ms));
     else
         snprintf(out, RESTORE_MESSAGE_SIZE, "%s. %s", c->bad_message,
                  status == ERR_NOT_FOUND ? "The archive has no restore point from before this object"

@@ -4,7 +4,8 @@
  *               ^                          |                      |
  *               +------ a log must start over --------------------+
  *
- * A seal takes the same steps, which find nothing to do after a fill. restored_log.h has the rules for one log. */
+ * A seal takes the same steps, which find nothing to do after a fill. restored_log.h has the rules for one
+ * log. */
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/filler.h"
 #include "node/archive/restore/restored_log.h"
@@ -298,8 +299,8 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 {
     struct local_log *l = container_of(req, struct local_log, open_req);
     l->restored.log = log;
-    l->must_erase =
-        status == ERR_CORRUPT || (status == 0 && (recovery->corrupt || !restored_log_load(&l->restored, l->id)));
+    l->must_erase = status == ERR_CORRUPT ||
+                    (status == 0 && (recovery->corrupt || !restored_log_load(&l->restored, l->id)));
     if (l->must_erase ? l->was_erased : status != 0)
         fail_disk(l->filler, status != 0 ? status : ERR_IO);
     end_io(l->filler);
@@ -462,7 +463,8 @@ static void step_download(struct filler *f)
         if (!is_target(l))
             continue;
         sources[count] = restored_log_prepare(&l->restored);
-        uint64_t total = catalog_group_bytes(l->restored.target.group), missing = missing_bytes(&sources[count]);
+        uint64_t total = catalog_group_bytes(l->restored.target.group),
+                 missing = missing_bytes(&sources[count]);
         f->progress.total_bytes += total;
         f->progress.done_bytes += total - missing;
         count += missing > 0;

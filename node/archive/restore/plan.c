@@ -44,7 +44,8 @@ static void add_voter(void *data, const Flotilla__NodeRecord *node)
         node_set_add(&p->voters, node->id);
 }
 
-static int prepare_seal(struct restore_planning *p, const cluster_job *job, char *message, size_t message_size)
+static int prepare_seal(struct restore_planning *p, const cluster_job *job, char *message,
+                        size_t message_size)
 {
     Flotilla__Restore__Job result = FLOTILLA__RESTORE__JOB__INIT;
     cluster_job done = *job;
@@ -57,14 +58,16 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
         return status;
     struct slice packed = archive_pack(&result.base);
     /* The step is random, so that two restores of one archive differ. */
-    uint64_t recovery_epoch_step = job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
+    uint64_t recovery_epoch_step =
+        job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
     const struct archive_meta meta = {.revision = metadata_archive(p->host)->revision,
                                       .owner = job->owner,
                                       .role = ROLE_PRIMARY,
                                       .is_paused = !job->is_standby,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
-                                      .recovery_epoch = metadata_archive(p->archived)->recovery_epoch + recovery_epoch_step,
+                                      .recovery_epoch =
+                                          metadata_archive(p->archived)->recovery_epoch + recovery_epoch_step,
                                       .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},
                                       .remote = {location.size, (uint8_t *)(uintptr_t)location.data}};
     metadata_each_node(p->host, add_voter, p);
@@ -83,10 +86,10 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
                    struct metadata *archived, const cluster_job *job, char *message, size_t message_size)
 {
     struct restore_planning p = {.plan = plan,
-                         .catalog = catalog,
-                         .archived = archived,
-                         .host = restore_metadata(r),
-                         .node_id = cluster_self(r->options.cluster)};
+                                 .catalog = catalog,
+                                 .archived = archived,
+                                 .host = restore_metadata(r),
+                                 .node_id = cluster_self(r->options.cluster)};
     fill_plan_clear(plan);
     plan->version = metadata_version(p.host);
     plan->targets = memory_alloc((metadata_partition_count(archived) + 1) * sizeof *plan->targets);

@@ -161,7 +161,8 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
     report = report != NULL ? report : &none;
     s->done_bytes += report->done_bytes;
     s->total_bytes += report->total_bytes;
-    sum->restore_point_ms = report->restore_point_ms < sum->restore_point_ms ? report->restore_point_ms : sum->restore_point_ms;
+    sum->restore_point_ms =
+        report->restore_point_ms < sum->restore_point_ms ? report->restore_point_ms : sum->restore_point_ms;
     sum->current_ms = report->current_ms < sum->current_ms ? report->current_ms : sum->current_ms;
     sum->is_final &= report->is_final;
     if (s->phase == RESTORE_SWITCHING)

@@ -50,9 +50,11 @@ struct restore_status {
     enum restore_phase phase;
     bool is_standby; /* The phase is that of a standby or its promotion. */
     char url[RESTORE_URL_SIZE];
-    /* The restore point that is restored. For a standby, the oldest one that a node has last completed, or 0. */
+    /* The restore point that is restored. For a standby, the oldest one that a node has last completed, or 0.
+     */
     int64_t restore_point_ms;
-    /* The primary acknowledged nothing after the restore point. On a demoted cluster: its backup has such a restore point.
+    /* The primary acknowledged nothing after the restore point. On a demoted cluster: its backup has such a
+     * restore point.
      */
     bool is_final;
     uint32_t stale_groups;            /* Partitions that are restored to an earlier instant. */

@@ -176,8 +176,8 @@ static bool append(struct restored_log *c, const struct log_entry *entries, unsi
     return true;
 }
 
-bool restored_log_append(struct restored_log *c, const struct log_entry *entries, unsigned count, struct log_append_req *req,
-                 void (*cb)(struct log_append_req *req, int status))
+bool restored_log_append(struct restored_log *c, const struct log_entry *entries, unsigned count,
+                         struct log_append_req *req, void (*cb)(struct log_append_req *req, int status))
 {
     uint64_t last = log_last_index(c->log);
     for (; count > 0 && entries->index <= last; entries++, count--) {
@@ -228,7 +228,7 @@ void restored_log_replace_state(struct restored_log *c, struct slice state)
 }
 
 void restored_log_seal(struct restored_log *c, uint32_t node_id, struct log_append_req *req,
-               void (*cb)(struct log_append_req *req, int status))
+                       void (*cb)(struct log_append_req *req, int status))
 {
     const struct node_set *voters = &c->target.voters;
     struct log_entry entry = {log_last_index(c->log) + 1, seal_term(c), LOG_CHANGE, seal_configuration(c)};

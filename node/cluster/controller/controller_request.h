@@ -70,7 +70,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command);
 enum plan_result plan_clone(struct controller_request *r, struct plan *plan,
-                           Flotilla__MetadataCommand *command);
+                            Flotilla__MetadataCommand *command);
 /* Adds a private topic, or the reason why there is none, to each change of the request that needs one. */
 void plan_private_topics(struct controller_request *r);
 /* Builds the command that creates an internal topic. Returns 0 or an error. */

@@ -57,8 +57,8 @@ void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE])
 
 /* ---- finishing ---- */
 
-__attribute__((format(printf, 3, 4))) static void finish(struct controller_operation *o, int status, const char *format,
-                                                         ...)
+__attribute__((format(printf, 3, 4))) static void finish(struct controller_operation *o, int status,
+                                                         const char *format, ...)
 {
     struct cluster_op *op = o->op;
     va_list arguments;
@@ -265,7 +265,8 @@ void operations_step(struct cluster *c)
     /* Each visited operation moves to the end of the queue. This is safe even if a callback finishes other
      * operations or starts new ones, which do not have is_due set. */
     while (!list_empty(&c->operations)) {
-        struct controller_operation *o = LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
+        struct controller_operation *o =
+            LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
         if (!o->is_due) {
             break;
         }
@@ -342,7 +343,8 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 void operations_close(struct cluster *c)
 {
     while (!list_empty(&c->operations)) {
-        struct controller_operation *o = LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
+        struct controller_operation *o =
+            LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
         if (o->kind == OPERATION_CHANGE_ACCESS && o->peers != NULL) {
             finish_access_change(o);
         } else {
@@ -388,9 +390,10 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     async_submitted(&op->async);
 }
 
-static struct controller_operation *submit_as(struct cluster *c, struct cluster_op *op, enum operation_kind kind,
-                                   const Flotilla__MetadataCommand *command, uint64_t timeout_ms,
-                                   void (*cb)(struct cluster_op *op))
+static struct controller_operation *submit_as(struct cluster *c, struct cluster_op *op,
+                                              enum operation_kind kind,
+                                              const Flotilla__MetadataCommand *command, uint64_t timeout_ms,
+                                              void (*cb)(struct cluster_op *op))
 {
     struct controller_operation *o = memory_zalloc(sizeof *o);
     Flotilla__MetadataCommand identified = *command;

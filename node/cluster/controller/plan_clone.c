@@ -1,5 +1,5 @@
-/* Plans the clone of a topic or a queue from an archive. What these functions add to the job is freed with the
- * request. */
+/* Plans the clone of a topic or a queue from an archive. What these functions add to the job is freed with
+ * the request. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
@@ -91,7 +91,7 @@ static int place_copy(struct controller_request *r, struct plan *plan, Flotilla_
 }
 
 enum plan_result plan_clone(struct controller_request *r, struct plan *plan,
-                           Flotilla__MetadataCommand *command)
+                            Flotilla__MetadataCommand *command)
 {
     Flotilla__ChangeClone *change = r->request->change_clone;
     const Flotilla__CloneJob *known = metadata_clone_job(r->cluster->metadata_log.metadata);

@@ -36,7 +36,7 @@ static enum space_demand demand_of_alter_topic(const struct metadata *m,
 }
 
 static enum space_demand demand_of_change_clone(const struct metadata *m,
-                                               const Flotilla__MetadataCommand *command)
+                                                const Flotilla__MetadataCommand *command)
 {
     (void)m;
     return continues_copy(command) ? SPACE_EXEMPT : SPACE_ADDITION;
@@ -75,7 +75,7 @@ static enum space_demand demand_of_put_policy(const struct metadata *m,
 }
 
 static enum space_demand demand_of_put_saved_cursor(const struct metadata *m,
-                                                const Flotilla__MetadataCommand *command)
+                                                    const Flotilla__MetadataCommand *command)
 {
     (void)m;
     return command->put_saved_cursor->expected_version != 0 ? SPACE_EXEMPT : SPACE_ADDITION;
@@ -149,7 +149,7 @@ static const struct command_type command_types[] = {
     ROW(DELETE_RECORDS) = {COMMAND_AWAITED, command_delete_records, command_check_delete_records,
                            .demand = SPACE_EXEMPT, .is_unlogged = true},
     ROW(CHANGE_CLONE) = {COMMAND_PLANNED, command_change_clone, .demand_of = demand_of_change_clone,
-                        .in_any_role_if = continues_copy},
+                         .in_any_role_if = continues_copy},
     ROW(CHANGE_SCHEMAS) = {COMMAND_PLANNED, command_change_schemas, .demand_of = demand_of_change_schemas},
 
     /* Users and their rights. A standby has its own. */
@@ -195,8 +195,8 @@ static const struct command_type command_types[] = {
     ROW(ALTER_GROUP) = {COMMAND_BATCHED, command_alter_group, .demand = SPACE_ADJUSTMENT},
     /* In every role, transient queues must end with their owners, and readers must be able to reconnect. */
     ROW(END_OWNER) = {COMMAND_BATCHED, command_end_owner, .demand = SPACE_EXEMPT, .in_any_role = true},
-    ROW(PUT_SAVED_CURSOR) = {COMMAND_BATCHED, command_put_saved_cursor, .demand_of = demand_of_put_saved_cursor,
-                         .in_any_role = true},
+    ROW(PUT_SAVED_CURSOR) = {COMMAND_BATCHED, command_put_saved_cursor,
+                             .demand_of = demand_of_put_saved_cursor, .in_any_role = true},
 };
 
 const struct command_type *command_type_of(const Flotilla__MetadataCommand *command)

@@ -250,12 +250,12 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
             return ERR_CORRUPT;
         }
     }
-    const Flotilla__CloneJob *copy = snapshot->clone;
-    if (copy != NULL &&
-        (!clone_job_is_valid(copy) || copy->state < CLONE_RUNNING || copy->state > CLONE_CANCELED)) {
+    const Flotilla__CloneJob *clone = snapshot->clone;
+    if (clone != NULL &&
+        (!clone_job_is_valid(clone) || clone->state < CLONE_RUNNING || clone->state > CLONE_CANCELED)) {
         return ERR_CORRUPT;
     }
-    m->clone = copy != NULL ? definition_copy(&copy->base) : NULL;
+    m->clone = clone != NULL ? definition_copy(&clone->base) : NULL;
     return read_deleted(&m->deleted_topics, snapshot);
 }
 

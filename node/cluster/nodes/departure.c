@@ -127,8 +127,8 @@ int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct
     const Flotilla__NodeRecord *node = metadata_host(m, node_id);
     struct departure_inspection in = {.cluster = c, .node_id = node_id, .result = d};
     *d = (struct node_departure){.is_leaving = node != NULL && node->state == NODE_LEAVING,
-                            .is_retired = metadata_node_is_retired(m, node_id),
-                            .is_voter = node != NULL && cluster_node_votes(c, node_id)};
+                                 .is_retired = metadata_node_is_retired(m, node_id),
+                                 .is_voter = node != NULL && cluster_node_votes(c, node_id)};
     if (node == NULL && !d->is_retired)
         return ERR_NOT_FOUND;
     metadata_each_host(m, inspect_node, &in);

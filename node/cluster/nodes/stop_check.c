@@ -20,7 +20,8 @@ static bool can_be_relied_on(const struct cluster *c, uint64_t raft_group_id, ui
             env_sabotaged(c->env, SABOTAGE_LAGGARD_COUNTED));
 }
 
-static bool needs_node(const struct stop_inspection *in, uint64_t raft_group_id, const struct node_set *voters)
+static bool needs_node(const struct stop_inspection *in, uint64_t raft_group_id,
+                       const struct node_set *voters)
 {
     const struct cluster *c = in->cluster;
     if (node_set_on_host(voters, in->node_id) == 0)

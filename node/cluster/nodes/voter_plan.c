@@ -166,8 +166,7 @@ struct voter_step voter_plan_next(const struct members_view *v)
     struct tally tally = take_tally(v);
     struct voter_step step = next_for_learners(v);
     /* The operator chose the founders, so an upgrade does not take their votes away. */
-    bool is_untouched =
-        v->is_as_founded && tally.voters == tally.hosts && tally.active_voters == tally.hosts;
+    bool is_untouched = v->is_as_founded && tally.voters == tally.hosts && tally.active_voters == tally.hosts;
     if (step.action != VOTER_WAIT || is_untouched)
         return step;
     const struct member_view *voter = choose_removal(v, &tally);

@@ -44,8 +44,8 @@ enum { RECOVERY_DONE = 0, RECOVERY_CONTINUES = 1 };
 /* ---- recovery.c ---- */
 
 /* Stores a message in the operation, and returns `result`. */
-__attribute__((format(printf, 3, 4))) int recovery_explain(struct majority_recovery *r, int result, const char *format,
-                                                           ...);
+__attribute__((format(printf, 3, 4))) int recovery_explain(struct majority_recovery *r, int result,
+                                                           const char *format, ...);
 /* Has the controller commit the command before the next round. Returns RECOVERY_CONTINUES. */
 int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command);
 

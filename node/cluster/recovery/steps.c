@@ -111,7 +111,8 @@ static bool freeze(struct majority_recovery *r, uint64_t raft_group_id, const st
     return true;
 }
 
-static const struct surviving_replica *choose(const struct majority_recovery *r, const struct surviving_replicas *s)
+static const struct surviving_replica *choose(const struct majority_recovery *r,
+                                              const struct surviving_replicas *s)
 {
     const struct surviving_replica *chosen = choice_highest_log(s);
     for (unsigned i = 0; env_sabotaged(r->cluster->env, SABOTAGE_SHORTEST_RECOVERED) && i < s->count; i++)
@@ -121,8 +122,8 @@ static const struct surviving_replica *choose(const struct majority_recovery *r,
 }
 
 /* `p` is NULL for the metadata log. */
-static void take_over(struct majority_recovery *r, const struct partition_meta *p, const struct surviving_replicas *s,
-                      const struct surviving_replica *chosen)
+static void take_over(struct majority_recovery *r, const struct partition_meta *p,
+                      const struct surviving_replicas *s, const struct surviving_replica *chosen)
 {
     Flotilla__Recovery__Takeover takeover = FLOTILLA__RECOVERY__TAKEOVER__INIT;
     uint32_t learners[CLUSTER_NODES_MAX];
@@ -239,8 +240,8 @@ static void check_partition(struct majority_recovery *r, const struct partition_
     recovery_report_put(r->report, r->view, p->raft_group_id, s, is_certain ? chosen : 0);
 }
 
-static void recover_partition(struct majority_recovery *r, struct recovery_pass *pass, const struct partition_meta *p,
-                              const struct surviving_replicas *s)
+static void recover_partition(struct majority_recovery *r, struct recovery_pass *pass,
+                              const struct partition_meta *p, const struct surviving_replicas *s)
 {
     if (find_stopped(r, s) != NULL || !freeze(r, p->raft_group_id, s) ||
         pass->started == PARTITIONS_PER_ROUND)

@@ -48,7 +48,7 @@ struct classic_effects {
     void (*synced)(void *data, void *request, const struct classic_synced *response);
     /* Logs a group event. */
     void (*log_event)(void *data, const char *group, const char *member_id, const char *message,
-                 int32_t generation, size_t members);
+                      int32_t generation, size_t members);
     /* Generates a unique member id of the form "<prefix>-<uuid>", at most 300 bytes long. */
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);
     /* Returns the wall-clock time in milliseconds since the epoch. */

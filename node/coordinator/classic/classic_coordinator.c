@@ -120,7 +120,7 @@ static void synced(void *data, void *request, const struct classic_synced *respo
 }
 
 static void log_event(void *data, const char *group, const char *member_id, const char *message,
-                 int32_t generation, size_t members)
+                      int32_t generation, size_t members)
 {
     groups_note_classic(((struct classic_coordinator *)data)->service, group, member_id, message, generation,
                         members);

@@ -387,7 +387,7 @@ const struct group_records *engine_transition_records(const struct engine_transi
 }
 
 static void log_event(const struct engine_group *g, enum engine_change change, const char *member_id,
-                 const char *instance_id, const char *reason)
+                      const char *instance_id, const char *reason)
 {
     const struct engine *e = g->engine;
     const struct consumer_group *stored = group_table_find(e->table, g->name);

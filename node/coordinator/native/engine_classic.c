@@ -281,7 +281,8 @@ int16_t engine_classic_heartbeat(struct engine *e, const char *group, const char
     return m->share.revoking.count > 0 ? KAFKA_ERR_REBALANCE_IN_PROGRESS : error;
 }
 
-/* Returns true if a transition in flight has a join of the member, which may release the committed assignment. */
+/* Returns true if a transition in flight has a join of the member, which may release the committed
+ * assignment. */
 static bool is_joining(const struct engine *e, const char *group, const char *member_id)
 {
     const struct engine_group *g = engine_group_find(e, group);

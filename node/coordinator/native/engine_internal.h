@@ -141,7 +141,8 @@ void poller_load(struct poller *p, const struct member_assignment *share);
 void poller_close(struct poller *p);
 /* Returns true if `epoch` belongs to the current membership. The member's epoch advances without its
  * knowledge, and responses get lost, so every epoch since the join is valid. */
-bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share, int64_t epoch);
+bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share,
+                      int64_t epoch);
 /* Completes a poll whose transition has committed. */
 void poll_complete(struct engine_group *g, const struct event *event, uint64_t now_ms);
 
@@ -169,7 +170,8 @@ void session_free(struct member_session *s);
 void session_bind(struct member_session *s, struct engine_connection *c, struct engine_time time);
 void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t now_ms);
 /* Returns the time at which the member times out, and stores the cause in `reason`. */
-uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m, const char **reason);
+uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m,
+                          const char **reason);
 /* Pushes the member's assignment, unless it has already been sent. */
 void session_push(struct member_session *s, const struct consumer_member *m, bool stable);
 void session_push_end(struct member_session *s, int status, const char *message);
@@ -187,7 +189,7 @@ struct draft_member {
     const char *id;
     const Flotilla__MemberValue *value;
     const struct consumer_member *previous; /* The member's committed state; NULL for a new member. */
-    struct member_session *session;                /* May be NULL. */
+    struct member_session *session;         /* May be NULL. */
     bool described;                         /* True if `value` comes from an event in this transition. */
     /* The only partitions that the member can be reading, or NULL if there is no such knowledge. Others need
      * no revocation. It is set for a restarted static member and for members that poll. */

@@ -41,7 +41,8 @@ void poller_close(struct poller *p)
     *p = (struct poller){0};
 }
 
-bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share, int64_t epoch)
+bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_assignment *share,
+                      int64_t epoch)
 {
     return !value->is_away && epoch >= value->joined_epoch && epoch <= share->epoch;
 }
@@ -72,7 +73,8 @@ static void accept_report(struct poller *p, int64_t epoch)
 /* Returns true if the member's last report should count again. A member that loses a partition before it has
  * taken it up sees no change, and sends no new report. A member that is only slow looks the same, so the
  * engine first waits for as long as it would wait for a silent member. */
-static bool report_is_overdue(const struct member_session *s, const struct consumer_member *m, uint64_t now_ms)
+static bool report_is_overdue(const struct member_session *s, const struct consumer_member *m,
+                              uint64_t now_ms)
 {
     uint64_t wait_ms = m->value->revocation_timeout_ms / 2;
     if (wait_ms > m->value->session_timeout_ms)
@@ -136,7 +138,8 @@ static uint32_t interval_ms(const struct engine_settings *settings, const struct
     return (uint32_t)min_u64(ms, m->value->session_timeout_ms / 3);
 }
 
-static void respond_to_member(struct member_session *s, const struct consumer_member *m, struct engine_poll *poll)
+static void respond_to_member(struct member_session *s, const struct consumer_member *m,
+                              struct engine_poll *poll)
 {
     const struct engine *e = s->group->engine;
     if (pattern_is_too_complex(pattern_find(s->group, m->value))) {

@@ -54,7 +54,8 @@ void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t no
     s->grace_ms = grace_ms;
 }
 
-uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m, const char **reason)
+uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m,
+                          const char **reason)
 {
     uint64_t deadline_ms;
     if (s->connection == NULL && !m->value->polls) {

@@ -245,7 +245,7 @@ static void member_set_value(struct group_table *t, struct consumer_member *m, F
 }
 
 static int member_set_assignment(struct group_table *t, struct consumer_member *m,
-                            const Flotilla__AssignmentValue *value)
+                                 const Flotilla__AssignmentValue *value)
 {
     struct member_assignment share;
     int status = share_unpack(value, &share);

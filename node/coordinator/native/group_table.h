@@ -38,7 +38,8 @@ void member_assignment_close(struct member_assignment *s);
 /* Returns the group epoch since which the member has owned the partition, 0 if that is unknown, or -1 if the
  * member does not own it. */
 int64_t member_assignment_owned_since(const struct member_assignment *s, const struct topic_partition *p);
-/* Sets `owned_since` from `previous`, which may be NULL, and to the assignment's epoch for other partitions. */
+/* Sets `owned_since` from `previous`, which may be NULL, and to the assignment's epoch for other partitions.
+ */
 void member_assignment_set_owned_since(struct member_assignment *s, const struct member_assignment *previous);
 /* Returns true if the member owns exactly its target assignment. */
 bool member_assignment_is_settled(const struct member_assignment *s);

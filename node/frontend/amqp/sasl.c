@@ -48,7 +48,8 @@ static bool take_until_zero(struct amqp_text *rest, struct amqp_text *field)
 }
 
 /* Returns false if the mechanism carries no password, or if the response is malformed. */
-static bool parse_credentials(struct amqp_text mechanism, struct amqp_text response, struct sasl_credentials *out)
+static bool parse_credentials(struct amqp_text mechanism, struct amqp_text response,
+                              struct sasl_credentials *out)
 {
     struct amqp_value user, password;
     *out = (struct sasl_credentials){.password = response};

@@ -85,7 +85,8 @@ static void read_or_enqueue(struct native_subscription *s)
 void subscription_resume(struct native_connection *c)
 {
     while (!list_empty(&c->push_waiting) && may_push(c)) {
-        struct native_subscription *s = LIST_ITEM(list_first(&c->push_waiting), struct native_subscription, waiting_node);
+        struct native_subscription *s =
+            LIST_ITEM(list_first(&c->push_waiting), struct native_subscription, waiting_node);
         list_remove(&s->waiting_node);
         if (has_work(s))
             start_read(s);
@@ -129,7 +130,8 @@ static void close_subscription(struct native_subscription *s)
     }
 }
 
-static void send_push(struct native_subscription *s, Flotilla__Status *status, struct slice *chunks, unsigned count)
+static void send_push(struct native_subscription *s, Flotilla__Status *status, struct slice *chunks,
+                      unsigned count)
 {
     const struct cursor_position *position = cursor_position(s->cursor);
     Flotilla__Push push = FLOTILLA__PUSH__INIT;

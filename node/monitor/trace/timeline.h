@@ -13,7 +13,8 @@
 #define TRACE_DEAD_LETTERED "dead_lettered"
 #define TRACE_REDRIVEN      "redriven"
 
-/* Sorts the messages by time, removes the originals of relocated messages, and refines the state "settled". */
+/* Sorts the messages by time, removes the originals of relocated messages, and refines the state "settled".
+ */
 void timeline_arrange(struct findings *f);
 /* Sets the request's `partitions` to those of the messages in topics. */
 void timeline_list_partitions(struct findings *f, Flotilla__Trace__PeerRequest *request);

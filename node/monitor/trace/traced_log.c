@@ -71,7 +71,7 @@ static void describe_content(struct findings *f, const struct record *record, Fl
     m->offset = record->offset;
     m->timestamp_ms = record->timestamp_ms;
     m->is_relocated = m->vhost[0] != '\0' && message_header_has_name(last, HEADER_RELOCATED) &&
-                    message_header_number(last, &m->timestamp_ms);
+                      message_header_number(last, &m->timestamp_ms);
     count -= m->is_relocated ? 1 : 0;
     m->has_key = record->key != NULL;
     m->key = shown_bytes(f, record->key, record->key_size);
@@ -158,7 +158,8 @@ static void describe_queues(const struct traced_log *log, const struct record *r
 {
     for (size_t i = 0; i < log->queue_count; i++) {
         const struct queue_meta *q = log->queues[i];
-        struct message_fate fate = queue_manager_fate(log->session->service->queue_manager, log->id, q->id, record);
+        struct message_fate fate =
+            queue_manager_fate(log->session->service->queue_manager, log->id, q->id, record);
         if (fate.kind == MESSAGE_FATE_UNKNOWN) {
             findings_add_problem(f, "partition %u of queue %s is still starting", log->partition, q->name);
             continue;

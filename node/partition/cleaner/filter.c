@@ -18,7 +18,8 @@ struct remaining_transaction {
 void filter_init(struct compaction_filter *f, const struct filter_options *options)
 {
     ASSERT(options->horizon_offset <= options->dirty_offset);
-    *f = (struct compaction_filter){.max_bytes = SIZE_MAX, .options = *options, .end_offset = options->target_offset};
+    *f = (struct compaction_filter){
+        .max_bytes = SIZE_MAX, .options = *options, .end_offset = options->target_offset};
     key_map_init(&f->keys, options->map_limit_bytes, options->secret);
 }
 
@@ -141,8 +142,8 @@ static bool keeps_record(const struct compaction_filter *f, const struct record 
     return key_map_get(&f->keys, r->key, r->key_size) <= r->offset;
 }
 
-static enum log_verdict remove_all_records(const struct compaction_filter *f, const struct batch_header *header,
-                                           struct bytes *replacement)
+static enum log_verdict remove_all_records(const struct compaction_filter *f,
+                                           const struct batch_header *header, struct bytes *replacement)
 {
     if (!is_last(f, header))
         return LOG_DROP;
@@ -152,8 +153,8 @@ static enum log_verdict remove_all_records(const struct compaction_filter *f, co
     return LOG_REPLACE;
 }
 
-static enum log_verdict judge_records(struct compaction_filter *f, const struct batch_header *header, const void *batch,
-                                      struct bytes *replacement)
+static enum log_verdict judge_records(struct compaction_filter *f, const struct batch_header *header,
+                                      const void *batch, struct bytes *replacement)
 {
     int status = thinner_start(&f->thinner, header, batch, f->max_bytes);
     if (status == ERR_TOO_LARGE)
@@ -176,8 +177,8 @@ static enum log_verdict judge_records(struct compaction_filter *f, const struct 
     return f->status == 0 ? LOG_REPLACE : LOG_KEEP;
 }
 
-enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header, const void *batch,
-                              struct bytes *replacement)
+enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header,
+                              const void *batch, struct bytes *replacement)
 {
     if (f->status != 0 || header->base_offset >= f->end_offset)
         return LOG_KEEP;

@@ -56,7 +56,7 @@ void filter_add_abort(struct compaction_filter *f, const struct log_abort *abort
  * Returns false, without an effect, if the batch exceeds `max_bytes`. */
 bool filter_learn(struct compaction_filter *f, const struct batch_header *header, const void *batch);
 /* Judges a batch, as log_rewrite_req.filter does. Call it in offset order from the start of the log. */
-enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header, const void *batch,
-                              struct bytes *replacement);
+enum log_verdict filter_judge(struct compaction_filter *f, const struct batch_header *header,
+                              const void *batch, struct bytes *replacement);
 
 #endif

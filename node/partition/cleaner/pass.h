@@ -20,7 +20,7 @@ struct pass {
     uint64_t scanned_bytes;
     size_t map_bytes;
     struct log_rewrite_req rewrite;
-    struct compaction_filter filter;      /* Belongs to a worker until the callback. */
+    struct compaction_filter filter; /* Belongs to a worker until the callback. */
     bool reclaims;             /* The pass frees removed records instead of compacting (reclaim.h). */
     struct offset_set removed; /* Their offsets. */
 

@@ -115,12 +115,14 @@ static void read_clock(struct leader *l)
     l->now_ms =
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
     l->age_margin_ms = l->log->ops->age_margin_ms != NULL ? l->log->ops->age_margin_ms(l->log) : 0;
-    const struct archive_meta *archive = metadata_archive(l->replica->manager->metadata(l->replica->manager->data));
+    const struct archive_meta *archive =
+        metadata_archive(l->replica->manager->metadata(l->replica->manager->data));
     l->is_primary = archive->role == ROLE_PRIMARY;
     for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
         inactivity_resume(l->queues.items[i]);
     l->is_active = archive_is_active(archive);
-    l->has_current_settings = l->replica->manager->may_route(l->replica->manager->data) && !has_stale_queue(l);
+    l->has_current_settings =
+        l->replica->manager->may_route(l->replica->manager->data) && !has_stale_queue(l);
 }
 
 static void on_time_wait(struct env_timer *timer)

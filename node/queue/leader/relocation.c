@@ -17,9 +17,10 @@ enum {
     STEP_BYTES = 1024 * 1024,
     STEP_MESSAGES = 1024,
     STEP_OPERATION_BYTES =
-        256 * 1024,          /* One more range, which may hold an edit, still fits into the entry. */
-    WATCHES_PER_WAIT = 5,    /* Most messages are settled while they are watched, and so are never copied. */
-    KEPT_OFFSETS_MAX = 4096, /* A relocation opens delayed messages until the queue has this many open ones. */
+        256 * 1024,       /* One more range, which may hold an edit, still fits into the entry. */
+    WATCHES_PER_WAIT = 5, /* Most messages are settled while they are watched, and so are never copied. */
+    KEPT_OFFSETS_MAX =
+        4096, /* A relocation opens delayed messages until the queue has this many open ones. */
     WAITS_FOR_SCANS = 3,
     WAITS_FOR_REMOVALS = 60, /* A discard or a redrive that fails leaves its work half done. */
 };
@@ -147,8 +148,8 @@ static int64_t oldest_live_offset(const struct queue_state *s)
     return queue_state_next_needed(s, 0);
 }
 
-/* Moves `relocation.offset` past the settled records, unless a survey must measure them because the log does not
- * free them by itself. Returns true if it is below `end`. */
+/* Moves `relocation.offset` past the settled records, unless a survey must measure them because the log does
+ * not free them by itself. Returns true if it is below `end`. */
 static bool skip_gap(struct served_queue *q, int64_t end)
 {
     struct relocation *c = &q->relocation;
@@ -164,8 +165,8 @@ static int64_t prefix_end(const struct served_queue *q)
     return min_i64(queue_state_lowest_cursor(q->state), log->ops->stable_offset(log));
 }
 
-/* Returns true if a wait is long enough for a relocation. A copy starts behind the backlog, and a cursor should
- * reach it before it is due. */
+/* Returns true if a wait is long enough for a relocation. A copy starts behind the backlog, and a cursor
+ * should reach it before it is due. */
 static bool ends_late(const struct served_queue *q, int64_t time_ms)
 {
     int64_t now_ms = q->leader->now_ms, backlog_age_ms = 0;
@@ -195,8 +196,8 @@ static enum verdict examine(struct served_queue *q, int64_t offset, struct cache
 
 /* ---- surveys ---- */
 
-/* Returns an estimate of the settled records that a relocation could free, or 0 if it is not worth a survey. The
- * counts decide without a read. Ten million delayed messages are thus left alone until at least as many
+/* Returns an estimate of the settled records that a relocation could free, or 0 if it is not worth a survey.
+ * The counts decide without a read. Ten million delayed messages are thus left alone until at least as many
  * settled ones lie among them. */
 static int64_t count_freeable(const struct served_queue *q)
 {
@@ -227,9 +228,9 @@ static void consider_survey(struct served_queue *q)
         leader_wake_in(q->leader, c->paused_until_ns - now_ns);
     } else if (c->phase == RELOCATION_WATCHING && oldest_live_offset(q->state) < c->end) {
         *c = (struct relocation){.phase = RELOCATION_SURVEYING,
-                            .offset = oldest_live_offset(q->state),
-                            .end = prefix_end(q),
-                            .settled = settled};
+                                 .offset = oldest_live_offset(q->state),
+                                 .end = prefix_end(q),
+                                 .settled = settled};
     } else {
         *c = (struct relocation){
             .phase = RELOCATION_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns(q)};
@@ -339,7 +340,8 @@ static void add_copy(struct served_queue *q, struct relocation_step *step, const
     bytes_append(&step->opened, &copy, sizeof(copy));
 }
 
-/* Copies the waiting messages from `relocation.offset` on. Returns false if the relocation cannot reach its goal. */
+/* Copies the waiting messages from `relocation.offset` on. Returns false if the relocation cannot reach its
+ * goal. */
 static bool fill_step(struct served_queue *q, struct relocation_step *step)
 {
     struct relocation *c = &q->relocation;

@@ -11,8 +11,8 @@
 
 #include "node/queue/leader/served_queue.h"
 
-/* Continues a survey or a relocation, or starts one if that is promising. It needs no timer, because a queue with
- * waiting messages has a pass every second. */
+/* Continues a survey or a relocation, or starts one if that is promising. It needs no timer, because a queue
+ * with waiting messages has a pass every second. */
 void relocation_plan(struct served_queue *q);
 void relocation_close(struct served_queue *q);
 /* Reports a step of a scan that has not reached its end. `has_removed` is true if it has discarded or

@@ -70,11 +70,11 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     }
     struct leader_request *r = memory_alloc(sizeof(*r));
     *r = (struct leader_request){.from = *from,
-                          .kind = frame->body_case,
-                          .after_append = l->replica->appends_received,
-                          .received_ns = env_now_ns(l->log->env),
-                          .log_end = leader_log_end(l),
-                          .scan = scan};
+                                 .kind = frame->body_case,
+                                 .after_append = l->replica->appends_received,
+                                 .received_ns = env_now_ns(l->log->env),
+                                 .log_end = leader_log_end(l),
+                                 .scan = scan};
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
         r->seek_offset = frame->seek->offset;
         r->evicts = frame->seek->evicts;

@@ -36,7 +36,8 @@ static bool has_valid_edit(const Flotilla__QueueScan *request)
     return is_valid;
 }
 
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message, size_t message_size)
+int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message,
+                size_t message_size)
 {
     bool is_redrive = request->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if ((unsigned)request->action > FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || request->from_offset < 0 ||
@@ -87,7 +88,8 @@ void scan_destroy(struct leader_scan *scan)
     free(scan);
 }
 
-static bool is_selected(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *cached)
+static bool is_selected(struct served_queue *q, const struct leader_scan *scan,
+                        const struct cached_record *cached)
 {
     size_t name_size = strlen(scan->dead_queue);
     if (name_size > 0) {
@@ -112,8 +114,8 @@ static int64_t next_candidate(const struct served_queue *q, int64_t offset)
 
 /* Returns the first offset from `offset` on that the scan examines. The records below the floor were purged
  * or precede the queue, so they stay hidden. A log with gaps deletes its settled messages immediately. */
-static int64_t next_offset(const struct served_queue *q, const struct leader_scan *scan, int64_t offset, int64_t end,
-                           struct output *o)
+static int64_t next_offset(const struct served_queue *q, const struct leader_scan *scan, int64_t offset,
+                           int64_t end, struct output *o)
 {
     const struct queue_log *log = q->leader->log;
     int64_t next = next_candidate(q, offset);
@@ -126,8 +128,8 @@ static int64_t next_offset(const struct served_queue *q, const struct leader_sca
 }
 
 /* Lists a record that is neither open nor in the backlog, if it was a message of the queue. */
-static void visit_settled(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *cached,
-                          struct output *o)
+static void visit_settled(struct served_queue *q, const struct leader_scan *scan,
+                          const struct cached_record *cached, struct output *o)
 {
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);

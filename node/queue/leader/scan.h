@@ -8,12 +8,14 @@
 struct leader_scan;
 
 /* Returns 0, or ERR_INVALID_ARGUMENT or ERR_INVALID_SELECTOR with a `message`. */
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message, size_t message_size);
+int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message,
+                size_t message_size);
 bool scan_only_reads(const struct leader_scan *scan);
 /* Returns the offset from which the scan reads settled messages too, or INT64_MAX. */
 int64_t scan_settled_offset(const struct leader_scan *scan);
 void scan_destroy(struct leader_scan *scan); /* Accepts NULL. */
 /* Returns the result, or NULL if the scan must wait before it can visit its first message. */
-struct output *scan_step(struct served_queue *q, const struct leader_scan *scan, const struct recipient *from);
+struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
+                         const struct recipient *from);
 
 #endif

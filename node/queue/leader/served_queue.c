@@ -258,7 +258,8 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         takes_reject_stalled(q);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
     takes_finish(q, is_waiting || q->is_dispatching);
-    run_step(q, records, relocation_plan); /* Before the scans, which could take all reads of the record cache. */
+    run_step(q, records,
+             relocation_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);
     totals_report(q);
     replay_check_end(q);

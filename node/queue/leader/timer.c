@@ -143,8 +143,8 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
  * and must not overtake the others. */
 static bool needs_more(const struct served_queue *q)
 {
-    bool needs_all =
-        limits_are_set(q) || q->state->levels > 1 || range_set_first(&q->state->open, RANGES_RELOCATED) != NULL;
+    bool needs_all = limits_are_set(q) || q->state->levels > 1 ||
+                     range_set_first(&q->state->open, RANGES_RELOCATED) != NULL;
     uint64_t window = needs_all ? OPEN_RANGES_MAX / 2 : READY_WINDOW;
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }

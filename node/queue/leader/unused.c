@@ -19,7 +19,8 @@ static bool is_unfenced(const struct served_queue *q)
 bool unused_is_doomed(const struct served_queue *q)
 {
     const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return ((q->state->flags & QUEUE_DOOMED) != 0 || manager->is_ending(manager->data, q->id)) && !is_unfenced(q);
+    return ((q->state->flags & QUEUE_DOOMED) != 0 || manager->is_ending(manager->data, q->id)) &&
+           !is_unfenced(q);
 }
 
 static bool is_unused(struct served_queue *q)

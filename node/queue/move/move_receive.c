@@ -97,7 +97,9 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
     if (fitting > 0) {
         uint64_t last = move->first_sequence + repeated + (uint64_t)fitting - 1;
         struct slice part = part_of(&rest, count, 0, fitting);
-        status = m->manager->admit_move != NULL ? m->manager->admit_move(m->manager->data, m->log->id, part.size) : 0;
+        status = m->manager->admit_move != NULL
+                     ? m->manager->admit_move(m->manager->data, m->log->id, part.size)
+                     : 0;
         if (status == 0)
             status = propose(m, move->source_log_id, last > stored ? last : stored, &part);
         slice_unref(&part);

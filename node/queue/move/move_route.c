@@ -171,7 +171,8 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     if (size < topic->config.retention_bytes)
         return false;
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
+        LOG(m->manager->logger, LOG_WARN,
+            "a dead letter waits because it exceeds its stream's retention.bytes",
             "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
     return true;
@@ -428,7 +429,7 @@ static enum visit route_redrive(struct mover *m, const struct routed *r)
     /* Unless the queue was deleted, this node's metadata is behind that of the previous leader or the client.
      */
     return m->manager->queue_was_deleted(m->manager->data, id) ? finish(m, r->departure, MOVE_RETURNED)
-                                                         : VISIT_WAIT;
+                                                               : VISIT_WAIT;
 }
 
 static const struct queue_meta *dead_letter_queue_of(const struct mover *m, const struct queue_meta *source)

@@ -23,7 +23,7 @@ struct record_cache;
 struct departure {
     uint64_t queue_id;
     int64_t offset;
-    int64_t relocated_by;       /* As in struct range. */
+    int64_t relocated_by;     /* As in struct range. */
     enum death_reason reason; /* 0 for a redrive. */
     uint64_t target_queue_id; /* Only for a redrive. */
     int64_t time_ms;

@@ -96,7 +96,8 @@ enum lookup stream_catalog_subject(struct stream_catalog *c, const char *name, s
     return to_subject(btree_find(&c->by_name, name_key(name), &cell), &cell, s);
 }
 
-enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key, struct indexed_subject *s)
+enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key,
+                                        struct indexed_subject *s)
 {
     struct cell cell;
     return to_subject(btree_find_from(&c->by_name, key, &cell), &cell, s);

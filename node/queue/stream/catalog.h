@@ -42,7 +42,8 @@ enum lookup stream_catalog_message_before(struct stream_catalog *c, int64_t offs
                                           struct indexed_message *m);
 enum lookup stream_catalog_subject(struct stream_catalog *c, const char *name, struct indexed_subject *s);
 /* Finds the first subject whose name, with its terminator, is not below `key`. */
-enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key, struct indexed_subject *s);
+enum lookup stream_catalog_subject_from(struct stream_catalog *c, struct tree_key key,
+                                        struct indexed_subject *s);
 
 /* Adds a message above all others, and ignores its neighbors. Returns the number of its subject's messages,
  * or 0 if the step must be repeated. */

@@ -38,7 +38,8 @@ struct cell {
 enum lookup btree_find(struct btree *t, struct tree_key key, struct cell *cell);
 enum lookup btree_find_from(struct btree *t, struct tree_key key,
                             struct cell *cell); /* The first at or after it. */
-enum lookup btree_find_before(struct btree *t, struct tree_key key, struct cell *cell); /* The last before it. */
+enum lookup btree_find_before(struct btree *t, struct tree_key key,
+                              struct cell *cell); /* The last before it. */
 /* Returns the value for a change in place. The cell's other pointers become invalid. */
 unsigned char *cell_change(const struct cell *cell);
 

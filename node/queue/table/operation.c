@@ -4,10 +4,10 @@
 #include "proto/queue/edit.h"
 
 static const uint8_t argument_counts[OPERATION_TYPES] = {
-    [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,    [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
-    [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3,   [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
-    [OPERATION_PURGE] = 2,  [OPERATION_RELOCATION] = 4,    [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
-    [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,     [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
+    [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,      [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
+    [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3,     [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
+    [OPERATION_PURGE] = 2,  [OPERATION_RELOCATION] = 4, [OPERATION_OWNER] = 4,   [OPERATION_SEEK] = 2,
+    [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 5,       [OPERATION_REWIND] = 1,  [OPERATION_UNASSIGN] = 1,
     [OPERATION_FENCE] = 2,  [OPERATION_CONSUMER] = 4,
 };
 
@@ -26,7 +26,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(10, reason, uint8_t, DEATH_DELIVERY_LIMIT)                                                             \
     X(11, target_queue_id, uint64_t, UINT64_MAX)                                                             \
     X(12, detail_size, uint32_t, EDITED_BYTES_MAX)                                                           \
-    X(13, relocated_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                           \
+    X(13, relocated_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                         \
     X(14, sequence_base, uint64_t, UINT64_MAX)                                                               \
     X(15, is_visibility, bool, 1)                                                                            \
     X(16, is_acknowledged, bool, 1)                                                                          \

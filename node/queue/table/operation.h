@@ -14,25 +14,26 @@ enum operation_type {
     OPERATION_DEFER, /* Leaves `count` passed records, from `first` on and due by a position, to the timer. */
     OPERATION_TIMER, /* Moves the timer, which passes `count` deferred records. */
     OPERATION_PUT,   /* Opens a range or replaces its state. */
-    OPERATION_SETTLE,   /* Removes the open ranges between two offsets, and adds the distance to a total. */
-    OPERATION_SKIP,     /* Marks a range as taken up before a cursor has reached it. */
-    OPERATION_UNSKIP,   /* Removes that mark, because a cursor has passed the range. */
-    OPERATION_COUNT,    /* Adds to a total. */
-    OPERATION_PURGE,    /* Settles everything below an offset that is neither leased nor moving. */
-    OPERATION_RELOCATION,    /* Voids the records below an offset, including `count` deferred ones. */
-    OPERATION_OWNER,    /* Names the exclusive or the single active consumer. */
-    OPERATION_SEEK,     /* Restarts the queue at an offset, without open messages. */
-    OPERATION_RETAIN,   /* Adds a range to the retained offsets, or takes it out. */
-    OPERATION_MARK,     /* Replaces the queue's marks. */
-    OPERATION_REWIND,   /* Moves the only cursor back over records that the filter has excluded. */
-    OPERATION_ASSIGN,   /* Adds or replaces an entry of the queue's `assignments`. */
-    OPERATION_UNASSIGN, /* Removes one. */
-    OPERATION_FENCE,    /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
-    OPERATION_CONSUMER, /* Adds a holder to the queue's consumers, or removes it. */
+    OPERATION_SETTLE,     /* Removes the open ranges between two offsets, and adds the distance to a total. */
+    OPERATION_SKIP,       /* Marks a range as taken up before a cursor has reached it. */
+    OPERATION_UNSKIP,     /* Removes that mark, because a cursor has passed the range. */
+    OPERATION_COUNT,      /* Adds to a total. */
+    OPERATION_PURGE,      /* Settles everything below an offset that is neither leased nor moving. */
+    OPERATION_RELOCATION, /* Voids the records below an offset, including `count` deferred ones. */
+    OPERATION_OWNER,      /* Names the exclusive or the single active consumer. */
+    OPERATION_SEEK,       /* Restarts the queue at an offset, without open messages. */
+    OPERATION_RETAIN,     /* Adds a range to the retained offsets, or takes it out. */
+    OPERATION_MARK,       /* Replaces the queue's marks. */
+    OPERATION_REWIND,     /* Moves the only cursor back over records that the filter has excluded. */
+    OPERATION_ASSIGN,     /* Adds or replaces an entry of the queue's `assignments`. */
+    OPERATION_UNASSIGN,   /* Removes one. */
+    OPERATION_FENCE,      /* Replaces the fence of the queue or, with the queue id 0, of the topic. */
+    OPERATION_CONSUMER,   /* Adds a holder to the queue's consumers, or removes it. */
     OPERATION_TYPES,
 };
 
-/* The offsets after the original and after the copy of the last message that a relocation gave a new offset. */
+/* The offsets after the original and after the copy of the last message that a relocation gave a new offset.
+ */
 struct renumbering {
     int64_t old_end, new_end;
 };

@@ -150,7 +150,8 @@ static const struct range *seek_record(const struct range_set *set, enum range_o
     struct range_node *found = NULL;
     for (struct range_node *node = set->roots[order]; node != NULL;) {
         const struct range *r = &node->range;
-        bool qualifies = r->end + r->relocated_by > offset && (order == RANGES_RELOCATED || r->relocated_by == 0);
+        bool qualifies =
+            r->end + r->relocated_by > offset && (order == RANGES_RELOCATED || r->relocated_by == 0);
         if (qualifies)
             found = node;
         node = *child(node, order, qualifies ? LEFT : RIGHT);
@@ -162,7 +163,8 @@ const struct range *range_set_from_record(const struct range_set *set, int64_t r
 {
     const struct range *relocated = seek_record(set, RANGES_RELOCATED, record_offset);
     const struct range *other = seek_record(set, RANGES_BY_OFFSET, record_offset);
-    return relocated != NULL && (other == NULL || range_first_record(relocated) < other->first) ? relocated : other;
+    return relocated != NULL && (other == NULL || range_first_record(relocated) < other->first) ? relocated
+                                                                                                : other;
 }
 
 const struct range *range_set_at_record(const struct range_set *set, int64_t record_offset)

@@ -31,7 +31,8 @@ struct range {
     /* Only RULE_NUMBERS_DELIVERIES records it. Adding a message's offset, modulo 2^64, gives the queue's
      * total of deliveries after its first one. Moving: after the one that the consumer has rejected. */
     uint64_t sequence_base;
-    /* After a relocation, the records are this many offsets later in the log. The messages keep their offsets. */
+    /* After a relocation, the records are this many offsets later in the log. The messages keep their
+     * offsets. */
     int64_t relocated_by;
     uint32_t body_size;     /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t key_hash;      /* Only queues with order by key record it. */
@@ -73,7 +74,7 @@ enum range_order {
     RANGES_BY_KEY,        /* Those with a key hash. */
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
     RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
-    RANGES_RELOCATED,       /* Relocated ones, by the offset of their records. */
+    RANGES_RELOCATED,     /* Relocated ones, by the offset of their records. */
     RANGES_BY_AFFINITY,   /* Leased and delayed ones with an affinity hash, by that hash and their state. */
     RANGES_BY_HOLDER,     /* Leased ones. */
     RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
@@ -105,8 +106,8 @@ uint64_t range_set_count(const struct range_set *set, int64_t first, int64_t end
 const struct range *range_set_from(const struct range_set *set, int64_t offset);
 /* Returns the range that contains `offset`. */
 const struct range *range_set_at(const struct range_set *set, int64_t offset);
-/* Returns the range with the first record at or after `record_offset`. Relocated ranges must precede all others
- * in the order of their own offsets. */
+/* Returns the range with the first record at or after `record_offset`. Relocated ranges must precede all
+ * others in the order of their own offsets. */
 const struct range *range_set_from_record(const struct range_set *set, int64_t record_offset);
 /* Returns the range whose records include `record_offset`. */
 const struct range *range_set_at_record(const struct range_set *set, int64_t record_offset);

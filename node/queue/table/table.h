@@ -127,7 +127,8 @@ int64_t queue_state_highest_cursor(const struct queue_state *q);
 int64_t queue_state_backlog_offset(const struct queue_state *q);
 /* Returns the first offset from `offset` on that can hold an unsettled message. */
 int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset);
-/* Returns the first offset from `offset` on whose record the queue can need. It differs for relocated messages.
+/* Returns the first offset from `offset` on whose record the queue can need. It differs for relocated
+ * messages.
  */
 int64_t queue_state_next_needed(const struct queue_state *q, int64_t offset);
 /* Returns true if OPERATION_REWIND to this offset is valid. */

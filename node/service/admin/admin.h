@@ -140,7 +140,8 @@ enum removal_action { REMOVAL_DESCRIBE, REMOVAL_DECOMMISSION, REMOVAL_SHRINK, RE
 
 struct node_removal {
     struct admin_req req;
-    struct node_departure departure; /* The result: the node's state after the action. Zeroed after an error. */
+    struct node_departure
+        departure; /* The result: the node's state after the action. Zeroed after an error. */
 
     /* Private. */
     struct service *service;

@@ -52,7 +52,8 @@ static void submit(const struct session *session, struct clone_req *req,
 }
 
 /* The clone has the owner of the original. */
-static int check_quota(const struct service *s, const Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
+static int check_quota(const struct service *s, const Flotilla__CloneJob *job,
+                       char message[CLONE_MESSAGE_SIZE])
 {
     const char *owner = job->topic->name[0] != '\0' ? job->topic->owner : job->queue->user;
     uint64_t limit = owner[0] != '\0' ? metadata_storage_quota(cluster_metadata(s->cluster), owner) : 0;

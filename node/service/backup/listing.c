@@ -16,8 +16,8 @@ struct listing {
     Flotilla__Archive__Header *newest;
     struct listing_result result;
     uint64_t floor; /* No earlier cut can be used. */
-    uint64_t low,
-        high; /* The oldest restore point is between these cuts. `high` is a restore point, at result.oldest_ms. */
+    uint64_t low, high; /* The oldest restore point is between these cuts. `high` is a restore point, at
+                           result.oldest_ms. */
     uint64_t probe;
 };
 
@@ -155,8 +155,9 @@ static int start(const struct session *session, struct listing_req *req, const s
     struct listing *l = req->listing = memory_alloc(sizeof *l);
     *l = (struct listing){s, bucket, query->limit, req, query->at_ms, .history.data = l};
     s->inspector->listings++;
-    history_load(&l->history, bucket, (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms},
-                 NULL, on_found);
+    history_load(&l->history, bucket,
+                 (struct history_query){.target = HISTORY_RESTORE_POINT, .at_ms = query->at_ms}, NULL,
+                 on_found);
     return 0;
 }
 

@@ -48,7 +48,8 @@ static enum verification_state state_of(const struct verification *v)
         return VERIFICATION_CANCELED;
     if (v->report.damage_count > 0)
         return VERIFICATION_DAMAGED;
-    return v->report.status != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED : VERIFICATION_PASSED;
+    return v->report.status != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED
+                                                                        : VERIFICATION_PASSED;
 }
 
 static int describe(const struct verification *v, struct verification_view *view,

@@ -123,8 +123,9 @@ static bool transactions_have_coordinators(struct leader_wait *wait, uint64_t *r
     const struct discovery *d = container_of(wait, struct discovery, wait);
     for (size_t i = 0; i < d->count; i++) {
         const struct partition_meta *partition =
-            may_find(d, d->names[i]) ? transaction_manager_partition(d->service->transaction_manager, d->names[i])
-                                     : NULL;
+            may_find(d, d->names[i])
+                ? transaction_manager_partition(d->service->transaction_manager, d->names[i])
+                : NULL;
         if (partition != NULL && view_live_leader(d->service, partition) == 0) {
             *raft_group_id = partition->raft_group_id;
             return false;

@@ -22,7 +22,8 @@ void classic_members_joined(void *data, void *request, const struct classic_join
     group_req_finish(&req->base, 0);
 }
 
-static void run_join(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_join(struct group_req *base, struct partition *partition,
+                     struct group_coordinator *coordinator)
 {
     /* Pass a copy, because the callback may run, and free the request, before the coordinator returns. */
     struct classic_join join = container_of(base, struct classic_join_req, base)->join;
@@ -68,7 +69,8 @@ void classic_members_synced(void *data, void *request, const struct classic_sync
     group_req_finish(&req->base, 0);
 }
 
-static void run_sync(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_sync(struct group_req *base, struct partition *partition,
+                     struct group_coordinator *coordinator)
 {
     /* Pass a copy, for the same reason as in run_join. */
     struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync;
@@ -148,7 +150,8 @@ static void on_native_removed(struct group_req *base, int status, const char *me
     }
 }
 
-static void run_leave(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_leave(struct group_req *base, struct partition *partition,
+                      struct group_coordinator *coordinator)
 {
     (void)partition;
     remove_members(container_of(base, struct classic_members_req, base), coordinator);
@@ -169,7 +172,8 @@ static void on_static_removed(struct group_req *base, int status, const char *me
     group_req_finish(base, status);
 }
 
-static void run_removal(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_removal(struct group_req *base, struct partition *partition,
+                        struct group_coordinator *coordinator)
 {
     const char *instance_id = container_of(base, struct static_member_req, base)->instance_id;
     (void)partition;

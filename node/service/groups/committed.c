@@ -189,7 +189,8 @@ static bool admit_move_back(struct group_req *base)
 /* A transaction is verified before the member is checked. Otherwise the group could give the partitions to
  * another member while the batch waits for the verification, and that member would not find the pending
  * offsets. For the same reason, a commit that then has to wait for the group fails with a retriable error. */
-static void run_commit(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_commit(struct group_req *base, struct partition *partition,
+                       struct group_coordinator *coordinator)
 {
     const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     if (is_late_copy(req)) {
@@ -251,7 +252,8 @@ static void on_read_confirmed(struct read_index_req *read_index, int status)
         group_req_finish(&req->base, status);
 }
 
-void group_confirm_read(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+void group_confirm_read(struct group_req *base, struct partition *partition,
+                        struct group_coordinator *coordinator)
 {
     struct read_index_req *read_index = memory_zalloc(sizeof(*read_index));
     (void)coordinator;
@@ -401,7 +403,8 @@ void group_delete_offsets(const struct session *session, struct group_delete_req
     group_req_start(session, &req->base, &op, cb);
 }
 
-static void run_delete(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_delete(struct group_req *base, struct partition *partition,
+                       struct group_coordinator *coordinator)
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;

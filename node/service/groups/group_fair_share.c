@@ -24,8 +24,8 @@ static double owned_space(const void *context, const char *user)
            (double)coordinator_space(t->coordinator, t->space).capacity_bytes;
 }
 
-bool group_req_may_grow(struct group_req *req, const struct group_coordinator *coordinator, enum group_space space,
-                        size_t added_bytes)
+bool group_req_may_grow(struct group_req *req, const struct group_coordinator *coordinator,
+                        enum group_space space, size_t added_bytes)
 {
     struct space_usage usage = coordinator_space(coordinator, space);
     /* Measuring a group takes time, so groups are only attributed to users while space is getting short.
@@ -38,15 +38,16 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
     size_t bytes = coordinator_group_bytes(coordinator, space, req->group);
     bool is_own = coordinator_group_creator(coordinator, space, req->group) == creators_tag(req->session);
     const struct charged_creation creation = {.kind = CREATES_GROUP_BYTES + space,
-                                      .table = space == SPACE_CLASSIC_MEMORY ? 0 : req->call.raft_group_id,
-                                      .key = req->group,
-                                      .key_size = strlen(req->group) + 1,
-                                      .cost = (double)(bytes + added_bytes) / capacity,
-                                      .owned_cost = is_own ? (double)bytes / capacity : 0,
-                                      .used = (double)usage.used_bytes / capacity,
-                                      .exists = takes_space,
-                                      .owned = owned_space,
-                                      .context = &(struct table){req->service, coordinator, space}};
+                                              .table =
+                                                  space == SPACE_CLASSIC_MEMORY ? 0 : req->call.raft_group_id,
+                                              .key = req->group,
+                                              .key_size = strlen(req->group) + 1,
+                                              .cost = (double)(bytes + added_bytes) / capacity,
+                                              .owned_cost = is_own ? (double)bytes / capacity : 0,
+                                              .used = (double)usage.used_bytes / capacity,
+                                              .exists = takes_space,
+                                              .owned = owned_space,
+                                              .context = &(struct table){req->service, coordinator, space}};
     if (creators_admit(req->session, &creation))
         return true;
     req->message =

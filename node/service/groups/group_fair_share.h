@@ -7,7 +7,7 @@
 #include "node/service/groups/group_op.h"
 
 /* Returns true if the request's group may grow by `added_bytes`. Otherwise it has finished the request. */
-bool group_req_may_grow(struct group_req *req, const struct group_coordinator *coordinator, enum group_space space,
-                        size_t added_bytes);
+bool group_req_may_grow(struct group_req *req, const struct group_coordinator *coordinator,
+                        enum group_space space, size_t added_bytes);
 
 #endif

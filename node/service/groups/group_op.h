@@ -55,7 +55,8 @@ struct partition *group_req_partition(const struct group_req *req);
 
 /* Confirms with a quorum that this node is still the coordinator, and then calls the request's `read`. Use it
  * as the `run` function of a `struct group_read_req`. */
-void group_confirm_read(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator);
+void group_confirm_read(struct group_req *base, struct partition *partition,
+                        struct group_coordinator *coordinator);
 
 /* The callbacks through which the coordinators respond and push assignments (struct groups_options). */
 bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push);

@@ -116,7 +116,8 @@ static Flotilla__MemberValue *create_member_value(const struct session *session,
     return member_value_copy(&value);
 }
 
-static void run_join(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_join(struct group_req *base, struct partition *partition,
+                     struct group_coordinator *coordinator)
 {
     struct member_req *req = container_of(base, struct member_req, base);
     size_t growth = coordinator_member_growth(coordinator, base->group, req->member_id, req->spec.topics,
@@ -191,7 +192,8 @@ void group_heartbeat(const struct session *session, struct member_req *req, grou
     group_req_start(session, &req->base, &op, cb);
 }
 
-static void run_leave(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_leave(struct group_req *base, struct partition *partition,
+                      struct group_coordinator *coordinator)
 {
     struct member_req *req = container_of(base, struct member_req, base);
     (void)partition;

@@ -84,7 +84,8 @@ void polling_members_polled(void *data, struct engine_poll *poll, int status, co
     group_confirm_read(base, partition, coordinator_of(partition));
 }
 
-static void run_poll(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_poll(struct group_req *base, struct partition *partition,
+                     struct group_coordinator *coordinator)
 {
     struct group_poll_req *req = poll_req_of(base);
     (void)partition;

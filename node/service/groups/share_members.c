@@ -221,12 +221,12 @@ static bool may_add_group(const struct share_members *t, const struct group_req 
 {
     uint32_t groups_max = t->service->config->max_groups;
     const struct charged_creation creation = {.kind = CREATES_SHARE_GROUP,
-                                      .key = req->group,
-                                      .key_size = strlen(req->group) + 1,
-                                      .cost = 1.0 / groups_max,
-                                      .used = (double)t->groups.count / groups_max,
-                                      .exists = has_members,
-                                      .context = t->service};
+                                              .key = req->group,
+                                              .key_size = strlen(req->group) + 1,
+                                              .cost = 1.0 / groups_max,
+                                              .used = (double)t->groups.count / groups_max,
+                                              .exists = has_members,
+                                              .context = t->service};
     return t->groups.count < groups_max && creators_admit(req->session, &creation);
 }
 

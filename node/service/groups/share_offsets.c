@@ -153,7 +153,8 @@ static struct share_positions list_topics(const struct group_req *req, struct ar
     return p;
 }
 
-static void run_describe(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_describe(struct group_req *base, struct partition *partition,
+                         struct group_coordinator *coordinator)
 {
     struct share_offsets_req *req = container_of(base, struct share_offsets_req, base);
     (void)partition;
@@ -270,7 +271,8 @@ static bool alter_next(struct job *job)
     return true;
 }
 
-static void run_alter(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_alter(struct group_req *base, struct partition *partition,
+                      struct group_coordinator *coordinator)
 {
     struct share_offsets_req *req = container_of(base, struct share_offsets_req, base);
     (void)partition;
@@ -334,7 +336,8 @@ static bool delete_next(struct job *job)
     return delete_queue(job, q);
 }
 
-static void run_delete(struct group_req *base, struct partition *partition, struct group_coordinator *coordinator)
+static void run_delete(struct group_req *base, struct partition *partition,
+                       struct group_coordinator *coordinator)
 {
     struct share_offsets_req *req = container_of(base, struct share_offsets_req, base);
     (void)partition;

@@ -14,7 +14,7 @@ void saved_cursors_catch_up(const struct service *s, struct cluster_op *op, void
 }
 
 void saved_cursors_store(const struct session *session, struct cluster_op *op, Flotilla__SavedCursor *record,
-                     uint64_t expected_version, int64_t lifetime_ms, void (*cb)(struct cluster_op *op))
+                         uint64_t expected_version, int64_t lifetime_ms, void (*cb)(struct cluster_op *op))
 {
     Flotilla__PutSavedCursor change = FLOTILLA__PUT_SAVED_CURSOR__INIT;
     change.saved_cursor = record;

@@ -10,9 +10,11 @@
 /* Works like metadata_saved_cursor on this node's view. */
 const Flotilla__SavedCursor *view_saved_cursor(const struct service *s, const Flotilla__SavedCursor *key);
 /* Waits until the view has every saved cursor that was stored before this call. */
-void saved_cursors_catch_up(const struct service *s, struct cluster_op *op, void (*cb)(struct cluster_op *op));
-/* Sets the record's expiry, and stores it. A `lifetime_ms` of 0 deletes it. Fails like saved_cursors_apply. */
+void saved_cursors_catch_up(const struct service *s, struct cluster_op *op,
+                            void (*cb)(struct cluster_op *op));
+/* Sets the record's expiry, and stores it. A `lifetime_ms` of 0 deletes it. Fails like saved_cursors_apply.
+ */
 void saved_cursors_store(const struct session *session, struct cluster_op *op, Flotilla__SavedCursor *record,
-                     uint64_t expected_version, int64_t lifetime_ms, void (*cb)(struct cluster_op *op));
+                         uint64_t expected_version, int64_t lifetime_ms, void (*cb)(struct cluster_op *op));
 
 #endif

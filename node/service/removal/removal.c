@@ -427,7 +427,8 @@ static void on_timer(struct env_timer *timer)
         wait_for(r, COUNT_WAIT_MS);
 }
 
-static void on_surveyed(struct removal_survey *s, int status, const struct survey_target *target, const char *text)
+static void on_surveyed(struct removal_survey *s, int status, const struct survey_target *target,
+                        const char *text)
 {
     struct removal *r = container_of(s, struct removal, survey);
     if (status == ERR_CONFLICT)

@@ -136,7 +136,8 @@ static bool is_inactive(const struct survey_target *t)
 
 /* Returns 0. The last response for IF_INACTIVE can also yield ERR_IN_USE, which admits new consumers, or
  * ERR_QUEUE_NOT_EMPTY if only moves keep the queue. */
-static int add_response(const struct removal_survey *s, struct survey_target *t, const Flotilla__QueueResult *r)
+static int add_response(const struct removal_survey *s, struct survey_target *t,
+                        const Flotilla__QueueResult *r)
 {
     t->object.messages += r->count;
     t->ready += r->stats != NULL ? r->stats->ready : r->count;

@@ -240,13 +240,14 @@ static bool is_within_share(const struct schema_op *op)
         bytes += schema_tables_find(&m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
     }
     const struct charged_creation creation = {.kind = CREATES_SCHEMA,
-                                      .key = &key,
-                                      .key_size = sizeof(key.version) + strlen(key.subject),
-                                      .cost = (double)bytes / SCHEMA_REGISTRY_MAX_BYTES,
-                                      .used = (double)metadata_schema_bytes(m) / SCHEMA_REGISTRY_MAX_BYTES,
-                                      .exists = version_exists,
-                                      .owned = owned_schemas,
-                                      .context = m};
+                                              .key = &key,
+                                              .key_size = sizeof(key.version) + strlen(key.subject),
+                                              .cost = (double)bytes / SCHEMA_REGISTRY_MAX_BYTES,
+                                              .used = (double)metadata_schema_bytes(m) /
+                                                      SCHEMA_REGISTRY_MAX_BYTES,
+                                              .exists = version_exists,
+                                              .owned = owned_schemas,
+                                              .context = m};
     return creators_admit(&op->session, &creation);
 }
 

@@ -129,7 +129,8 @@ static void route(struct transaction_op *op)
         return;
     }
     uint32_t index = transaction_manager_partition(s->transaction_manager, op->req->transactional_id)->index;
-    partition_call_init(&op->call, partition_id_of(transaction_manager_topic(s->transaction_manager)->id, index));
+    partition_call_init(&op->call,
+                        partition_id_of(transaction_manager_topic(s->transaction_manager)->id, index));
     op->is_routed = true;
     router_start(&op->call, op->session, &routed_ops);
 }
@@ -188,14 +189,14 @@ static bool is_within_share(const struct transaction_op *op, const struct transa
     if (op->request.event.kind != TRANSACTION_EVENT_INIT || op->session == NULL || id_exists(c, id, 0))
         return true;
     const struct charged_creation creation = {.kind = CREATES_TRANSACTIONAL_ID,
-                                      .table = op->call.raft_group_id,
-                                      .key = id,
-                                      .key_size = strlen(id) + 1,
-                                      .cost = transaction_coordinator_id_cost(c, id),
-                                      .used = transaction_coordinator_fullness(c),
-                                      .exists = id_exists,
-                                      .owned = owned_ids,
-                                      .context = c};
+                                              .table = op->call.raft_group_id,
+                                              .key = id,
+                                              .key_size = strlen(id) + 1,
+                                              .cost = transaction_coordinator_id_cost(c, id),
+                                              .used = transaction_coordinator_fullness(c),
+                                              .exists = id_exists,
+                                              .owned = owned_ids,
+                                              .context = c};
     return creators_admit(op->session, &creation);
 }
 

@@ -121,8 +121,8 @@ static struct slice log_entry_batch(const struct log *log, const struct log_entr
     return entry_is_batch(entry) ? slice_ref(entry->bytes) : log_control_batch(log, entry);
 }
 
-static struct log_operation *log_write_operation(struct log *log, struct log_operation *op, unsigned entries_left,
-                                             const struct slice *batch)
+static struct log_operation *log_write_operation(struct log *log, struct log_operation *op,
+                                                 unsigned entries_left, const struct slice *batch)
 {
     if (log_must_roll(log, log_active(log), batch)) {
         log_start_segment(log);

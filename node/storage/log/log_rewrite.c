@@ -1,6 +1,6 @@
-/* Drives a rewrite on the event loop. It divides the covered segments into runs. A rewriter turns each run into
- * one new segment, which takes the run's place in memory immediately and on disk with a flush operation. The
- * swap is therefore ordered with all truncations and removals. */
+/* Drives a rewrite on the event loop. It divides the covered segments into runs. A rewriter turns each run
+ * into one new segment, which takes the run's place in memory immediately and on disk with a flush operation.
+ * The swap is therefore ordered with all truncations and removals. */
 #include "node/base/assert.h"
 #include "node/env/work/decode_pool.h"
 #include "node/storage/disk_reserve.h"
@@ -302,7 +302,7 @@ static void begin_run(struct rewrite *r)
         return;
     }
     rewriter_init(&r->rewriter, r->req, log->directory, log->max_batch_bytes,
-                log_segment_of_index(log, r->next_index));
+                  log_segment_of_index(log, r->next_index));
     r->run_segments = 1;
     r->run_written_bytes = 0;
     r->run_timestamp_ms = -1;

@@ -274,14 +274,14 @@ void rewriter_discard(struct rewriter *c)
 /* ---- on the loop ---- */
 
 void rewriter_init(struct rewriter *c, const struct log_rewrite_req *req, const char *directory,
-                 size_t max_batch_bytes, struct segment *first)
+                   size_t max_batch_bytes, struct segment *first)
 {
     *c = (struct rewriter){.state = REWRITER_FILTERING,
-                         .output = segment_create(first->env, &first->header),
-                         .req = req,
-                         .directory = directory,
-                         .max_batch_bytes = max_batch_bytes,
-                         .first = segment_ref(first)};
+                           .output = segment_create(first->env, &first->header),
+                           .req = req,
+                           .directory = directory,
+                           .max_batch_bytes = max_batch_bytes,
+                           .first = segment_ref(first)};
     bytes_init(&c->scratch);
     bytes_init(&c->buffer);
     /* Reserve a chunk, so that the buffer rarely grows. */

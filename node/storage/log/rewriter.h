@@ -49,7 +49,7 @@ struct rewriter {
 
 /* Begins a run with the sealed segment `first`. `req` and `directory` must outlive the rewriter. */
 void rewriter_init(struct rewriter *c, const struct log_rewrite_req *req, const char *directory,
-                 size_t max_batch_bytes, struct segment *first);
+                   size_t max_batch_bytes, struct segment *first);
 /* Frees the memory. The files must be closed, by the last step or by rewriter_discard. */
 void rewriter_close(struct rewriter *c);
 /* Continues the run with the next segment of the log. */

@@ -165,15 +165,16 @@ static void check_restorable(struct archive_audit *a, struct catalog *catalog, j
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (catalog->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT &&
             !catalog_group_is_whole(g))
-            history_fail(a->history, "Raft group %" PRIu64 " of the restore point %" PRIu64 " is not whole", g->id,
-                         catalog_number(catalog));
+            history_fail(a->history, "Raft group %" PRIu64 " of the restore point %" PRIu64 " is not whole",
+                         g->id, catalog_number(catalog));
         each_extent(a, g, check_present, catalog);
         if (is_in_window && !remote_log_is_empty(&g->remote))
             check_remote_log(a, catalog, g, sequences);
     }
 }
 
-/* Returns the position of the restore point at the window's start. The cuts before it only carry its catalog. */
+/* Returns the position of the restore point at the window's start. The cuts before it only carry its catalog.
+ */
 static size_t window_position(const struct archive_audit *a, int64_t window_start_ms)
 {
     size_t position = 0;
@@ -185,7 +186,8 @@ static size_t window_position(const struct archive_audit *a, int64_t window_star
 
 static bool check_cuts(struct archive_audit *a)
 {
-    static const char *const kinds[] = {"archive_cuts_incomplete", "archive_cuts_stale", "archive_restore_points"};
+    static const char *const kinds[] = {"archive_cuts_incomplete", "archive_cuts_stale",
+                                        "archive_restore_points"};
     struct catalog catalog;
     json_t *sequences = json_object();
     catalog_init(&catalog);

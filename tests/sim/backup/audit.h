@@ -1,8 +1,8 @@
 /* Reads a copy of a bucket in a simulation of its own, which leaves the run unchanged, and verifies these
  * invariants:
  * - The cuts form one chain, which reaches back to the restore point at the window's start.
- * - Every restore point in the window has all of its objects, also those of its remote logs, and each of its groups
- * can become a replica.
+ * - Every restore point in the window has all of its objects, also those of its remote logs, and each of its
+ * groups can become a replica.
  * - Every archived entry is the one that the cluster has applied at its index.
  *
  * Memory is never freed. */

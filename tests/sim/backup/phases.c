@@ -23,7 +23,8 @@ enum {
     NEW_FAULTS_MAX_MS = 600,
     REJECTION_MS = 300,
     DEMOTED_MS = 300,
-    /* A restore point's time precedes its instant by the wait for the holds. A frozen controller waits longer. */
+    /* A restore point's time precedes its instant by the wait for the holds. A frozen controller waits
+       longer. */
     HOLD_WAIT_MAX_MS = 20000,
     DAY_MS = 24 * 3600 * 1000,
 };
@@ -104,8 +105,8 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
         g.left[0] = '\0';
         sim_bucket_each(r->cluster.options.bucket, find_garbage, &g);
         if (g.left[0] != '\0' && run_now_ms(r) >= end_ms)
-            history_fail(&r->history, "no restore point needs %s, but it is still in the bucket after %d s", g.left,
-                         CATCH_UP_MS / 1000);
+            history_fail(&r->history, "no restore point needs %s, but it is still in the bucket after %d s",
+                         g.left, CATCH_UP_MS / 1000);
     } while (g.left[0] != '\0' && !has_failed(r));
 }
 
@@ -163,7 +164,8 @@ static void demote(struct run *r)
         if (controller != NULL && backup_status(controller->node->service.backup)->is_final)
             break;
         if (run_now_ms(r) >= end_ms)
-            history_fail(&r->history, "no progress: a demoted cluster has no final restore point after %d s: %s",
+            history_fail(&r->history,
+                         "no progress: a demoted cluster has no final restore point after %d s: %s",
                          CATCH_UP_MS / 1000, backup_failure(r));
         step_healing(r);
     }
@@ -233,7 +235,8 @@ static void check_final(const struct past *p, size_t position)
         for (unsigned i = 0; i < topic->partition_count; i++) {
             const struct catalog_group *g = catalog_group(&catalog, topic->partitions[i].raft_group_id);
             if (history_end(&r->history, t, i) > (g != NULL ? g->end_offset : 0))
-                history_fail(&r->history, "the final restore point %" PRIu64 " lacks offset %" PRId64 " of %s/%u",
+                history_fail(&r->history,
+                             "the final restore point %" PRIu64 " lacks offset %" PRId64 " of %s/%u",
                              catalog_number(&catalog), history_end(&r->history, t, i) - 1, name, i);
         }
     }
@@ -381,13 +384,16 @@ static void replay_to_snapshots(const struct past *p, struct run *r)
 static bool recover(const struct past *p, struct run *r)
 {
     const Flotilla__Archive__Header *restore_point = p->audit->cuts[p->position]->header;
-    struct site_plan plan = {.bucket = p->run->cluster.options.bucket, .restore_point_ms = restore_point->restore_point_ms};
+    struct site_plan plan = {.bucket = p->run->cluster.options.bucket,
+                             .restore_point_ms = restore_point->restore_point_ms};
     if (r->options->recovery == RUN_RECOVERY_RESTORE) {
         plan.has_own_archive = r->remote != NULL;
-        plan.at_ms = p->position + 1 == p->audit->count && draw(r, 2) == 0 ? INT64_MAX : restore_point->time_ms;
+        plan.at_ms =
+            p->position + 1 == p->audit->count && draw(r, 2) == 0 ? INT64_MAX : restore_point->time_ms;
     } else {
         plan.is_standby = true;
-        /* A node that has missed the demotion makes the restore points after its return not final for a while. */
+        /* A node that has missed the demotion makes the restore points after its return not final for a
+         * while. */
         plan.is_planned = p->audit->cuts[p->audit->count - 1]->header->is_final;
         plan.earlier = p->copies;
         plan.earlier_count = p->copy_count;

@@ -18,8 +18,8 @@ struct manager_tap {
     struct queue_verifier *verifier;
     struct sim_node *node;
     struct queue_manager *manager;
-    struct queue_engine_manager services;   /* The manager's own. */
-    struct queue_link_receiver receiver; /* The manager's own. */
+    struct queue_engine_manager services; /* The manager's own. */
+    struct queue_link_receiver receiver;  /* The manager's own. */
 };
 
 struct log_tap {
@@ -330,7 +330,8 @@ static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFr
                        const struct slice *payload, unsigned payload_count)
 {
     const struct manager_tap *h = ((struct queue_manager *)data)->probe.data;
-    const struct log_tap *t = frame->holder != 0 ? tap_of(manager_find_engine(h->manager, frame->log_id)) : NULL;
+    const struct log_tap *t =
+        frame->holder != 0 ? tap_of(manager_find_engine(h->manager, frame->log_id)) : NULL;
     if (t != NULL && is_newest_leader(t) && frame->term == t->term)
         holders_model_response(&t->model->holders, h->verifier, to, frame);
     if (t != NULL && is_checking(t) && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DELIVER)
@@ -398,7 +399,8 @@ void taps_install(struct queue_verifier *v, struct sim_node *n)
     *h = (struct manager_tap){v, n, manager, manager->services, manager->receiver};
     manager->probe.data = h;
     manager->probe.engine_added = tap_engine;
-    manager->services.relocation = (struct relocation_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
+    manager->services.relocation =
+        (struct relocation_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
     manager->services.send = send_frame;
     manager->receiver.frame = on_frame;
     manager->receiver.reset = on_reset;
@@ -409,7 +411,8 @@ void taps_install(struct queue_verifier *v, struct sim_node *n)
 
 void taps_check_node(const struct sim_node *n)
 {
-    for (const struct managed_engine *e = n->node->service.queue_manager->engines; e != NULL; e = e->hh.next) {
+    for (const struct managed_engine *e = n->node->service.queue_manager->engines; e != NULL;
+         e = e->hh.next) {
         const struct log_tap *t = tap_of(e);
         if (t == NULL || t->term == 0)
             continue;

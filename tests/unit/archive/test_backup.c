@@ -164,7 +164,8 @@ static void test_many_partitions_share_one_object_per_node(void **state)
     for (uint32_t i = 0; i < 60; i++)
         produce_to("many", id, i);
     run_ms(2 * INTERVAL_MS);
-    assert_in_range(sim_bucket_counts(store).puts - puts, NODES + 1, (status()->restore_point - cuts) * (NODES + 1));
+    assert_in_range(sim_bucket_counts(store).puts - puts, NODES + 1,
+                    (status()->restore_point - cuts) * (NODES + 1));
 }
 
 static void test_outage_delays_only_backup_and_leaves_gap(void **state)

@@ -76,7 +76,8 @@ static const Flotilla__CloneJob *job(void)
     return metadata_clone_job(metadata());
 }
 
-/* Returns a time whose restore point has everything that was acknowledged so far, and nothing that follows. */
+/* Returns a time whose restore point has everything that was acknowledged so far, and nothing that follows.
+ */
 static int64_t await_restore_point(void)
 {
     int64_t now_ms = cluster_time_ms(cluster->nodes[0]->cluster);
@@ -105,8 +106,8 @@ static void await_copy(void)
     assert_string_equal(job()->failure, "");
     assert_int_equal(job()->state, CLONE_DONE);
     for (size_t i = 0; i < job()->n_source_groups; i++)
-        AWAIT(cluster_leader(cluster->nodes[0]->cluster, clone_job_partition(job(), i)->raft_group_id, NULL) !=
-              0);
+        AWAIT(cluster_leader(cluster->nodes[0]->cluster, clone_job_partition(job(), i)->raft_group_id,
+                             NULL) != 0);
 }
 
 static void restore(const char *vhost, const char *source, const char *name, int64_t at_ms)
@@ -296,8 +297,8 @@ static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void
     json_decref(found);
 }
 
-/* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the clone of a
- * topic with interest retention would be emptied. */
+/* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the clone of
+ * a topic with interest retention would be emptied. */
 static void test_removed_records_stay_removed_and_the_others_stay(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* Tests the check of a whole archive. Each test has nine restore points, of which 1, 4 and 7 are full cuts. */
+/* Tests the check of a whole archive. Each test has nine restore points, of which 1, 4 and 7 are full cuts.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -103,10 +103,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_change_of_another_version_is_rejected, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_saved_cursor_once_another_has_expired, set_up,
-                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_saved_cursor_once_another_has_expired,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_snapshot_keeps_saved_cursors, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

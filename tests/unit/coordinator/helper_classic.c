@@ -47,7 +47,7 @@ static void synced(void *data, void *request, const struct classic_synced *respo
 }
 
 static void log_event(void *data, const char *group, const char *member_id, const char *message,
-                 int32_t generation, size_t members)
+                      int32_t generation, size_t members)
 {
     (void)data, (void)group, (void)member_id, (void)message, (void)generation, (void)members;
 }

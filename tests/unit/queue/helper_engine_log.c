@@ -393,8 +393,8 @@ static const struct metadata *manager_metadata(void *data)
 }
 
 static void manager_each_queue(void *data, uint64_t log_id,
-                            void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
-                            void *each_data)
+                               void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
+                               void *each_data)
 {
     struct rig *r = data;
     (void)log_id;
@@ -450,7 +450,7 @@ static bool host_is_ending(void *data, uint64_t queue_id)
 }
 
 static bool manager_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
-                         uint64_t count, uint64_t total)
+                            uint64_t count, uint64_t total)
 {
     (void)log, (void)queue_id, (void)total;
     ((struct rig *)data)->reported[rule] += count;
@@ -537,20 +537,20 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->env = sim_host_env(sim_host_create(r->sim, "node"));
     r->metadata = metadata_create();
     r->manager = (struct queue_engine_manager){.data = r,
-                                         .records = record_budget_create(CACHE_BYTES),
-                                         .relocation = RELOCATION_LIMITS_DEFAULT,
-                                         .metadata = manager_metadata,
-                                         .each_queue = manager_each_queue,
-                                         .queue_was_deleted = manager_queue_was_deleted,
-                                         .leader = manager_leader,
-                                         .has_ended = host_has_ended,
-                                         .send = rig_record_frame,
-                                         .may_route = manager_may_route,
-                                         .served_time = manager_served_time,
-                                         .trip_breaker = manager_trip_breaker,
-                                         .delete_unused = manager_delete_unused,
-                                         .is_ending = host_is_ending,
-                                         .removed = manager_removed};
+                                               .records = record_budget_create(CACHE_BYTES),
+                                               .relocation = RELOCATION_LIMITS_DEFAULT,
+                                               .metadata = manager_metadata,
+                                               .each_queue = manager_each_queue,
+                                               .queue_was_deleted = manager_queue_was_deleted,
+                                               .leader = manager_leader,
+                                               .has_ended = host_has_ended,
+                                               .send = rig_record_frame,
+                                               .may_route = manager_may_route,
+                                               .served_time = manager_served_time,
+                                               .trip_breaker = manager_trip_breaker,
+                                               .delete_unused = manager_delete_unused,
+                                               .is_ending = host_is_ending,
+                                               .removed = manager_removed};
     r->partitions = 1;
     r->queue_id = 1;
     list_init(&r->rejected);

@@ -52,7 +52,7 @@ unsigned test_producer_coordinator(struct test_producer *p)
             continue;
         running = i;
         meta = transaction_manager_partition(p->cluster->nodes[i]->service.transaction_manager,
-                                          p->req.transactional_id);
+                                             p->req.transactional_id);
     }
     /* Any node can have the topic created. */
     return meta != NULL ? await_partition_leader(p->cluster, TRANSACTIONS_TOPIC, meta->index) : running;

@@ -74,8 +74,8 @@ static void on_listed(struct inspect_req *req, int status)
                          on_tested);
 }
 
-void message_search_scan(struct message_search *s, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
-                const struct scan *scan, inspect_cb cb)
+void message_search_scan(struct message_search *s, struct api_call *call, struct inspect_req *req,
+                         uint64_t queue_id, const struct scan *scan, inspect_cb cb)
 {
     if (api_string(call, "search", NULL) == NULL) {
         queue_scan(call->session, req, queue_id, scan, cb);

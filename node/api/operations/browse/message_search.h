@@ -23,8 +23,8 @@ struct message_search {
 
 /* Works like queue_scan with SCAN_LIST, but reports and counts only the messages that contain the call's
  * argument "search", if it has one. `max_messages` limits the messages that are tested. */
-void message_search_scan(struct message_search *message_search, struct api_call *call, struct inspect_req *req, uint64_t queue_id,
-                const struct scan *scan, inspect_cb cb);
+void message_search_scan(struct message_search *message_search, struct api_call *call,
+                         struct inspect_req *req, uint64_t queue_id, const struct scan *scan, inspect_cb cb);
 /* Returns true if the request has taken enough time, and should return a cursor. */
 bool message_search_is_used_up(const struct message_search *message_search);
 

@@ -78,7 +78,8 @@ static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_mes
 static bool is_finished(const struct scanning *s)
 {
     return s->is_complete || s->is_cut || s->count >= s->limit || s->steps >= STEPS_MAX ||
-           s->bytes >= RESPONSE_BYTES || message_search_is_used_up(&s->message_search) || api_is_canceled(s->call);
+           s->bytes >= RESPONSE_BYTES || message_search_is_used_up(&s->message_search) ||
+           api_is_canceled(s->call);
 }
 
 static void respond(struct scanning *s)

@@ -123,7 +123,8 @@ enum { LISTED_DEFAULT = 10 };
 static const struct field list_parameters[] = {
     URL_FIELD,
     INTEGER("at_ms", OPTIONAL, "Omits the restore points after this time."),
-    INTEGER_IN("limit", OPTIONAL, 1, LISTED_RESTORE_POINTS_MAX, "The most restore points to return. The default is 10."),
+    INTEGER_IN("limit", OPTIONAL, 1, LISTED_RESTORE_POINTS_MAX,
+               "The most restore points to return. The default is 10."),
     {0},
 };
 static const struct field restore_point_fields[] = {
@@ -154,8 +155,8 @@ static void on_listed(struct listing_req *req, int status)
     const Flotilla__Archive__Header *h = r->newest;
     json_t *items = json_array();
     for (unsigned i = 0; i < r->count; i++)
-        json_array_append_new(items, json_pack("{sI sI}", "time_ms", (json_int_t)r->restore_points[i].time_ms, "cut",
-                                               (json_int_t)r->restore_points[i].cut));
+        json_array_append_new(items, json_pack("{sI sI}", "time_ms", (json_int_t)r->restore_points[i].time_ms,
+                                               "cut", (json_int_t)r->restore_points[i].cut));
     json_t *result = json_pack("{so sb so}", "cluster", value_of_text(h->cluster_id), "final", h->is_final,
                                "items", items);
     set_known(result, "oldest_ms", r->oldest_ms);
@@ -238,12 +239,13 @@ static void respond_with_verification(struct api_call *call, int status, const s
     for (size_t i = 0; i < v->damage_count && i < DAMAGED_OBJECTS_MAX; i++)
         json_array_append_new(damage, json_pack("{so so}", "object", value_of_text(v->damage[i].name),
                                                 "message", value_of_text(v->damage[i].message)));
-    json_t *result = json_pack(
-        "{ss sI so sI sI sI sI sI sI sI so}", "state", states[v->state], "node",
-        (json_int_t)host_of_node(call->service->config->node_id), "url", value_of_text(v->url), "started_ms",
-        (json_int_t)v->started_ms, "cuts", (json_int_t)v->cuts, "objects", (json_int_t)v->objects, "bytes",
-        (json_int_t)v->bytes, "restore_points", (json_int_t)v->restore_points, "intact_restore_points",
-        (json_int_t)v->intact_restore_points, "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
+    json_t *result = json_pack("{ss sI so sI sI sI sI sI sI sI so}", "state", states[v->state], "node",
+                               (json_int_t)host_of_node(call->service->config->node_id), "url",
+                               value_of_text(v->url), "started_ms", (json_int_t)v->started_ms, "cuts",
+                               (json_int_t)v->cuts, "objects", (json_int_t)v->objects, "bytes",
+                               (json_int_t)v->bytes, "restore_points", (json_int_t)v->restore_points,
+                               "intact_restore_points", (json_int_t)v->intact_restore_points,
+                               "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
     set_known(result, "total_cuts", (int64_t)v->total_cuts);
     set_known(result, "newest_intact_ms", v->newest_intact_ms);
     set_text(result, "failure", v->failure);

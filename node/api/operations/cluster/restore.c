@@ -13,10 +13,11 @@ static const struct field status_fields[] = {
         "done or failed."),
     BOOLEAN("standby", REQUIRED, "True if the phase is that of a standby or its promotion."),
     STRING("url", OPTIONAL, "The archive that is restored or followed."),
-    INTEGER(
-        "restore_point_ms", OPTIONAL,
-        "The restore point that is restored, that a standby has reached, or that a demoted cluster has archived."),
-    BOOLEAN("final", REQUIRED, "True if the primary was demoted, and acknowledged nothing after the restore point."),
+    INTEGER("restore_point_ms", OPTIONAL,
+            "The restore point that is restored, that a standby has reached, or that a demoted cluster has "
+            "archived."),
+    BOOLEAN("final", REQUIRED,
+            "True if the primary was demoted, and acknowledged nothing after the restore point."),
     INTEGER("stale_partitions", REQUIRED, "The number of partitions that are restored to an earlier time."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
     INTEGER("done_bytes", REQUIRED, "What the nodes have downloaded, together."),

@@ -65,7 +65,8 @@ static int check_queue(const struct queue_tables *t, const Flotilla__QueueRecord
     return fits ? tables_check_queue(t, queue, &settings) : ERR_TOO_LARGE;
 }
 
-int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message, size_t message_size)
+int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message,
+                    size_t message_size)
 {
     if (metadata_topic(m, job->topic->name) != NULL) {
         snprintf(message, message_size, "topic %s already exists; choose another name", job->topic->name);

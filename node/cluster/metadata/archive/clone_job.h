@@ -25,6 +25,6 @@ const Flotilla__CloneNode *clone_job_node(const Flotilla__CloneJob *job, uint32_
 bool clone_job_is_valid(const Flotilla__CloneJob *job); /* Checks only what the functions above rely on. */
 /* Returns 0 if the job's topic and queue could be created now, or an error and a message. */
 int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message,
-                   size_t message_size);
+                    size_t message_size);
 
 #endif

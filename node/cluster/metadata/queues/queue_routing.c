@@ -167,7 +167,7 @@ static struct routing_range narrow(struct routing_range range, struct word word,
 {
     size_t first = count_before(range, word, end, false);
     return (struct routing_range){range.items + first, count_before(range, word, end, true) - first,
-                          range.offset + word.size + 1};
+                                  range.offset + word.size + 1};
 }
 
 static uint64_t narrow_cost(struct routing_range range, struct word word)
@@ -256,8 +256,8 @@ static bool advance(const struct topic_key *key, const positions before, struct 
 static void search_node(struct routing *r, const struct topic_key *key, struct routing_range node,
                         const positions at);
 
-static void search_word(struct routing *r, const struct topic_key *key, struct routing_range node, const positions at,
-                        struct word word)
+static void search_word(struct routing *r, const struct topic_key *key, struct routing_range node,
+                        const positions at, struct word word)
 {
     if (!spend(r, 2 * narrow_cost(node, word) + 4 * key->count))
         return;
@@ -272,7 +272,8 @@ static void search_word(struct routing *r, const struct topic_key *key, struct r
 }
 
 /* The depth of the recursion is limited by the number of words in a pattern. */
-static void search_node(struct routing *r, const struct topic_key *key, struct routing_range node, const positions at)
+static void search_node(struct routing *r, const struct topic_key *key, struct routing_range node,
+                        const positions at)
 {
     bool was_tried[WORDS_MAX] = {false};
     search_word(r, key, node, at, (struct word){"#", 1});

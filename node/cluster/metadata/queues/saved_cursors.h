@@ -1,6 +1,6 @@
-/* A saved cursor carries a consumer's seek to its next connections, on any node (decision 160). The table limits
- * their number, and node/frontend/pulsar/subscriptions/saved_cursor.c interprets them. A saved cursor stays until it
- * is deleted, or until it has expired and a new one needs its space. */
+/* A saved cursor carries a consumer's seek to its next connections, on any node (decision 160). The table
+ * limits their number, and node/frontend/pulsar/subscriptions/saved_cursor.c interprets them. A saved cursor
+ * stays until it is deleted, or until it has expired and a new one needs its space. */
 #ifndef CLUSTER_METADATA_QUEUES_SAVED_CURSORS_H
 #define CLUSTER_METADATA_QUEUES_SAVED_CURSORS_H
 
@@ -13,9 +13,11 @@ struct sorted_set;
 /* Applying a command checks these limits, so a different value changes the format. */
 enum { SAVED_CURSORS_MAX = 32768, USER_SAVED_CURSORS_MAX = 2048 };
 
-/* Returns the saved cursor with the user and the consumer of `key`, or NULL. It is valid until the next command.
+/* Returns the saved cursor with the user and the consumer of `key`, or NULL. It is valid until the next
+ * command.
  */
-const Flotilla__SavedCursor *metadata_saved_cursor(const struct metadata *m, const Flotilla__SavedCursor *key);
+const Flotilla__SavedCursor *metadata_saved_cursor(const struct metadata *m,
+                                                   const Flotilla__SavedCursor *key);
 
 /* Returns 0, ERR_CONFLICT if the saved cursor lacks the expected version, or ERR_TOO_LARGE at a limit. */
 int saved_cursors_apply(struct sorted_set *table, const Flotilla__PutSavedCursor *change);

@@ -341,8 +341,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
 
 /* Fills the TLS fields of a request. Returns false if the connection must be closed, for example because its
  * certificate was revoked after the handshake. */
-static bool accept_https_request(struct http *h, const struct http_peer *client,
-                                 struct http_request *request)
+static bool accept_https_request(struct http *h, const struct http_peer *client, struct http_request *request)
 {
     struct https_credentials *current = ref_credentials(h);
     const char *reason = https_session_recheck(&client->tls, current);

@@ -55,8 +55,8 @@ static void remove_push_interest(struct push_interests *all, struct push_interes
     env_defer(all->subjects->service->env, &all->report, on_report);
 }
 
-static struct push_interest *add_push_interest(struct push_interests *all, const struct queue_meta *q, const char *subject,
-                                     const char *group)
+static struct push_interest *add_push_interest(struct push_interests *all, const struct queue_meta *q,
+                                               const char *subject, const char *group)
 {
     char queue[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(q->vhost, q->name, queue);
@@ -120,7 +120,8 @@ static struct push_interest *find_push_interest(struct service *s, uint64_t queu
 
 /* ---- reports ---- */
 
-static bool is_member(const struct push_interests *all, const struct push_interest *a, const struct interest *interest)
+static bool is_member(const struct push_interests *all, const struct push_interest *a,
+                      const struct interest *interest)
 {
     return strcmp(interest->key.pattern, a->subject) == 0 && strcmp(interest->key.group, a->group) == 0 &&
            subject_is_readable(all->subjects->service, &interest->key, a->subject) &&

@@ -1,7 +1,7 @@
 /* The subscribers of push consumers (decision 146). A queue with the setting deliver-subject has an
- * *push interest*: the subscriptions, on any node, that name exactly this subject and the queue's deliver group,
- * and whose user may read the queue. Every node knows every push interest, and the lowest node with a member
- * delivers.
+ * *push interest*: the subscriptions, on any node, that name exactly this subject and the queue's deliver
+ * group, and whose user may read the queue. Every node knows every push interest, and the lowest node with a
+ * member delivers.
  *
  * The functions take a queue's id, and treat any other queue as one without members. */
 #ifndef FRONTEND_NATS_SUBJECTS_PUSH_INTERESTS_H
@@ -9,9 +9,9 @@
 
 #include "node/frontend/nats/subjects/subjects.h"
 
-/* Sets the node's only observer, without which no push interest has members. NULL removes it. `changed` runs after
- * a change of the queue or of its push_interest_state, and never from inside another function of this folder,
- * except subjects_close. */
+/* Sets the node's only observer, without which no push interest has members. NULL removes it. `changed` runs
+ * after a change of the queue or of its push_interest_state, and never from inside another function of this
+ * folder, except subjects_close. */
 void push_interests_observe(struct service *s, void (*changed)(void *data, uint64_t queue_id), void *data);
 
 struct push_interest_state {

@@ -243,7 +243,8 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     }
 }
 
-static struct subject_subscription *next_member(const struct subject_route *r, const struct interest *interest)
+static struct subject_subscription *next_member(const struct subject_route *r,
+                                                const struct interest *interest)
 {
     if (is_pushed(r))
         LIST_FOR_EACH (node, &interest->subscriptions)
@@ -445,8 +446,8 @@ static void on_received(void *data, struct subject_link *from, const struct subj
 int subject_publish(const struct session *session, const struct subject_message *message)
 {
     struct subject_route r = {.subjects = subjects_of(session->service),
-                      .envelope = {.address = message->subject, .message = *message},
-                      .publisher = session};
+                              .envelope = {.address = message->subject, .message = *message},
+                              .publisher = session};
     if (!subject_envelope_is_valid(&r.envelope) || message->size > SUBJECT_MESSAGE_MAX_BYTES)
         return ERR_INVALID_ARGUMENT;
     int rv = subject_authorize_publish(session, message->subject, message->reply);
@@ -472,8 +473,8 @@ bool subject_respond(struct service *s, const char *inbox, const struct subject_
 void subject_show(const struct session *session, const char *address, const struct subject_message *request)
 {
     struct subject_route r = {.subjects = subjects_of(session->service),
-                      .envelope = {.address = address, .message = *request},
-                      .publisher = session};
+                              .envelope = {.address = address, .message = *request},
+                              .publisher = session};
     if (!subject_has_subscribers(session->service, address) || !subject_envelope_is_valid(&r.envelope))
         return;
     session_charge(session, QUOTA_PRODUCE, strlen(address) + request->size);

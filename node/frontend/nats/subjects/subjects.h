@@ -42,13 +42,13 @@ struct subject_subscription_options {
     /* May run from inside subject_publish and subject_respond. It may end any subscription, but must not
      * publish or subscribe. */
     void (*deliver)(void *data, const struct subject_message *message);
-    /* Returns true while the messages of push consumers must wait (push_interests.h). The subscription then counts
-     * as full until subject_resume. May be NULL. */
+    /* Returns true while the messages of push consumers must wait (push_interests.h). The subscription then
+     * counts as full until subject_resume. May be NULL. */
     bool (*is_full)(void *data);
     /* Returns true while the publishers on this host should slow down for the subscriber. May be NULL. */
     bool (*is_lagging)(void *data);
-    /* Reports the deletion of a push consumer that has delivered to the subscription (push_interests.h). It must
-     * not end a subscription. May be NULL. */
+    /* Reports the deletion of a push consumer that has delivered to the subscription (push_interests.h). It
+     * must not end a subscription. May be NULL. */
     void (*consumer_deleted)(void *data);
 };
 

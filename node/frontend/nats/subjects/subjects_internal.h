@@ -1,4 +1,5 @@
-/* The state that subjects.c shares with push_interests.c and the links. Internal to node/frontend/nats/subjects/.
+/* The state that subjects.c shares with push_interests.c and the links. Internal to
+ * node/frontend/nats/subjects/.
  */
 #ifndef FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
 #define FRONTEND_NATS_SUBJECTS_SUBJECTS_INTERNAL_H
@@ -57,7 +58,8 @@ bool subjects_route(struct subjects *subjects, const struct subject_envelope *e)
 /* Returns true if none of the interest's subscriptions can take a pushed message now. */
 bool subjects_interest_is_full(struct interest *interest);
 /* Reports a change of the interest's subscriptions or of their capacity, before the interest is removed. */
-void push_interests_note_interest(struct subjects *subjects, const struct interest *interest, bool has_shrunk);
+void push_interests_note_interest(struct subjects *subjects, const struct interest *interest,
+                                  bool has_shrunk);
 /* Reports that the definitions of queues have changed. */
 void push_interests_review(struct service *s);
 

@@ -62,7 +62,7 @@ bool saved_cursor_is_in_use(const struct topic_consumer *c);
 /* These three call back exactly once. Taking sets `record.is_taken` if a saved cursor applies, and may call
  * back immediately for a subscription. */
 void saved_cursor_put(struct saved_cursor *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  saved_cursor_cb cb);
+                      saved_cursor_cb cb);
 void saved_cursor_put_start(struct topic_consumer *c, int64_t offset, saved_cursor_cb cb);
 void saved_cursor_take(struct topic_consumer *c, saved_cursor_cb cb);
 /* Deletes the consumer's saved cursor, if any, or lets it expire if a reconnect still needs it. */

@@ -71,7 +71,7 @@ static void store(struct saved_cursor *b, const struct topic_consumer *c, uint64
 }
 
 void saved_cursor_put(struct saved_cursor *b, const struct topic_consumer *c, const struct topic_call *seek,
-                  saved_cursor_cb cb)
+                      saved_cursor_cb cb)
 {
     *b = (struct saved_cursor){.record = FLOTILLA__SAVED_CURSOR__INIT, .cb = cb};
     b->record.user = c->saved_cursor.record.user;
@@ -147,8 +147,8 @@ static void on_released(struct saved_cursor *b, int status)
     topic_consumer_unref(container_of(b, struct topic_consumer, saved_cursor));
 }
 
-/* Returns true for the saved cursor of a seek that the client has given up on before it opened this consumer, or
- * whose application has ended. */
+/* Returns true for the saved cursor of a seek that the client has given up on before it opened this consumer,
+ * or whose application has ended. */
 static bool is_abandoned(const struct topic_consumer *c, const Flotilla__SavedCursor *stored)
 {
     return !stored->is_taken &&

@@ -119,7 +119,8 @@ static void report_lost(struct receiver_holder *h, struct lease_range range, int
                              cause);
 }
 
-static void lose_leases(struct receiver_holder *h, Flotilla__LeaseRange *const *ranges, size_t count, int cause)
+static void lose_leases(struct receiver_holder *h, Flotilla__LeaseRange *const *ranges, size_t count,
+                        int cause)
 {
     for (size_t i = 0; i < count; i++) {
         struct lease_range range = decode_range(h, ranges[i]), taken;
@@ -275,8 +276,8 @@ static void send_settlements(struct receiver_holder *h, bool is_awaited)
         send_haste(h);
 }
 
-int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
-                  const char *error)
+int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome,
+                  int64_t delay_ms, const char *error)
 {
     return holder_settle_range(h, checked_range(ref.offset, 1, ref.delivery), outcome, delay_ms, error);
 }

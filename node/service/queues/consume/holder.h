@@ -135,8 +135,8 @@ size_t holder_awaited_redeliveries(const struct receiver_holder *h);
 /* Adds all delivered and unsettled messages to `overdue`. */
 void holder_mark_overdue(struct receiver_holder *h);
 /* Works like receiver_settle. */
-int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
-                  const char *error);
+int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome,
+                  int64_t delay_ms, const char *error);
 /* Works like holder_settle for a range that is completely in `held`, or completely in `lost`. */
 int holder_settle_range(struct receiver_holder *h, struct lease_range range, enum message_outcome outcome,
                         int64_t delay_ms, const char *error);

@@ -31,7 +31,7 @@ struct receiver {
     struct env_timer quota_delay, leave_timeout;
 
     struct queue_logs logs;
-    struct receiver_holder **holders;           /* One for each log. */
+    struct receiver_holder **holders;  /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
     struct list requests;    /* The source_reqs other than the poll. */

@@ -196,14 +196,14 @@ int op_require_share_of_routing(struct definition_op *op, uint64_t cost)
     uint64_t used =
         MIN(metadata_bindings_cost(op_metadata(op), op->vhost) + cost, VHOST_BINDINGS_COST_MAX - 1);
     const struct charged_creation creation = {.kind = CREATES_ROUTING_COST,
-                                      .table = hash_bytes(op->vhost, strlen(op->vhost)),
-                                      .key = key.data,
-                                      .key_size = key.size,
-                                      .cost = (double)cost / VHOST_BINDINGS_COST_MAX,
-                                      .used = (double)used / VHOST_BINDINGS_COST_MAX,
-                                      .exists = exists_for_op,
-                                      .owned = owned_routing,
-                                      .context = op};
+                                              .table = hash_bytes(op->vhost, strlen(op->vhost)),
+                                              .key = key.data,
+                                              .key_size = key.size,
+                                              .cost = (double)cost / VHOST_BINDINGS_COST_MAX,
+                                              .used = (double)used / VHOST_BINDINGS_COST_MAX,
+                                              .exists = exists_for_op,
+                                              .owned = owned_routing,
+                                              .context = op};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
     return is_admitted

@@ -35,7 +35,7 @@ enum {
 struct move_task_runner {
     struct service *service;
     struct session session; /* Reads the final counts, even if the user has lost the right. */
-    struct task_run *runs;       /* By queue id. */
+    struct task_run *runs;  /* By queue id. */
     struct env_timer review;
     uint64_t messages, failures;
     struct metric runs_metric, messages_metric, failures_metric;
@@ -383,11 +383,11 @@ static void start_if_missing(void *data, const struct queue_meta *q)
     const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
     r = memory_alloc(sizeof(*r));
     *r = (struct task_run){runner,
-                      q->id,
-                      task->id,
-                      task->rate,
-                      .returns_to_origins = task->target[0] == '\0',
-                      .is_counting = task->is_counting};
+                           q->id,
+                           task->id,
+                           task->rate,
+                           .returns_to_origins = task->target[0] == '\0',
+                           .is_counting = task->is_counting};
     snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
     snprintf(r->source, sizeof(r->source), "%s", task->source);
     session_init_delegated(&r->session, &runner->service->sessions, task->user, task->peer);

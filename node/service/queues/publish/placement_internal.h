@@ -46,8 +46,8 @@ static inline bool is_named(const struct record_header *header, const char *name
 }
 
 /* Writes the placer's error, and returns `status`. */
-__attribute__((format(printf, 3, 4))) int attempt_reject(struct placement_attempt *a, int status, const char *format,
-                                                         ...);
+__attribute__((format(printf, 3, 4))) int attempt_reject(struct placement_attempt *a, int status,
+                                                         const char *format, ...);
 
 /* ---- placement_checks.c ---- */
 
@@ -62,7 +62,8 @@ int attempt_authorize_topic(struct placement_attempt *a, const char *name);
 uint32_t attempt_choose_partition(struct placement_attempt *a, uint32_t partitions, bool drops_duplicates);
 /* Checks the message against the topic's settings, and completes the target. The partition would reject the
  * entire batch, which also has other publishers' messages. */
-int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic, struct append_target *target);
+int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic,
+                         struct append_target *target);
 void attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
 /* Checks the message against the queue's settings, and adds the queue's target and contract. */
 int attempt_add_target(struct placement_attempt *a, const struct queue_meta *q);

@@ -42,7 +42,8 @@ static bool is_delayed(const struct record *record)
            due_ms > record->timestamp_ms;
 }
 
-int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic, struct append_target *target)
+int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic,
+                         struct append_target *target)
 {
     const struct record *record = &a->placement->record;
     size_t size = BATCH_HEADER_SIZE + a->placement->size;

@@ -398,7 +398,8 @@ static void on_report(struct env_task *task)
 
 /* ---- placing ---- */
 
-static void store(struct publisher_message *m, const struct publication *pub, const struct placement *placement)
+static void store(struct publisher_message *m, const struct publication *pub,
+                  const struct placement *placement)
 {
     const struct publisher *owner = m->publisher;
     if (owner->divert != NULL) {
@@ -497,8 +498,8 @@ static bool pay(struct publisher *p)
     return true;
 }
 
-static int find_placement(struct publisher *p, const struct publisher_message *m, const struct publication *pub,
-                          struct placement *placement)
+static int find_placement(struct publisher *p, const struct publisher_message *m,
+                          const struct publication *pub, struct placement *placement)
 {
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub,
                               m->is_claimed ? &m->recipients : NULL, placement);

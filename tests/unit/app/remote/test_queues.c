@@ -93,7 +93,8 @@ static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitio
 
 static int64_t index_start(unsigned node)
 {
-    const struct managed_engine *hosted = manager_find_engine(cluster.nodes[node]->service.queue_manager, group_id);
+    const struct managed_engine *hosted =
+        manager_find_engine(cluster.nodes[node]->service.queue_manager, group_id);
     return queue_engine_probe(hosted->engine).index->start_offset;
 }
 

@@ -82,7 +82,7 @@ static struct world *world_of(void *rig)
 }
 
 static void manager_send(void *rig, struct queue_peer to, const Flotilla__QueueFrame *frame,
-                      const struct slice *payload, unsigned payload_count)
+                         const struct slice *payload, unsigned payload_count)
 {
     struct world *w = world_of(rig);
     bool is_move = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE;
@@ -99,8 +99,8 @@ static void manager_send(void *rig, struct queue_peer to, const Flotilla__QueueF
 }
 
 static void manager_each_queue(void *rig, uint64_t log_id,
-                            void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
-                            void *each_data)
+                               void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
+                               void *each_data)
 {
     const struct world *w = world_of(rig);
     for (uint64_t id = 1; id <= w->changes; id++) {

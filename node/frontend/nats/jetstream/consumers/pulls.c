@@ -41,7 +41,7 @@ struct pull_consumer {
 struct pull {
     struct js_pulls *pulls;
     struct jetstream_client *client; /* NULL if it has closed during `find`. */
-    struct pull_consumer *consumer;       /* NULL during `find`. */
+    struct pull_consumer *consumer;  /* NULL during `find`. */
     struct list client_node, consumer_node;
     struct fair_hold slot;
     struct js_pull_request request;

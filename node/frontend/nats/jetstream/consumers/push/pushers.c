@@ -1,5 +1,5 @@
-/* A pusher repeats lease_receive while its push interest, its window and its rate allow. Only `advance` starts a
- * request. It runs after each result, and from the pusher's timer.
+/* A pusher repeats lease_receive while its push interest, its window and its rate allow. Only `advance`
+ * starts a request. It runs after each result, and from the pusher's timer.
  *
  * The consumer sequence is the queue's total of deliveries. A pusher has one receive at a time, and the
  * messages that it returns are back before its next one, so its sequences have no gaps. */
@@ -525,7 +525,8 @@ void js_pushers_start(struct js_pushers *pushers)
 
 void js_pushers_destroy(struct js_pushers *pushers)
 {
-    push_interests_observe(pushers->service, NULL, NULL); /* This ends all push interests, and so all pushers. */
+    push_interests_observe(pushers->service, NULL,
+                           NULL); /* This ends all push interests, and so all pushers. */
     for (size_t i = 0; i < sizeof pushers->metrics / sizeof pushers->metrics[0]; i++)
         metrics_remove(&pushers->metrics[i]);
     id_map_close(&pushers->by_queue);
