@@ -1,7 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/assembly/assembly.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/service/metadata_view.h"
@@ -12,7 +12,7 @@
 #include "node/service/webhooks/webhooks.h"
 #include "node/session/access.h"
 #include "node/session/session.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -65,8 +65,8 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
     struct node *n = data;
     if (n->cluster != NULL)
         cluster_leader_changed(n->cluster, group_id, node_id, term);
-    if (n->service.transaction_manager != NULL)
-        transaction_manager_leader_changed(n->service.transaction_manager, group_id);
+    if (n->service.transaction_runtime != NULL)
+        transaction_runtime_leader_changed(n->service.transaction_runtime, group_id);
     service_leader_changed(&n->service, group_id);
     if (n->serves_queues)
         queue_router_leader_changed(n->service.queue_router, group_id);
@@ -156,7 +156,7 @@ void node_on_queues_changed(void *data)
     struct node *n = data;
     if (!n->serves_queues)
         return;
-    queue_manager_definitions_changed(n->service.queue_manager);
+    queue_runtime_definitions_changed(n->service.queue_runtime);
     queue_router_definitions_changed(n->service.queue_router);
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
@@ -180,7 +180,7 @@ void node_describe_space(void *data, char *text, size_t size)
 {
     const struct node *n = data;
     if (n->serves_queues)
-        queue_manager_describe_space(n->service.queue_manager, text, size);
+        queue_runtime_describe_space(n->service.queue_runtime, text, size);
 }
 
 void node_on_cluster_started(void *data, int status, const char *message)

@@ -82,7 +82,7 @@ struct node {
     size_t modules_left;                 /* The rows that the stop has yet to reach. */
     struct webhooks *webhooks;           /* NULL once the node drains its clients. */
     struct move_task_runner *move_tasks; /* Likewise. */
-    bool serves_queues; /* True while the queue manager and the queue router receive events. */
+    bool serves_queues; /* True while the queue runtime and the queue router receive events. */
     bool stopping;
     bool is_stop_planned;
     bool clean;

@@ -28,7 +28,7 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
 }
 
 void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
-                         void (*cb)(struct cluster_op *op))
+                          void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ChangeClone body = *change;

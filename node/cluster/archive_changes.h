@@ -19,7 +19,7 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
 /* Starts, advances or ends the restore of one topic or queue (metadata/archive/clone_job.h). Copies `change`.
  */
 void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
-                         void (*cb)(struct cluster_op *op));
+                          void (*cb)(struct cluster_op *op));
 /* Erases the files of the deleted Raft groups that run no replica, such as those of a canceled copy. */
 void cluster_erase_orphans(struct cluster *c);
 

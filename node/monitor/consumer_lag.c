@@ -2,7 +2,7 @@
 #include "node/coordinator/coordinator.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/partition/removal/removal.h"
-#include "node/queue/manager_figures.h"
+#include "node/queue/runtime_figures.h"
 #include "node/rpc/rpc.h"
 #include "node/service/data/fetch_origins.h"
 #include "node/service/groups/group_op.h"
@@ -92,7 +92,7 @@ static bool measure_range(const struct service *s, struct lag_range_key key, int
         return true;
     }
     const struct queue_figures *f =
-        queue_manager_find_figures(s->queue_manager, key.queue_id, key.raft_group_id);
+        queue_runtime_find_figures(s->queue_runtime, key.queue_id, key.raft_group_id);
     if (f == NULL)
         return false;
     *start = f->first_unsettled_offset;

@@ -5,7 +5,7 @@
 #include "node/monitor/consumer_lag.h"
 #include "node/monitor/monitor.h"
 #include "node/monitor/objects.h"
-#include "node/queue/manager_figures.h"
+#include "node/queue/runtime_figures.h"
 #include "node/service/topic_figures.h"
 #include "node/session/authorize.h"
 #include "proto/schema/monitor_peer.pb-c.h"
@@ -162,7 +162,7 @@ void *objects_pack_contributions(const struct service *s, const struct consumer_
     consumer_lag_each_partition(lag, count_group, &c);
     count_siblings(&c);
     metadata_each_topic(view_metadata(s), count_topic, &c);
-    queue_manager_each_figures(s->queue_manager, count_queue, &c);
+    queue_runtime_each_figures(s->queue_runtime, count_queue, &c);
 
     all.contributions = memory_alloc((HASH_COUNT(c.entries) + 1) * sizeof(*all.contributions));
     size_t bytes = 0;

@@ -6,8 +6,8 @@
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
-#include "node/queue/manager.h"
-#include "node/queue/manager_figures.h"
+#include "node/queue/runtime.h"
+#include "node/queue/runtime_figures.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/service/queues/definitions/policies.h"
 #include "node/service/storage_quota.h"
@@ -112,7 +112,7 @@ static void sample_backlogs(struct observer *o)
         w->is_unknown = false;
         w->has_dead_letters = false;
     }
-    queue_manager_each_figures(o->service->queue_manager, count_queue, o);
+    queue_runtime_each_figures(o->service->queue_runtime, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
         if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
@@ -129,7 +129,7 @@ static void sample_traffic(struct observer *o, uint64_t elapsed_ms)
 {
     const struct service *s = o->service;
     const struct broker_metrics *broker = broker_metrics_of(s->broker);
-    struct traffic transient = queue_manager_transient_traffic(s->queue_manager),
+    struct traffic transient = queue_runtime_transient_traffic(s->queue_runtime),
                    delivered = queue_router_delivered(s->queue_router);
     const uint64_t totals[SAMPLE_COUNTS] = {
         [SAMPLE_RECORDS_IN] = broker->produced.records + transient.records,
@@ -334,7 +334,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",
                       o->disk.minutes_left);
-        queue_manager_describe_space(o->service->queue_manager, list->messages[list->count - 1],
+        queue_runtime_describe_space(o->service->queue_runtime, list->messages[list->count - 1],
                                      ALERT_MESSAGE_SIZE);
     }
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
@@ -344,8 +344,8 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     if (rejection != NULL)
         add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
     add_fragmentation(o->service, list);
-    queue_manager_each_obstacle(o->service->queue_manager, add_obstacles, list);
-    queue_manager_each_drop(o->service->queue_manager, DEAD_LETTER_WINDOW_MS, add_drop, list);
+    queue_runtime_each_obstacle(o->service->queue_runtime, add_obstacles, list);
+    queue_runtime_each_drop(o->service->queue_runtime, DEAD_LETTER_WINDOW_MS, add_drop, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         if (w->has_dead_letters)
             add_condition(list, "dead_letters", w, "messages are becoming dead letters");

@@ -109,7 +109,7 @@ static struct mover *mover_of(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     if (r->mover == NULL)
-        r->mover = mover_create(r->log, r->manager,
+        r->mover = mover_create(r->log, r->runtime,
                                 &(struct mover_engine){e, next_departure, finish_move, record_move,
                                                        count_fitting, awaits_moves, record_tied, wake});
     return r->mover;
@@ -142,7 +142,7 @@ static void update_index(struct env_task *task)
     if (r->index == NULL || start < r->index_start)
         wake(e);
     if (r->index == NULL)
-        r->index = side_index_create(r->log, r->manager->logger, start, wake, e);
+        r->index = side_index_create(r->log, r->runtime->logger, start, wake, e);
     else
         side_index_set_start(r->index, start);
     r->index_start = start;
@@ -318,7 +318,7 @@ static bool has_queues(const struct queue_replica *r)
 {
     bool has_queue = r->committed.queues.count > 0;
     if (!has_queue)
-        r->manager->each_queue(r->manager->data, r->log->id, note_queue, &has_queue);
+        r->runtime->each_queue(r->runtime->data, r->log->id, note_queue, &has_queue);
     return has_queue;
 }
 
@@ -366,9 +366,9 @@ void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta 
 static int64_t current_dedup_window_ms(void *data)
 {
     const struct queue_engine *e = data;
-    const struct queue_engine_manager *manager = e->replica.manager;
-    const struct metadata *m = manager->metadata(manager->data);
-    if (!manager->may_route(manager->data) || metadata_needs_refresh(m) ||
+    const struct queue_engine_runtime *runtime = e->replica.runtime;
+    const struct metadata *m = runtime->metadata(runtime->data);
+    if (!runtime->may_route(runtime->data) || metadata_needs_refresh(m) ||
         metadata_archive(m)->role != ROLE_PRIMARY)
         return INT64_MAX;
     if (e->replica.log->is_private)
@@ -405,7 +405,7 @@ static void send_result(struct queue_engine *e, const struct recipient *to, Flot
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
     frame.result = result;
-    recipient_send(to, e->replica.manager, e->replica.log->id, &frame, NULL, 0);
+    recipient_send(to, e->replica.runtime, e->replica.log->id, &frame, NULL, 0);
 }
 
 static void complete_append(struct queue_engine *e, struct append *a, int status)
@@ -606,11 +606,11 @@ static const struct queue_log_listener listener = {
     .retention_changed = on_retention_changed,
 };
 
-struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_manager *manager)
+struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_runtime *runtime)
 {
     struct queue_engine *e = memory_zalloc(sizeof(*e));
     e->replica.log = log;
-    e->replica.manager = manager;
+    e->replica.runtime = runtime;
     e->ids.stored.env = log->env;
     list_init(&e->appends);
     list_init(&e->preparations);
@@ -656,13 +656,13 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
         moved.error = error;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
         frame.moved = &moved;
-        recipient_send(&to, e->replica.manager, request->move->source_log_id, &frame, NULL, 0);
+        recipient_send(&to, e->replica.runtime, request->move->source_log_id, &frame, NULL, 0);
     } else if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_CREDIT) {
         Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
         detached.error = error == ERR_UNKNOWN_QUEUE ? error : ERR_NOT_LEADER;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DETACHED;
         frame.detached = &detached;
-        recipient_send(&to, e->replica.manager, e->replica.log->id, &frame, NULL, 0);
+        recipient_send(&to, e->replica.runtime, e->replica.log->id, &frame, NULL, 0);
     } else {
         Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
         result.error = error;
@@ -673,7 +673,7 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
 
 static bool is_deleted(const struct queue_replica *r, uint64_t queue_id)
 {
-    return r->manager->queue_was_deleted(r->manager->data, queue_id) ||
+    return r->runtime->queue_was_deleted(r->runtime->data, queue_id) ||
            queue_table_has_deleted(&r->committed, queue_id);
 }
 

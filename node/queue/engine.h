@@ -6,7 +6,7 @@
  * its term ends. See docs/internals/queues.md.
  *
  * Routers and other engines reach the engine through the frames of proto/schema/queue_peer.proto. The engine
- * reaches the rest of the node only through its log and `struct queue_engine_manager`. Everything runs on the
+ * reaches the rest of the node only through its log and `struct queue_engine_runtime`. Everything runs on the
  * event loop. */
 #ifndef QUEUE_ENGINE_H
 #define QUEUE_ENGINE_H
@@ -41,7 +41,7 @@ struct relocation_limits {
 #define RELOCATION_LIMITS_DEFAULT ((struct relocation_limits){.min_bytes = 1024 * 1024, .wait_ms = 10000})
 
 /* The services of the node, shared by its engines. No function calls back into an engine. */
-struct queue_engine_manager {
+struct queue_engine_runtime {
     void *data;
     struct logger *logger;
     struct record_budget *records;
@@ -67,7 +67,7 @@ struct queue_engine_manager {
     void (*send)(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                  const struct slice *payload, unsigned payload_count);
 
-    /* These requests change definitions. The manager retries them, and ignores repetitions. */
+    /* These requests change definitions. The runtime retries them, and ignores repetitions. */
     void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
     void (*create_inbox)(void *data, uint64_t queue_id);
     void (*trip_breaker)(void *data, uint64_t queue_id);
@@ -87,7 +87,7 @@ struct queue_engine_manager {
 };
 
 /* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */
-struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_manager *manager);
+struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_runtime *runtime);
 /* Cancels the reads. Appends that are pending in the log may complete later. */
 void queue_engine_destroy(struct queue_engine *e);
 
@@ -101,7 +101,7 @@ void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta 
 /* Reports that frames to or from the node may have been lost. Its holders are detached, and keep their leases
  * for HOLDER_GRACE_MS. */
 void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id);
-/* Reports that a process of the node has ended. The messages of a holder return immediately if the manager's
+/* Reports that a process of the node has ended. The messages of a holder return immediately if the runtime's
  * `has_ended` is true for it. The report can be late, so another process of the node may already be running.
  */
 void queue_engine_node_died(struct queue_engine *e, uint32_t node_id);

@@ -7,7 +7,7 @@
 
 struct queue_replica {
     struct queue_log *log;
-    const struct queue_engine_manager *manager;
+    const struct queue_engine_runtime *runtime;
     struct queue_table committed;
     struct mover *mover;      /* NULL until the log has a queue. */
     struct side_index *index; /* NULL while the committed table is empty, and shortly afterwards. */

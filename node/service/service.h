@@ -49,8 +49,8 @@ struct service {
     struct throttle *throttle;
     const struct disk_reserve *reserve;
     struct coordinators *coordinators;         /* See groups/coordinators.h. */
-    struct queue_manager *queue_manager;       /* See node/queue/manager.h. */
-    struct transaction_manager *transaction_manager; /* See node/transaction/manager.h. */
+    struct queue_runtime *queue_runtime;       /* See node/queue/runtime.h. */
+    struct transaction_runtime *transaction_runtime; /* See node/transaction/runtime.h. */
     struct bucket *bucket;                     /* That of the setting `archive`, or NULL. */
     struct remote_store *remote;               /* See node/remote/store.h. */
     struct backup *backup;                     /* See node/archive/backup/backup.h. */

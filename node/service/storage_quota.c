@@ -3,7 +3,7 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/storage_quota.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -189,7 +189,7 @@ static void follow_metadata(struct storage_quotas *q)
 static int64_t measure(const struct service *s, uint64_t id)
 {
     if ((id & QUEUE_LOG_TRANSIENT) != 0)
-        return queue_manager_spilled_bytes(s->queue_manager, id);
+        return queue_runtime_spilled_bytes(s->queue_runtime, id);
     const struct partition *p = broker_partition(s->broker, id);
     return p != NULL && raft_group_is_ready_leader(partition_group(p)) ? (int64_t)partition_retained_bytes(p)
                                                                        : -1;

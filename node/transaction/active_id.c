@@ -34,12 +34,12 @@ static void run(struct active_id *a);
 
 static struct env *env_of(const struct active_id *a)
 {
-    return a->coordinator->manager->options.env;
+    return a->coordinator->runtime->options.env;
 }
 
 static bool is_primary(const struct active_id *a)
 {
-    return cluster_role(a->coordinator->manager->cluster) == ROLE_PRIMARY;
+    return cluster_role(a->coordinator->runtime->cluster) == ROLE_PRIMARY;
 }
 
 static void on_task(struct env_task *task)
@@ -137,7 +137,7 @@ static void on_markers_written(void *data)
     a->markers = NULL;
     if (!transaction_step(&a->current, &event, &context).changed)
         return;
-    histogram_record(&a->coordinator->manager->stats.markers_ns, env_now_ns(env_of(a)) - a->since_ns);
+    histogram_record(&a->coordinator->runtime->stats.markers_ns, env_now_ns(env_of(a)) - a->since_ns);
     a->complete_due_ns = env_now_ns(env_of(a)) + COMPLETE_DELAY_MS * NS_PER_MS;
     run_soon(a);
 }
@@ -151,7 +151,7 @@ static void send_markers(struct active_id *a, const struct transaction *t, int64
                                   .decision = decision};
     if (a->markers != NULL)
         marker_job_stop(a->markers);
-    a->markers = marker_job_start(&a->coordinator->manager->markers, &marker, t->partitions,
+    a->markers = marker_job_start(&a->coordinator->runtime->markers, &marker, t->partitions,
                                   t->partition_count, on_markers_written, a);
 }
 
@@ -182,14 +182,14 @@ struct id_write {
 
 static void record_outcome(struct active_id *a, enum transaction_outcome outcome)
 {
-    struct transaction_manager *manager = a->coordinator->manager;
+    struct transaction_runtime *runtime = a->coordinator->runtime;
     char id[256];
-    manager->stats.outcomes[outcome]++;
-    histogram_record(&manager->stats.open_ns, env_now_ns(env_of(a)) - a->since_ns);
+    runtime->stats.outcomes[outcome]++;
+    histogram_record(&runtime->stats.open_ns, env_now_ns(env_of(a)) - a->since_ns);
     a->is_inherited = false;
     if (outcome != OUTCOME_ABORTED_BY_TIMEOUT)
         return;
-    LOG_LIMITED(&manager->log_limit, env_now_ms(env_of(a)), "", manager->options.logger, LOG_INFO,
+    LOG_LIMITED(&runtime->log_limit, env_now_ms(env_of(a)), "", runtime->options.logger, LOG_INFO,
                 "aborted a transaction after its timeout",
                 "transactional_id=%s producer_id=%" PRId64 " timeout_ms=%" PRId32 " partitions=%zu",
                 logger_quote(id, sizeof(id), a->id), a->current.producer.id, a->current.timeout_ms,
@@ -315,7 +315,7 @@ static void allocate_producer_id(struct active_id *a)
 {
     a->allocation = memory_zalloc(sizeof(*a->allocation));
     a->allocation->active = a;
-    cluster_new_producer_id(a->coordinator->manager->cluster, &a->allocation->op, on_allocated);
+    cluster_new_producer_id(a->coordinator->runtime->cluster, &a->allocation->op, on_allocated);
 }
 
 /* ---- time ---- */
@@ -326,7 +326,7 @@ static int64_t remaining_by_node_ms(const struct active_id *a)
 {
     if (!transactional_id_is_own(a->id))
         return INT64_MAX;
-    const struct rpc *rpc = a->coordinator->manager->options.rpc;
+    const struct rpc *rpc = a->coordinator->runtime->options.rpc;
     uint32_t node_id = (uint32_t)strtoul(a->id + strlen(OWN_TRANSACTIONAL_ID_PREFIX), NULL, 10);
     uint64_t session = rpc_peer_session(rpc, node_id);
     if (session != 0 && rpc_session_has_ended(rpc, node_id, session))
@@ -343,7 +343,7 @@ int64_t active_id_remaining_ms(const struct active_id *a)
 {
     const struct partition *p = a->coordinator->replica->partition;
     const struct transaction *t = &a->current;
-    if (producer_serial(t->producer.id) < cluster_restored_producer_id(a->coordinator->manager->cluster))
+    if (producer_serial(t->producer.id) < cluster_restored_producer_id(a->coordinator->runtime->cluster))
         return 0; /* It can never commit, and blocks readers. */
     int64_t elapsed_ms = (int64_t)((env_now_ns(env_of(a)) - a->since_ns) / NS_PER_MS);
     if (a->is_inherited && t->start_time_trusted) {
@@ -376,8 +376,8 @@ static bool schedule(struct active_id *a)
  * The limits are separate, so that existing ids keep working if memory-bytes is lowered. */
 static uint64_t quarter_bytes(const struct transaction_coordinator *c)
 {
-    const struct topic_meta *topic = transaction_manager_topic(c->manager);
-    const struct transaction_manager_options *o = &c->manager->options;
+    const struct topic_meta *topic = transaction_runtime_topic(c->runtime);
+    const struct transaction_runtime_options *o = &c->runtime->options;
     return o->tables_bytes / (topic != NULL ? topic->partition_count : o->topic_partitions) / 4;
 }
 
@@ -388,7 +388,7 @@ static uint64_t id_bytes_max(const struct transaction_coordinator *c)
 
 static double fraction_of(const struct transaction_coordinator *c, struct id_usage usage)
 {
-    double ids = (double)usage.ids / c->manager->options.ids_max,
+    double ids = (double)usage.ids / c->runtime->options.ids_max,
            bytes = (double)(usage.bytes - usage.partition_bytes) / (double)id_bytes_max(c);
     return ids > bytes ? ids : bytes;
 }
@@ -414,7 +414,7 @@ double transaction_coordinator_created_ids(const struct transaction_coordinator 
 
 double transaction_coordinator_created_open(const struct transaction_coordinator *c, uint64_t creator)
 {
-    return (double)created_usage(c, creator).unfinished / c->manager->options.open_max;
+    return (double)created_usage(c, creator).unfinished / c->runtime->options.open_max;
 }
 
 double transaction_coordinator_id_cost(const struct transaction_coordinator *c, const char *transactional_id)
@@ -425,7 +425,7 @@ double transaction_coordinator_id_cost(const struct transaction_coordinator *c, 
 static struct transaction_context context_of(const struct active_id *a)
 {
     const struct transaction_coordinator *c = a->coordinator;
-    const struct transaction_manager_options *o = &c->manager->options;
+    const struct transaction_runtime_options *o = &c->runtime->options;
     struct id_usage others = c->replica->table.usage;
     id_usage_add(&others, c->reserved);
     id_usage_subtract(&others, committed_usage(a));
@@ -434,8 +434,8 @@ static struct transaction_context context_of(const struct active_id *a)
         .now_ms = now_ms,
         .clock_trusted = partition_clock_trusted(c->replica->partition),
         .unused_producer_id = a->unused_producer_id,
-        .recovered_producer_id = metadata_recovered_producer_id(cluster_metadata(c->manager->cluster)),
-        .restored_producer_id = cluster_restored_producer_id(c->manager->cluster),
+        .recovered_producer_id = metadata_recovered_producer_id(cluster_metadata(c->runtime->cluster)),
+        .restored_producer_id = cluster_restored_producer_id(c->runtime->cluster),
         .partitions_max = o->partitions_max,
         .may_create = others.ids < o->ids_max && others.bytes < TABLE_BYTES_FOR_IDS &&
                       others.bytes - others.partition_bytes < id_bytes_max(c),
@@ -465,7 +465,7 @@ static void apply_time(struct active_id *a, struct round *r)
         r->changed = env_now_ns(env_of(a)) >= a->complete_due_ns;
     } else if (list_empty(&a->queue) && transaction_coordinator_may_expire(a->coordinator, &a->current)) {
         (void)apply_event(r, &(struct transaction_event){.kind = TRANSACTION_EVENT_EXPIRE});
-        a->coordinator->manager->stats.expired_ids++;
+        a->coordinator->runtime->stats.expired_ids++;
     }
 }
 

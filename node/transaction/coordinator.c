@@ -13,7 +13,7 @@ enum { EXPIRIES_PER_PASS = 2000, NEXT_PASS_MS = 1000 };
 
 static int64_t max_idle_ms(const struct transaction_coordinator *c)
 {
-    return cluster_age_for_served(c->manager->cluster, c->manager->options.id_expiry_ms);
+    return cluster_age_for_served(c->runtime->cluster, c->runtime->options.id_expiry_ms);
 }
 
 bool transaction_coordinator_may_expire(const struct transaction_coordinator *c, const struct transaction *t)
@@ -21,16 +21,16 @@ bool transaction_coordinator_may_expire(const struct transaction_coordinator *c,
     const struct partition *p = c->replica->partition;
     return transaction_exists(t) && !transaction_is_unfinished(t) &&
            t->update_time_ms < partition_time_ms(p) - max_idle_ms(c) && partition_clock_trusted(p) &&
-           cluster_is_active(c->manager->cluster);
+           cluster_is_active(c->runtime->cluster);
 }
 
 static void on_expiry(struct env_timer *timer)
 {
     struct transaction_coordinator *c = container_of(timer, struct transaction_coordinator, expiry);
-    const struct transaction_manager_options *o = &c->manager->options;
+    const struct transaction_runtime_options *o = &c->runtime->options;
     int64_t idle_before_ms = partition_time_ms(c->replica->partition) - max_idle_ms(c);
     unsigned count = 0;
-    for (const struct id_entry *e = cluster_is_active(c->manager->cluster) ? c->replica->table.entries : NULL;
+    for (const struct id_entry *e = cluster_is_active(c->runtime->cluster) ? c->replica->table.entries : NULL;
          e != NULL && count < EXPIRIES_PER_PASS; e = e->hh.next) {
         if (e->transaction.update_time_ms < idle_before_ms) {
             (void)active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
@@ -45,23 +45,23 @@ static void on_expiry(struct env_timer *timer)
 
 void transaction_coordinator_start(struct transaction_replica *replica, uint64_t term)
 {
-    struct transaction_manager *manager = replica->manager;
+    struct transaction_runtime *runtime = replica->runtime;
     if (replica->coordinator != NULL && replica->coordinator->term == term)
         return;
     /* Restart for the new term, because another node may have led in between. */
     transaction_coordinator_stop(replica);
     struct transaction_coordinator *c = replica->coordinator = memory_zalloc(sizeof(*c));
-    c->manager = manager;
+    c->runtime = runtime;
     c->replica = replica;
     c->term = term;
-    list_push(&manager->coordinators, &c->node);
+    list_push(&runtime->coordinators, &c->node);
     for (const struct id_entry *e = replica->table.entries; e != NULL; e = e->hh.next)
         if (transaction_is_unfinished(&e->transaction))
             (void)active_id_wake(c, e->id);
-    if (manager->options.expiry_check_ms > 0)
-        env_timer_start(manager->options.env, &c->expiry, manager->options.expiry_check_ms * NS_PER_MS,
+    if (runtime->options.expiry_check_ms > 0)
+        env_timer_start(runtime->options.env, &c->expiry, runtime->options.expiry_check_ms * NS_PER_MS,
                         on_expiry);
-    verifier_leader_changed(manager, partition_group_id(replica->partition));
+    verifier_leader_changed(runtime, partition_group_id(replica->partition));
 }
 
 void transaction_coordinator_stop(struct transaction_replica *replica)
@@ -74,7 +74,7 @@ void transaction_coordinator_stop(struct transaction_replica *replica)
     list_init(&abandoned);
     while (c->active != NULL)
         active_id_destroy(c->active, &abandoned);
-    env_timer_stop(c->manager->options.env, &c->expiry);
+    env_timer_stop(c->runtime->options.env, &c->expiry);
     list_remove(&c->node);
     free(c);
     coordinator_reqs_complete(&abandoned, ERR_NOT_LEADER);

@@ -6,8 +6,8 @@
 #include "node/coordinator/outbox.h"
 #include "node/transaction/coordinator.h"
 #include "node/transaction/id_table.h"
-#include "node/transaction/manager.h"
 #include "node/transaction/markers.h"
+#include "node/transaction/runtime.h"
 
 enum { TRANSACTION_METRICS = 14 };
 
@@ -19,9 +19,9 @@ struct transaction_stats {
     struct metric metrics[TRANSACTION_METRICS];
 };
 
-struct transaction_manager {
-    struct transaction_manager_options options;
-    struct cluster *cluster; /* NULL before transaction_manager_start and after transaction_manager_stop. */
+struct transaction_runtime {
+    struct transaction_runtime_options options;
+    struct cluster *cluster; /* NULL before transaction_runtime_start and after transaction_runtime_stop. */
     struct partition_state_machine machine;
     struct list coordinators;
     struct marker_sender markers;
@@ -35,7 +35,7 @@ struct transaction_manager {
 
 /* The state of one replica of __transaction_state. */
 struct transaction_replica {
-    struct transaction_manager *manager;
+    struct transaction_runtime *runtime;
     struct partition *partition;
     struct id_table table;
     struct outbox outbox;
@@ -43,9 +43,9 @@ struct transaction_replica {
 };
 
 struct transaction_coordinator {
-    struct transaction_manager *manager;
+    struct transaction_runtime *runtime;
     struct transaction_replica *replica;
-    struct list node; /* Link in manager->coordinators. */
+    struct list node; /* Link in runtime->coordinators. */
     uint64_t term;
     struct active_id *active;
     struct id_usage reserved; /* The growth of the table through the writes in flight. */
@@ -95,13 +95,13 @@ bool transaction_coordinator_may_expire(const struct transaction_coordinator *c,
 
 /* ---- verifier.c ---- */
 
-void verifier_start(struct transaction_manager *manager);
-void verifier_stop(struct transaction_manager *manager);
-void verifier_leader_changed(struct transaction_manager *manager, uint64_t raft_group_id);
+void verifier_start(struct transaction_runtime *runtime);
+void verifier_stop(struct transaction_runtime *runtime);
+void verifier_leader_changed(struct transaction_runtime *runtime, uint64_t raft_group_id);
 
 /* ---- metrics.c ---- */
 
-void transaction_metrics_add(struct transaction_manager *manager);
-void transaction_metrics_remove(struct transaction_manager *manager);
+void transaction_metrics_add(struct transaction_runtime *runtime);
+void transaction_metrics_remove(struct transaction_runtime *runtime);
 
 #endif

@@ -24,14 +24,14 @@ static void summarize_id(struct summary *s, const struct active_id *a, uint64_t 
     s->overdue_s = overdue_s > s->overdue_s ? overdue_s : s->overdue_s;
 }
 
-static struct summary summarize(const struct transaction_manager *manager)
+static struct summary summarize(const struct transaction_runtime *runtime)
 {
     struct summary s = {0};
-    LIST_FOR_EACH (node, &manager->coordinators) {
+    LIST_FOR_EACH (node, &runtime->coordinators) {
         const struct transaction_coordinator *c = LIST_ITEM(node, struct transaction_coordinator, node);
         s.ids += c->replica->table.usage.ids;
         for (const struct active_id *a = c->active; a != NULL; a = a->hh.next)
-            summarize_id(&s, a, env_now_ns(manager->options.env));
+            summarize_id(&s, a, env_now_ns(runtime->options.env));
     }
     return s;
 }
@@ -58,10 +58,10 @@ static double read_overdue(void *data)
 
 static double read_pending_markers(void *data)
 {
-    return (double)((const struct transaction_manager *)data)->markers.pending;
+    return (double)((const struct transaction_runtime *)data)->markers.pending;
 }
 
-void transaction_metrics_add(struct transaction_manager *manager)
+void transaction_metrics_add(struct transaction_runtime *runtime)
 {
     static const char *const causes[TRANSACTION_OUTCOMES] = {
         [OUTCOME_ABORTED_BY_PRODUCER] = "cause=\"producer\"",
@@ -69,8 +69,8 @@ void transaction_metrics_add(struct transaction_manager *manager)
         [OUTCOME_ABORTED_BY_TIMEOUT] = "cause=\"timeout\"",
         [OUTCOME_ABORTED_BY_OPERATOR] = "cause=\"operator\"",
     };
-    struct metrics *m = manager->options.metrics;
-    struct transaction_stats *s = &manager->stats;
+    struct metrics *m = runtime->options.metrics;
+    struct transaction_stats *s = &runtime->stats;
     struct metric *next = s->metrics;
     metrics_add_counter(m, next++, "flotilla_transactions_committed_total",
                         "Transactions that this node committed as coordinator.", "",
@@ -83,21 +83,21 @@ void transaction_metrics_add(struct transaction_manager *manager)
                         "Idle transactional ids that were deleted.", "", &s->expired_ids);
     metrics_add_counter(m, next++, "flotilla_transaction_markers_resent_total",
                         "Markers that were sent again after an error or a leader change.", "",
-                        &manager->markers.resent);
+                        &runtime->markers.resent);
     metrics_add_gauge(m, next++, "flotilla_transactional_ids",
-                      "Transactional ids that this node coordinates.", "", read_ids, manager);
+                      "Transactional ids that this node coordinates.", "", read_ids, runtime);
     metrics_add_gauge(m, next++, "flotilla_transactions_open",
-                      "Undecided transactions that this node coordinates.", "", read_open, manager);
+                      "Undecided transactions that this node coordinates.", "", read_open, runtime);
     metrics_add_gauge(m, next++, "flotilla_transaction_oldest_open_seconds",
                       "Age of the oldest undecided transaction that this node coordinates.", "", read_oldest,
-                      manager);
+                      runtime);
     metrics_add_gauge(
         m, next++, "flotilla_transaction_overdue_seconds",
         "Longest time for which a transaction has been unfinished after its decision or timeout.", "",
-        read_overdue, manager);
+        read_overdue, runtime);
     metrics_add_gauge(m, next++, "flotilla_transaction_markers_pending",
                       "Markers of decided transactions that are not committed yet.", "", read_pending_markers,
-                      manager);
+                      runtime);
     metrics_add_histogram(m, next++, "flotilla_transaction_duration_seconds",
                           "Time from the start of a transaction to its decision.", "", &s->open_ns);
     metrics_add_histogram(m, next++, "flotilla_transaction_markers_seconds",
@@ -105,8 +105,8 @@ void transaction_metrics_add(struct transaction_manager *manager)
     ASSERT(next == s->metrics + TRANSACTION_METRICS);
 }
 
-void transaction_metrics_remove(struct transaction_manager *manager)
+void transaction_metrics_remove(struct transaction_runtime *runtime)
 {
     for (unsigned i = 0; i < TRANSACTION_METRICS; i++)
-        metrics_remove(&manager->stats.metrics[i]);
+        metrics_remove(&runtime->stats.metrics[i]);
 }

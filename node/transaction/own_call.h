@@ -4,7 +4,7 @@
 #define TRANSACTION_OWN_CALL_H
 
 #include "node/partition/transactions/transactions.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 
 /* These numbers are sent. */
 enum own_call_kind {
@@ -23,11 +23,11 @@ struct own_call {
     void *private_;
 };
 
-/* `done` runs once, within a few seconds and never from inside this call. The manager must not have stopped.
+/* `done` runs once, within a few seconds and never from inside this call. The runtime must not have stopped.
  */
-void own_call_start(struct transaction_manager *manager, struct own_call *call);
+void own_call_start(struct transaction_runtime *runtime, struct own_call *call);
 /* Prevents the callback of a pending call. The call may still take effect. */
 void own_call_stop(struct own_call *call);
-bool transaction_manager_is_stopped(const struct transaction_manager *manager);
+bool transaction_runtime_is_stopped(const struct transaction_runtime *runtime);
 
 #endif

@@ -37,13 +37,13 @@ static struct transaction_event event_of(const struct transaction_claim *claim, 
 }
 
 /* Submits the request to this node's coordinator of the id. Returns false if there is none. */
-static bool submit(struct transaction_manager *manager, const struct transaction_claim *claim,
+static bool submit(struct transaction_runtime *runtime, const struct transaction_claim *claim,
                    struct coordinator_req *req, void (*cb)(struct coordinator_req *req, int status))
 {
-    const struct partition_meta *meta = transaction_manager_partition(manager, claim->transactional_id);
+    const struct partition_meta *meta = transaction_runtime_partition(runtime, claim->transactional_id);
     struct transaction_coordinator *c =
         meta != NULL
-            ? transaction_coordinator_of(broker_partition(manager->options.broker, meta->raft_group_id))
+            ? transaction_coordinator_of(broker_partition(runtime->options.broker, meta->raft_group_id))
             : NULL;
     if (c == NULL)
         return false;
@@ -55,7 +55,7 @@ static bool submit(struct transaction_manager *manager, const struct transaction
 
 /* It outlives its question if an attempt is in flight when the question ends. */
 struct verification {
-    struct transaction_manager *manager;
+    struct transaction_runtime *runtime;
     struct transaction_question *question; /* NULL once it has its result. */
     struct own_call *call;                 /* Contains the question, or is NULL. */
     struct list node;
@@ -74,8 +74,8 @@ static void detach(struct verification *v)
     v->question = NULL;
     v->call = NULL;
     list_remove(&v->node);
-    env_timer_stop(v->manager->options.env, &v->retry);
-    env_timer_stop(v->manager->options.env, &v->limit);
+    env_timer_stop(v->runtime->options.env, &v->retry);
+    env_timer_stop(v->runtime->options.env, &v->limit);
     if (!v->in_flight || coordinator_req_try_stop(&v->local))
         free(v);
 }
@@ -100,7 +100,7 @@ static void on_result(struct verification *v, int status)
     else if (status == ERR_TOO_MANY_TRANSACTIONS)
         finish(v, ERR_TRANSACTION_UNVERIFIED); /* The producer backs off. */
     else
-        env_timer_start(v->manager->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
+        env_timer_start(v->runtime->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
 }
 
 static void note_identity(struct verification *v, int status, int64_t producer_id, int16_t epoch)
@@ -144,23 +144,23 @@ static bool send_question(struct verification *v, uint32_t node_id)
     request.adds_partition = claim->adds_partition;
     request.own_call = v->own_call;
     request.timeout_ms = v->timeout_ms;
-    return rpc_request_send(v->manager->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
+    return rpc_request_send(v->runtime->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
                             &(struct rpc_body){.header = &request.base}, VERIFICATION_LIMIT_MS,
                             on_remote_result) == 0;
 }
 
 static void attempt(struct verification *v)
 {
-    struct transaction_manager *manager = v->manager;
+    struct transaction_runtime *runtime = v->runtime;
     const struct transaction_claim *claim = &v->question->claim;
     if (v->call != NULL)
-        (void)transaction_manager_require_topic(manager);
-    const struct partition_meta *meta = transaction_manager_partition(manager, claim->transactional_id);
+        (void)transaction_runtime_require_topic(runtime);
+    const struct partition_meta *meta = transaction_runtime_partition(runtime, claim->transactional_id);
     v->local.event = event_of(claim, &v->raft_group_id, v->own_call, v->timeout_ms);
     v->coordinator_group_id = meta != NULL ? meta->raft_group_id : 0;
-    uint32_t leader = meta != NULL ? cluster_leader(manager->cluster, meta->raft_group_id, NULL) : 0;
-    if (leader == cluster_self(manager->cluster))
-        v->in_flight = submit(manager, claim, &v->local, on_local_result);
+    uint32_t leader = meta != NULL ? cluster_leader(runtime->cluster, meta->raft_group_id, NULL) : 0;
+    if (leader == cluster_self(runtime->cluster))
+        v->in_flight = submit(runtime, claim, &v->local, on_local_result);
     else
         v->in_flight = leader != 0 && send_question(v, leader);
     if (v->call != NULL)
@@ -181,7 +181,7 @@ static void on_limit(struct env_timer *timer)
                                                                              : ERR_UNKNOWN_PRODUCER);
 }
 
-static void start(struct transaction_manager *manager, struct transaction_question *question,
+static void start(struct transaction_runtime *runtime, struct transaction_question *question,
                   struct own_call *call)
 {
     struct verification *v = memory_zalloc(sizeof(*v));
@@ -190,24 +190,24 @@ static void start(struct transaction_manager *manager, struct transaction_questi
         *v = (struct verification){.call = call, .own_call = call->kind, .timeout_ms = call->timeout_ms};
         call->private_ = v;
     }
-    v->manager = manager;
+    v->runtime = runtime;
     v->question = question;
     v->raft_group_id = question->raft_group_id;
-    list_push(&v->manager->verifications, &v->node);
-    env_timer_start(v->manager->options.env, &v->limit, is_valid ? VERIFICATION_LIMIT_MS * NS_PER_MS : 0,
+    list_push(&v->runtime->verifications, &v->node);
+    env_timer_start(v->runtime->options.env, &v->limit, is_valid ? VERIFICATION_LIMIT_MS * NS_PER_MS : 0,
                     on_limit);
     if (is_valid)
         attempt(v);
 }
 
-static void verify(void *manager, struct transaction_question *question)
+static void verify(void *runtime, struct transaction_question *question)
 {
-    start(manager, question, NULL);
+    start(runtime, question, NULL);
 }
 
-void own_call_start(struct transaction_manager *manager, struct own_call *call)
+void own_call_start(struct transaction_runtime *runtime, struct own_call *call)
 {
-    start(manager, &call->question, call);
+    start(runtime, &call->question, call);
 }
 
 void own_call_stop(struct own_call *call)
@@ -215,17 +215,17 @@ void own_call_stop(struct own_call *call)
     detach(call->private_);
 }
 
-bool transaction_manager_is_stopped(const struct transaction_manager *manager)
+bool transaction_runtime_is_stopped(const struct transaction_runtime *runtime)
 {
-    return manager->cluster == NULL;
+    return runtime->cluster == NULL;
 }
 
-void verifier_leader_changed(struct transaction_manager *manager, uint64_t raft_group_id)
+void verifier_leader_changed(struct transaction_runtime *runtime, uint64_t raft_group_id)
 {
-    LIST_FOR_EACH (node, &manager->verifications) {
+    LIST_FOR_EACH (node, &runtime->verifications) {
         struct verification *v = LIST_ITEM(node, struct verification, node);
         if (v->coordinator_group_id == raft_group_id && env_timer_running(&v->retry))
-            env_timer_start(manager->options.env, &v->retry, 0, on_retry);
+            env_timer_start(runtime->options.env, &v->retry, 0, on_retry);
     }
 }
 
@@ -247,7 +247,7 @@ static void respond(struct coordinator_req *req, int status)
     free(q);
 }
 
-static void serve(struct transaction_manager *manager, struct rpc_call *call,
+static void serve(struct transaction_runtime *runtime, struct rpc_call *call,
                   const Flotilla__VerifyRequest *m)
 {
     const struct transaction_claim claim = {.transactional_id = m->transactional_id,
@@ -258,7 +258,7 @@ static void serve(struct transaction_manager *manager, struct rpc_call *call,
     q->call = call;
     q->raft_group_id = m->raft_group_id;
     q->req.event = event_of(&claim, &q->raft_group_id, m->own_call, m->timeout_ms);
-    if (!submit(manager, &claim, &q->req, respond))
+    if (!submit(runtime, &claim, &q->req, respond))
         respond(&q->req, ERR_NOT_LEADER);
 }
 
@@ -286,17 +286,17 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 
 /* ---- start, stop ---- */
 
-void verifier_start(struct transaction_manager *manager)
+void verifier_start(struct transaction_runtime *runtime)
 {
-    broker_set_verifier(manager->options.broker, verify, manager);
-    rpc_set_request_handler(manager->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, on_request, manager);
+    broker_set_verifier(runtime->options.broker, verify, runtime);
+    rpc_set_request_handler(runtime->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, on_request, runtime);
 }
 
-void verifier_stop(struct transaction_manager *manager)
+void verifier_stop(struct transaction_runtime *runtime)
 {
-    broker_set_verifier(manager->options.broker, NULL, NULL);
-    rpc_set_request_handler(manager->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, NULL, NULL);
-    while (!list_empty(&manager->verifications))
-        finish(LIST_ITEM(list_first(&manager->verifications), struct verification, node),
+    broker_set_verifier(runtime->options.broker, NULL, NULL);
+    rpc_set_request_handler(runtime->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, NULL, NULL);
+    while (!list_empty(&runtime->verifications))
+        finish(LIST_ITEM(list_first(&runtime->verifications), struct verification, node),
                ERR_TRANSACTION_UNVERIFIED);
 }

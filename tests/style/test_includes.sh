@@ -109,7 +109,7 @@ while read -r file; do
 done < <(matching "#include \"node/frontend/($(paste -sd'|' <<<"$frontends"))/" node/app client | grep -vx node/app/main.c)
 
 # Requests resolve names behind node/service/name_gate.h.
-only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/manager.c node/service/name_gate.c \
+only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(' node/cluster/ node/queue/runtime.c node/service/name_gate.c \
     node/service/queues/{publish/publisher,inspect/inspect}.c tests/
 only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions/definitions.h \
     node/service/queues/definitions/{queue,vhost}_calls.c

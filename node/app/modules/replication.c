@@ -7,10 +7,10 @@
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
 #include "node/env/limits.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage_quota.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -161,10 +161,10 @@ static void stop_broker(struct node *n)
     n->service.coordinators = NULL;
 }
 
-static int create_transaction_manager(struct module_start *s)
+static int create_transaction_runtime(struct module_start *s)
 {
     struct node *n = s->node;
-    const struct transaction_manager_options options = {
+    const struct transaction_runtime_options options = {
         .env = n->env,
         .logger = n->logger,
         .metrics = &n->metrics,
@@ -177,19 +177,19 @@ static int create_transaction_manager(struct module_start *s)
         .open_max = n->config.max_open_transactions,
         .tables_bytes = memory_budget_transaction_bytes(&n->config),
         .partitions_max = n->config.transaction_max_partitions};
-    n->service.transaction_manager = transaction_manager_create(&options);
+    n->service.transaction_runtime = transaction_runtime_create(&options);
     return 0;
 }
 
-static void free_transaction_manager(struct node *n)
+static void free_transaction_runtime(struct node *n)
 {
-    transaction_manager_destroy(n->service.transaction_manager);
+    transaction_runtime_destroy(n->service.transaction_runtime);
 }
 
-static int create_queue_manager(struct module_start *s)
+static int create_queue_runtime(struct module_start *s)
 {
     struct node *n = s->node;
-    const struct queue_manager_options options = {.env = n->env,
+    const struct queue_runtime_options options = {.env = n->env,
                                                   .logger = n->logger,
                                                   .metrics = &n->metrics,
                                                   .rpc = n->rpc,
@@ -209,13 +209,13 @@ static int create_queue_manager(struct module_start *s)
                                                   .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                   .queue_unused = node_on_queue_unused,
                                                   .data = n};
-    n->service.queue_manager = queue_manager_create(&options);
+    n->service.queue_runtime = queue_runtime_create(&options);
     return 0;
 }
 
-static void free_queue_manager(struct node *n)
+static void free_queue_runtime(struct node *n)
 {
-    queue_manager_destroy(n->service.queue_manager);
+    queue_runtime_destroy(n->service.queue_runtime);
 }
 
 /* Fills the node record that is published to the cluster. The listeners are bound by now, so ports that were
@@ -307,16 +307,16 @@ static int start_cluster(struct module_start *s)
         .data = n, .peer_changed = node_on_peer_changed, .peer_silent = node_on_peer_silent};
     rpc_add_observer(n->rpc, &n->peer_observer);
     broker_set_cluster(n->broker, n->cluster);
-    transaction_manager_start(n->service.transaction_manager, n->cluster);
-    queue_manager_set_cluster(n->service.queue_manager, n->cluster);
+    transaction_runtime_start(n->service.transaction_runtime, n->cluster);
+    queue_runtime_set_cluster(n->service.queue_runtime, n->cluster);
     return 0;
 }
 
 /* The hosts exist before the cluster, which opens their replicas, but stop before it closes them. */
 static void stop_cluster(struct node *n)
 {
-    queue_manager_stop(n->service.queue_manager);
-    transaction_manager_stop(n->service.transaction_manager);
+    queue_runtime_stop(n->service.queue_runtime);
+    transaction_runtime_stop(n->service.transaction_runtime);
     if (n->cluster != NULL)
         cluster_close(n->cluster, n->clean, node_stop_next, n);
     else
@@ -333,8 +333,8 @@ static const struct module modules[] = {
     {.start = start_rpc, .stop_async = stop_rpc},
     {.start = start_consensus, .stop_async = stop_consensus, .free = free_consensus},
     {.start = create_broker, .stop = stop_broker},
-    {.start = create_transaction_manager, .free = free_transaction_manager},
-    {.start = create_queue_manager, .free = free_queue_manager},
+    {.start = create_transaction_runtime, .free = free_transaction_runtime},
+    {.start = create_queue_runtime, .free = free_queue_runtime},
     {.start = start_cluster, .stop_async = stop_cluster},
     {.start = add_metrics, .stop = node_metrics_remove},
 };

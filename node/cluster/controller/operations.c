@@ -618,8 +618,8 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_
     Flotilla__DrainNode body = FLOTILLA__DRAIN_NODE__INIT;
     body.node_id = host_id;
     body.draining = drain;
-    struct controller_operation *o = submit_as(c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body),
-                                    op->timeout_ms, cb);
+    struct controller_operation *o = submit_as(
+        c, op, OPERATION_DRAIN, METADATA_COMMAND(DRAIN_NODE, .drain_node = &body), op->timeout_ms, cb);
     o->node_id = host_id;
     o->drain = drain;
 }
@@ -662,7 +662,8 @@ void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  const Flotilla__ControllerRequest *request,
                                  void (*cb)(struct cluster_op *op))
 {
-    begin(c, op, OPERATION_PLAIN, "", request, op->timeout_ms, cb, memory_zalloc(sizeof(struct controller_operation)));
+    begin(c, op, OPERATION_PLAIN, "", request, op->timeout_ms, cb,
+          memory_zalloc(sizeof(struct controller_operation)));
 }
 
 void operation_read_response(struct cluster_op *op,

@@ -252,7 +252,7 @@ static void pack_for_host(const struct metadata *m, const struct metadata *host,
     s->retired_nodes = of_host->retired_nodes;
     s->n_retired_nodes = of_host->n_retired_nodes;
     s->queues->n_receipts = 0;
-    s->copy = NULL; /* The replicas of a running job are not archived. Its ids now count as deleted. */
+    s->clone = NULL; /* The replicas of a running job are not archived. Its ids now count as deleted. */
     s->archive = archive_encode(archive, &record);
     for (size_t i = 0; i < s->n_topics; i++)
         place_topic(s->topics[i], metadata_topic_by_id(m, s->topics[i]->id.data), host, &arena);

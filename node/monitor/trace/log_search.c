@@ -7,7 +7,7 @@
 #include "node/partition/tiering/remote_call.h"
 #include "node/partition/transactions/abort_set.h"
 #include "node/queue/log/batch_walk.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/storage/trace/log_trace.h"
 #include "node/storage/trace/trace_filter.h"
 #include "proto/queue/message.h"
@@ -85,7 +85,7 @@ static void finish(struct log_search *s, int status)
 /* Stores the readable offsets of the log. Returns false unless this node leads it. */
 static bool find_bounds(const struct service *service, uint64_t log_id, struct offset_range *bounds)
 {
-    const struct queue_log *transient = queue_manager_transient_log(service->queue_manager, log_id);
+    const struct queue_log *transient = queue_runtime_transient_log(service->queue_runtime, log_id);
     const struct partition *p = broker_partition(service->broker, log_id);
     if (transient != NULL)
         *bounds = (struct offset_range){transient->ops->start_offset(transient),
@@ -358,7 +358,7 @@ static void advance(struct log_search *s)
     if (p != NULL)
         advance_in_partition(s, p);
     else
-        advance_in_memory(s, queue_manager_transient_log(s->service->queue_manager, s->log_id));
+        advance_in_memory(s, queue_runtime_transient_log(s->service->queue_runtime, s->log_id));
 }
 
 int log_search_start(struct service *service, struct tracer *tracer, uint64_t log_id,

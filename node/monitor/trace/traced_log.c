@@ -2,7 +2,7 @@
 #include "node/monitor/trace/timeline.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/partition/partition.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
 #include "proto/crc32c.h"
@@ -159,7 +159,7 @@ static void describe_queues(const struct traced_log *log, const struct record *r
     for (size_t i = 0; i < log->queue_count; i++) {
         const struct queue_meta *q = log->queues[i];
         struct message_fate fate =
-            queue_manager_fate(log->session->service->queue_manager, log->id, q->id, record);
+            queue_runtime_fate(log->session->service->queue_runtime, log->id, q->id, record);
         if (fate.kind == MESSAGE_FATE_UNKNOWN) {
             findings_add_problem(f, "partition %u of queue %s is still starting", log->partition, q->name);
             continue;

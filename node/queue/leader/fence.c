@@ -46,8 +46,8 @@ static void report_absence(const struct served_queue *q, struct output *o)
 /* Returns true if the deleting node has seen a change of the settings or policies that this node lacks. */
 static bool is_behind(const struct served_queue *q, const Flotilla__QueueCheck *check)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return check->fence > metadata_lifted_fence(manager->metadata(manager->data), NULL, q->id) + 1;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return check->fence > metadata_lifted_fence(runtime->metadata(runtime->data), NULL, q->id) + 1;
 }
 
 static unsigned find_uses(struct served_queue *q)
@@ -171,9 +171,9 @@ int fence_admit(struct served_queue *q, const Flotilla__QueueFrame *frame)
 bool fence_stops_appends(const struct leader *l)
 {
     const struct queue_table *t = &l->plan.ahead;
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     /* The fences end with the deletion, before the replica closes. */
-    if (metadata_queue_log_was_deleted(manager->metadata(manager->data), l->log->id))
+    if (metadata_queue_log_was_deleted(runtime->metadata(runtime->data), l->log->id))
         return true;
     for (size_t i = 0; l->may_have_fences && i < t->queues.count; i++)
         if (((const struct queue_state *)t->queues.items[i])->fence.stops_appends)
@@ -186,12 +186,12 @@ bool fence_stops_appends(const struct leader *l)
 
 static bool is_lifted(const struct leader *l, uint64_t queue_id, struct fence fence)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
-    const struct metadata *m = manager->metadata(manager->data);
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
+    const struct metadata *m = runtime->metadata(runtime->data);
     const struct partition_meta *partition;
     if (queue_id != 0)
         return metadata_lifted_fence(m, NULL, queue_id) >= (uint64_t)fence.number ||
-               manager->queue_was_deleted(manager->data, queue_id);
+               runtime->queue_was_deleted(runtime->data, queue_id);
     const struct topic_meta *topic = metadata_topic_by_group(m, l->log->id, &partition);
     return topic != NULL && topic->lifted_fence >= (uint64_t)fence.number;
 }
@@ -199,7 +199,7 @@ static bool is_lifted(const struct leader *l, uint64_t queue_id, struct fence fe
 /* `overdue_ns` is NULL for a queue that this node does not know yet. */
 static void review(struct leader *l, uint64_t queue_id, struct fence fence, uint64_t *overdue_ns)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     uint64_t now_ns = env_now_ns(l->log->env);
     if (fence.number == 0)
         return;
@@ -212,7 +212,7 @@ static void review(struct leader *l, uint64_t queue_id, struct fence fence, uint
     if (overdue_ns == NULL || now_ns < *overdue_ns)
         return;
     if (*overdue_ns != 0)
-        manager->lift_fence(manager->data, l->log->id, queue_id, (uint64_t)fence.number);
+        runtime->lift_fence(runtime->data, l->log->id, queue_id, (uint64_t)fence.number);
     *overdue_ns = now_ns + FENCE_MS * NS_PER_MS;
 }
 

@@ -14,8 +14,8 @@ enum {
 
 static struct served_time served_time(const struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return manager->served_time(manager->data);
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return runtime->served_time(runtime->data);
 }
 
 static void extend(const struct served_queue *q, uint64_t *deadline_ms, uint64_t duration_ms)
@@ -59,8 +59,8 @@ static bool is_absent(const struct served_queue *q, const struct holder_id *id)
 
 static bool has_exited(const struct served_queue *q, const struct holder_id *id)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return manager->has_ended(manager->data, (struct queue_peer){id->node_id, id->boot});
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return runtime->has_ended(runtime->data, (struct queue_peer){id->node_id, id->boot});
 }
 
 static void remove_absent_consumers(struct served_queue *q)
@@ -104,7 +104,7 @@ void inactivity_note_absence(struct served_queue *q)
 
 void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id *id, bool is_lost)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     if (!queue_state_has_consumer(q->state, id))
         return;
     record_consumer(q, *id, false);
@@ -114,7 +114,7 @@ void inactivity_note_consumer_end(struct served_queue *q, const struct holder_id
     /* The last client has left on purpose, so the queue waits for no other to reconnect. */
     remove_absent_consumers(q);
     served_queue_set_flag(q, QUEUE_REDECLARED, false);
-    q->inactivity.cause_version = metadata_version(manager->metadata(manager->data));
+    q->inactivity.cause_version = metadata_version(runtime->metadata(runtime->data));
 }
 
 /* ---- auto-delete ---- */

@@ -102,7 +102,7 @@ int64_t leader_limit_offset(const struct leader *l, const struct queue_settings 
 /* A stale queue may still have the limits of a policy that is gone. */
 static bool has_stale_queue(const struct leader *l)
 {
-    const struct metadata *m = l->replica->manager->metadata(l->replica->manager->data);
+    const struct metadata *m = l->replica->runtime->metadata(l->replica->runtime->data);
     for (size_t i = 0; metadata_needs_refresh(m) && i < l->queues.count; i++)
         if (metadata_queue_is_stale(m, ((const struct served_queue *)l->queues.items[i])->id))
             return true;
@@ -116,13 +116,13 @@ static void read_clock(struct leader *l)
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
     l->age_margin_ms = l->log->ops->age_margin_ms != NULL ? l->log->ops->age_margin_ms(l->log) : 0;
     const struct archive_meta *archive =
-        metadata_archive(l->replica->manager->metadata(l->replica->manager->data));
+        metadata_archive(l->replica->runtime->metadata(l->replica->runtime->data));
     l->is_primary = archive->role == ROLE_PRIMARY;
     for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
         inactivity_resume(l->queues.items[i]);
     l->is_active = archive_is_active(archive);
     l->has_current_settings =
-        l->replica->manager->may_route(l->replica->manager->data) && !has_stale_queue(l);
+        l->replica->runtime->may_route(l->replica->runtime->data) && !has_stale_queue(l);
 }
 
 static void on_time_wait(struct env_timer *timer)
@@ -174,7 +174,7 @@ struct record_cache *leader_records_for(struct leader *l, const struct queue_set
     if (!reads_uncommitted(l, s))
         return l->records;
     if (l->uncommitted == NULL) {
-        l->uncommitted = record_cache_create(l->log, l->replica->manager->records, on_records_loaded, l);
+        l->uncommitted = record_cache_create(l->log, l->replica->runtime->records, on_records_loaded, l);
         record_cache_show_uncommitted(l->uncommitted);
     }
     return l->uncommitted;
@@ -368,8 +368,8 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     plan_init(&l->plan, l->log, table);
     l->plan.observer = on_operation;
     l->plan.observer_data = l;
-    outputs_init(&l->outputs, &l->plan, l->log, replica->manager);
-    l->records = record_cache_create(l->log, replica->manager->records, on_records_loaded, l);
+    outputs_init(&l->outputs, &l->plan, l->log, replica->runtime);
+    l->records = record_cache_create(l->log, replica->runtime->records, on_records_loaded, l);
     l->start_search = time_search_create(l->log, on_start_searched, l);
     return l;
 }
@@ -424,11 +424,11 @@ static void define_queue(void *data, const struct queue_meta *meta, uint32_t par
 /* The state of a queue above `lowest_uncreated` stays, because its drop would mark that queue as deleted. */
 static void drop_deleted_queues(struct leader *l, uint64_t lowest_uncreated)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     const struct queue_state *state;
     for (uint64_t id = 0; (state = queue_table_from(&l->plan.ahead, id)) != NULL; id++) {
         id = state->id;
-        if (!manager->queue_was_deleted(manager->data, id))
+        if (!runtime->queue_was_deleted(runtime->data, id))
             continue;
         struct served_queue *q = sorted_set_remove(&l->queues, &id, compare_id);
         if (q != NULL)
@@ -440,12 +440,12 @@ static void drop_deleted_queues(struct leader *l, uint64_t lowest_uncreated)
 
 void leader_read_definitions(struct leader *l)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     struct definition_visit visit = {l, UINT64_MAX};
     if (awaits_time(l))
         return;
     read_clock(l);
-    manager->each_queue(manager->data, l->log->id, define_queue, &visit);
+    runtime->each_queue(runtime->data, l->log->id, define_queue, &visit);
     drop_deleted_queues(l, visit.lowest_uncreated);
     leader_wake(l);
 }
@@ -512,12 +512,12 @@ int leader_before_marker(struct leader *l, const struct marker *marker)
         const struct queue_state *state = l->plan.ahead.queues.items[i];
         const struct queue_state *committed = queue_table_find(&l->replica->committed, state->id);
         struct served_queue *q = leader_find_queue(l, state->id);
-        const struct queue_engine_manager *manager = l->replica->manager;
+        const struct queue_engine_runtime *runtime = l->replica->runtime;
         if (q != NULL) {
             has_effect |=
                 prepared_await(state, marker) || (committed != NULL && prepared_await(committed, marker));
             prepared_decide(q, marker);
-        } else if (prepared_exist(state) && !manager->queue_was_deleted(manager->data, state->id)) {
+        } else if (prepared_exist(state) && !runtime->queue_was_deleted(runtime->data, state->id)) {
             return ERR_QUEUE_LOADING;
         }
     }

@@ -64,7 +64,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
 /* Fails the pending requests and detaches the holders. */
 void leader_destroy(struct leader *l);
 
-/* Creates, updates and drops queues according to the manager's definitions. */
+/* Creates, updates and drops queues according to the runtime's definitions. */
 void leader_read_definitions(struct leader *l);
 /* Creates or updates only this queue. */
 void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32_t partitions);

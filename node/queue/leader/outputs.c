@@ -9,7 +9,7 @@ enum { FRAME_TARGET_BYTES = 1024 * 1024, FRAME_RUNS_MAX = 1024, FRAME_HOLDERS_MA
 #define COUNT_OF(bytes, type) ((bytes).size / sizeof(type))
 #define LAST_OF(bytes, type)  ((bytes).size > 0 ? (type *)((bytes).data + (bytes).size) - 1 : NULL)
 
-void recipient_send(const struct recipient *to, const struct queue_engine_manager *manager, uint64_t log_id,
+void recipient_send(const struct recipient *to, const struct queue_engine_runtime *runtime, uint64_t log_id,
                     Flotilla__QueueFrame *frame, const struct slice *payload, unsigned payload_count)
 {
     frame->log_id = log_id;
@@ -18,7 +18,7 @@ void recipient_send(const struct recipient *to, const struct queue_engine_manage
     frame->request_id = to->request_id;
     frame->holder = to->holder;
     frame->attachment = to->attachment;
-    manager->send(manager->data, to->peer, frame, payload, payload_count);
+    runtime->send(runtime->data, to->peer, frame, payload, payload_count);
 }
 
 struct output *output_create(const struct recipient *to, Flotilla__QueueFrame__BodyCase kind)
@@ -232,7 +232,7 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
         result->n_held_ms = COUNT_OF(o->held_ms, int64_t);
         frame.result = result;
     }
-    recipient_send(&o->to, outputs->manager, outputs->log->id, &frame, (struct slice *)o->slices.data,
+    recipient_send(&o->to, outputs->runtime, outputs->log->id, &frame, (struct slice *)o->slices.data,
                    (unsigned)COUNT_OF(o->slices, struct slice));
     free(result->lost);
     free(result->runs);
@@ -241,9 +241,9 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
 }
 
 void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue_log *log,
-                  const struct queue_engine_manager *manager)
+                  const struct queue_engine_runtime *runtime)
 {
-    *outputs = (struct outputs){.plan = plan, .log = log, .manager = manager};
+    *outputs = (struct outputs){.plan = plan, .log = log, .runtime = runtime};
     list_init(&outputs->waiting);
 }
 

@@ -20,7 +20,7 @@ static inline struct recipient recipient_of(struct queue_peer from, const Flotil
 }
 
 /* Sets the frame's common fields and sends it immediately. */
-void recipient_send(const struct recipient *to, const struct queue_engine_manager *manager, uint64_t log_id,
+void recipient_send(const struct recipient *to, const struct queue_engine_runtime *runtime, uint64_t log_id,
                     Flotilla__QueueFrame *frame, const struct slice *payload, unsigned payload_count);
 
 struct output {
@@ -55,12 +55,12 @@ struct outputs {
 
     struct queue_plan *plan; /* This field and the following ones are private. */
     struct queue_log *log;
-    const struct queue_engine_manager *manager;
+    const struct queue_engine_runtime *runtime;
     struct list waiting;
 };
 
 void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue_log *log,
-                  const struct queue_engine_manager *manager);
+                  const struct queue_engine_runtime *runtime);
 /* Fails the waiting results with ERR_OUTCOME_UNKNOWN, and drops the waiting deliveries. */
 void outputs_close(struct outputs *outputs);
 /* Takes ownership of the output, and makes the plan urgent. */

@@ -27,7 +27,7 @@ enum {
 
 static const struct relocation_limits *limits_of(const struct served_queue *q)
 {
-    return &q->leader->replica->manager->relocation;
+    return &q->leader->replica->runtime->relocation;
 }
 
 static void pause_for(struct served_queue *q, uint64_t duration_ms)

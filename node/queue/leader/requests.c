@@ -236,10 +236,10 @@ static bool only_reads(const struct leader_request *r)
 
 static struct output *reject_change(const struct served_queue *q, const struct leader_request *r)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = ERR_NOT_PRIMARY;
-    o->message = memory_strdup(role_rejection(metadata_archive(manager->metadata(manager->data))->role));
+    o->message = memory_strdup(role_rejection(metadata_archive(runtime->metadata(runtime->data))->role));
     return o;
 }
 

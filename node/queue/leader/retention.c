@@ -247,14 +247,14 @@ static void compare_queue(void *data, const struct queue_meta *meta, uint32_t pa
  * of that ends. */
 static bool follows_metadata(struct leader *l)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(manager->metadata(manager->data), l->log->id, &partition);
+        metadata_topic_by_group(runtime->metadata(runtime->data), l->log->id, &partition);
     if (topic != NULL && topic->config.retention_policy != policy_of(l))
         return false;
     struct comparison c = {.leader = l};
-    manager->each_queue(manager->data, l->log->id, compare_queue, &c);
+    runtime->each_queue(runtime->data, l->log->id, compare_queue, &c);
     return c.served == c.defined && c.defined == l->queues.count && c.defined == l->plan.ahead.queues.count;
 }
 

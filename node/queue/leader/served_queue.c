@@ -104,7 +104,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     char message[160], quoted[200];
     const char *text = l->log->is_private ? NULL : meta->settings.filter;
     if (filter_create(SELECTOR_FILTER, text, &filter, message, sizeof(message)) != 0) {
-        LOG(l->replica->manager->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
+        LOG(l->replica->runtime->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
             "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
             logger_quote(quoted, sizeof(quoted), message));
         return NULL;
@@ -322,7 +322,7 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
         return READ_LATER;
     }
     if (offset > q->unparsable_end)
-        LOG(l->replica->manager->logger, LOG_ERROR, "a queue skips records that it cannot parse",
+        LOG(l->replica->runtime->logger, LOG_ERROR, "a queue skips records that it cannot parse",
             "partition=%s queue_id=%" PRIu64 " offset=%" PRId64, l->log->name, q->id, offset);
     q->unparsable_end = max_i64(q->unparsable_end, offset + 1);
     return READ_UNPARSABLE;

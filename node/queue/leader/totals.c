@@ -146,7 +146,7 @@ uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end)
 void totals_report(struct served_queue *q)
 {
     struct leader *l = q->leader;
-    const struct queue_engine_manager *manager = l->replica->manager;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
     const uint64_t now_ns = env_now_ns(l->log->env);
     if (now_ns >= q->reports.until_ns)
         q->reports.rules = 0;
@@ -162,7 +162,7 @@ void totals_report(struct served_queue *q)
             q->reports.until_ns = now_ns + REPORT_INTERVAL_MS * NS_PER_MS;
         bool is_due = (q->reports.rules & 1u << rule) == 0;
         q->reports.rules |= 1u << rule;
-        if (is_due && manager->removed(manager->data, l->log, q->id, rule, total - reported, total))
+        if (is_due && runtime->removed(runtime->data, l->log, q->id, rule, total - reported, total))
             add(q, TOTAL_REPORTED + rule, total - reported);
         else
             leader_wake_in(l, q->reports.until_ns - now_ns);
@@ -171,11 +171,11 @@ void totals_report(struct served_queue *q)
 
 void totals_report_rest(struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     for (enum queue_rule rule = 0; rule < QUEUE_RULES; rule++) {
         const uint64_t total = q->state->totals[TOTAL_REMOVED + rule];
         const uint64_t rest = total - q->state->totals[TOTAL_REPORTED + rule];
-        if (rest > 0 && manager->queue_was_deleted(manager->data, q->id))
-            manager->removed(manager->data, q->leader->log, q->id, rule, rest, total);
+        if (rest > 0 && runtime->queue_was_deleted(runtime->data, q->id))
+            runtime->removed(runtime->data, q->leader->log, q->id, rule, rest, total);
     }
 }

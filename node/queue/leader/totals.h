@@ -44,7 +44,7 @@ bool totals_is_behind_compaction(const struct served_queue *q);
  * an estimate. */
 uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end);
 
-/* Reports the committed removals to the manager, at a limited rate. */
+/* Reports the committed removals to the runtime, at a limited rate. */
 void totals_report(struct served_queue *q);
 /* Reports the remaining removals if the queue is deleted. Otherwise the next leader does. */
 void totals_report_rest(struct served_queue *q);

@@ -18,8 +18,8 @@ static bool is_unfenced(const struct served_queue *q)
 
 bool unused_is_doomed(const struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return ((q->state->flags & QUEUE_DOOMED) != 0 || manager->is_ending(manager->data, q->id)) &&
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return ((q->state->flags & QUEUE_DOOMED) != 0 || runtime->is_ending(runtime->data, q->id)) &&
            !is_unfenced(q);
 }
 
@@ -53,21 +53,21 @@ static bool awaits_first_consumer(const struct served_queue *q)
 /* An earlier check may have seen the last consumer in another log, just before it left there too. */
 bool unused_admit_consumer(struct served_queue *q, bool is_declaration)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     bool is_first = awaits_first_consumer(q) && !is_declaration; /* A declaration asks every log itself. */
     if ((inactivity_of(q) != INACTIVITY_ABANDONED && !is_first) || is_unfenced(q))
         return true;
     if (q->unused.asked_ns == 0 || now_ns(q) - q->unused.retried_ns > RETRY_WAIT_MS * NS_PER_MS)
         q->unused.asked_ns = now_ns(q);
     q->unused.retried_ns = now_ns(q);
-    if (q->partitions > 1 && manager->found_in_use_ns(manager->data, q->id) >= q->unused.asked_ns) {
+    if (q->partitions > 1 && runtime->found_in_use_ns(runtime->data, q->id) >= q->unused.asked_ns) {
         q->unused.asked_ns = 0;
         return true;
     }
     q->unused.next_report_ns = 0;
     if (is_first) {
         inactivity_note_use(q);
-        manager->delete_unused(manager->data, q->id, 0);
+        runtime->delete_unused(runtime->data, q->id, 0);
     }
     return false;
 }
@@ -75,12 +75,12 @@ bool unused_admit_consumer(struct served_queue *q, bool is_declaration)
 /* A receive cannot revive the queue, so any recent check that has found a consumer admits it. */
 int unused_admit_receive(struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     if (inactivity_of(q) != INACTIVITY_ABANDONED || is_unfenced(q))
         return 0;
     if (q->partitions <= 1)
         return inactivity_awaits_moves(q) && is_unused(q) ? ERR_UNKNOWN_QUEUE : 0;
-    uint64_t found_ns = manager->found_in_use_ns(manager->data, q->id);
+    uint64_t found_ns = runtime->found_in_use_ns(runtime->data, q->id);
     if (found_ns != 0 && now_ns(q) - found_ns <= RETRY_WAIT_MS * NS_PER_MS)
         return 0;
     q->unused.next_report_ns = 0;
@@ -99,13 +99,13 @@ bool unused_is_awaited(struct served_queue *q)
 /* The report of the last log to become unused succeeds, unless it meets a failure or an earlier attempt. */
 static void report(struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     if (q->unused.since_ns == 0)
         q->unused.since_ns = now_ns(q);
     if (now_ns(q) >= q->unused.next_report_ns) {
         uint64_t pause_ns = now_ns(q) - q->unused.since_ns + REPORT_PAUSE_MIN_MS * NS_PER_MS;
         q->unused.next_report_ns = now_ns(q) + min_u64(pause_ns, REPORT_PAUSE_MAX_MS * NS_PER_MS);
-        manager->delete_unused(manager->data, q->id, q->inactivity.cause_version);
+        runtime->delete_unused(runtime->data, q->id, q->inactivity.cause_version);
     }
     leader_wake_in(q->leader, q->unused.next_report_ns - now_ns(q));
 }

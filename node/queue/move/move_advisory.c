@@ -57,7 +57,7 @@ static bool fits_stream(struct mover *m, const struct advisory *advisory)
         return true;
     char subject[2 * ADVISORY_SUBJECT_SIZE];
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a stream does not store an advisory that exceeds its max_msg_size",
+        LOG(m->runtime->logger, LOG_WARN, "a stream does not store an advisory that exceeds its max_msg_size",
             "subject=%s bytes=%zu", logger_quote(subject, sizeof subject, m->advised.subject), size);
     return false;
 }

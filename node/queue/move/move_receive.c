@@ -22,7 +22,7 @@ static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_i
     frame.log_id = source_log_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
     frame.moved = &moved;
-    m->manager->send(m->manager->data, to, &frame, NULL, 0);
+    m->runtime->send(m->runtime->data, to, &frame, NULL, 0);
 }
 
 static bool is_valid(const Flotilla__QueueMove *move, const struct slice *batch, struct batch_header *header)
@@ -97,8 +97,8 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
     if (fitting > 0) {
         uint64_t last = move->first_sequence + repeated + (uint64_t)fitting - 1;
         struct slice part = part_of(&rest, count, 0, fitting);
-        status = m->manager->admit_move != NULL
-                     ? m->manager->admit_move(m->manager->data, m->log->id, part.size)
+        status = m->runtime->admit_move != NULL
+                     ? m->runtime->admit_move(m->runtime->data, m->log->id, part.size)
                      : 0;
         if (status == 0)
             status = propose(m, move->source_log_id, last > stored ? last : stored, &part);

@@ -150,7 +150,7 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
         !topic_config_compacts(&metadata_topic_by_id(mover_metadata(m), q->topic_id)->config))
         return false;
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     return true;
@@ -171,7 +171,7 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     if (size < topic->config.retention_bytes)
         return false;
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN,
+        LOG(m->runtime->logger, LOG_WARN,
             "a dead letter waits because it exceeds its stream's retention.bytes",
             "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
@@ -198,7 +198,7 @@ static bool is_kept_by_source(struct mover *m, const struct routed *r)
     if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
         return false;
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
             "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset);
     return true;
@@ -222,7 +222,7 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
         (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
         return false;
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
             "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
     return true;
@@ -240,11 +240,11 @@ static bool lacks_subject_for(struct mover *m, const struct routed *r, const str
         return false;
     bool must_wait = topic->config.retention_subject_messages > 0;
     if (must_wait && mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its stream limits each subject",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     if (!must_wait && mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter enters a stream without its subject",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter enters a stream without its subject",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
     return must_wait;
@@ -269,7 +269,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
         return postpone(m, r, OBSTACLE_TARGET_NEEDS_SUBJECT, q->id);
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0) {
-        m->manager->create_inbox(m->manager->data, q->id);
+        m->runtime->create_inbox(m->runtime->data, q->id);
         leave_behind(m, r, OBSTACLE_TARGET_MISSING, q->id);
         return VISIT_WAIT;
     }
@@ -283,7 +283,7 @@ static enum visit pass_over_costly(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
     return postpone(m, r, OBSTACLE_ROUTE_TOO_COSTLY, 0);
@@ -294,7 +294,7 @@ static enum visit pass_over_topic(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
     if (mover_may_warn(m))
-        LOG(m->manager->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
+        LOG(m->runtime->logger, LOG_WARN, "a dead letter waits because its route has a notification exchange",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
     return postpone(m, r, OBSTACLE_ROUTE_TO_SUBSCRIPTION, 0);
@@ -358,7 +358,7 @@ static void assign(struct mover *m, const struct routed *r, struct move_key key)
     struct leg_assignment *legs = chosen_legs(m);
     size_t count = chosen_count(m);
     if (count > MOVE_LEGS_MAX) {
-        LOG(m->manager->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
+        LOG(m->runtime->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
             "log=%s offset=%lld queues=%zu limit=%d", m->log->name, (long long)key.offset, count,
             MOVE_LEGS_MAX);
         count = MOVE_LEGS_MAX;
@@ -428,7 +428,7 @@ static enum visit route_redrive(struct mover *m, const struct routed *r)
         return route(m, r, target);
     /* Unless the queue was deleted, this node's metadata is behind that of the previous leader or the client.
      */
-    return m->manager->queue_was_deleted(m->manager->data, id) ? finish(m, r->departure, MOVE_RETURNED)
+    return m->runtime->queue_was_deleted(m->runtime->data, id) ? finish(m, r->departure, MOVE_RETURNED)
                                                                : VISIT_WAIT;
 }
 
@@ -467,7 +467,7 @@ static enum visit route_dead_letter(struct mover *m, struct routed r)
     if (target != NULL)
         return route(m, &r, target);
     if (!r.sweep->awaits_dead_letter_queue)
-        m->manager->create_dead_letter_queue(m->manager->data, r.source->id);
+        m->runtime->create_dead_letter_queue(m->runtime->data, r.source->id);
     r.sweep->awaits_dead_letter_queue = true;
     leave_behind(m, &r, OBSTACLE_TARGET_MISSING, 0);
     return VISIT_PASSED_OVER;
@@ -589,7 +589,7 @@ static void readmit_targets(struct mover *m)
 void move_route_plan(struct mover *m)
 {
     add_sweeps(m);
-    if (m->sweeps == NULL || !m->manager->may_route(m->manager->data))
+    if (m->sweeps == NULL || !m->runtime->may_route(m->runtime->data))
         return;
     readmit_targets(m);
 

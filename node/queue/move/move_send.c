@@ -110,7 +110,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
 
     struct slice payload = move_batch_finish(builder);
     p->in_flight_bytes = payload.size;
-    m->manager->send(m->manager->data, (struct queue_peer){.node_id = leader.node_id}, &frame, &payload, 1);
+    m->runtime->send(m->runtime->data, (struct queue_peer){.node_id = leader.node_id}, &frame, &payload, 1);
     slice_unref(&payload);
 }
 
@@ -118,7 +118,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
 static size_t serve(struct mover *m, struct move_target *target)
 {
     struct target_progress *p = &target->progress;
-    struct queue_log_leader leader = m->manager->leader(m->manager->data, target->log_id);
+    struct queue_log_leader leader = m->runtime->leader(m->runtime->data, target->log_id);
     bool is_new_leader = leader.node_id != p->sent_to.node_id || leader.term != p->sent_to.term;
     if (leader.node_id == 0 || (!is_new_leader && mover_now_ms(m) < p->retry_ms))
         return 0;

@@ -101,7 +101,7 @@ enum queue_obstacle move_waits_obstacle(const struct mover *m, const struct move
                                         uint64_t *target_queue_id)
 {
     *target_queue_id = queue_of_log(mover_metadata(m), target->log_id);
-    if (m->manager->leader(m->manager->data, target->log_id).node_id == 0)
+    if (m->runtime->leader(m->runtime->data, target->log_id).node_id == 0)
         return OBSTACLE_TARGET_UNAVAILABLE;
     switch (target->progress.error) {
     case ERR_QUEUE_FULL:

@@ -20,12 +20,12 @@ enum {
     TARGET_REMOVALS_PER_PLAN = 16,
 };
 
-struct mover *mover_create(struct queue_log *log, const struct queue_engine_manager *manager,
+struct mover *mover_create(struct queue_log *log, const struct queue_engine_runtime *runtime,
                            const struct mover_engine *engine)
 {
     struct mover *m = memory_zalloc(sizeof(*m));
     m->log = log;
-    m->manager = manager;
+    m->runtime = runtime;
     m->engine = *engine;
     move_table_init(&m->committed);
     move_table_init(&m->ahead);

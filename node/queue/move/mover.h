@@ -79,7 +79,7 @@ struct mover_engine {
 };
 
 /* `engine` is copied. */
-struct mover *mover_create(struct queue_log *log, const struct queue_engine_manager *manager,
+struct mover *mover_create(struct queue_log *log, const struct queue_engine_runtime *runtime,
                            const struct mover_engine *engine);
 void mover_destroy(struct mover *m);
 

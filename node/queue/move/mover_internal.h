@@ -28,7 +28,7 @@ enum { SEQUENCE_BITS_PER_TERM = 32, BASE_TERM_MAX = 1 << 30 };
 
 struct mover {
     struct queue_log *log;
-    const struct queue_engine_manager *manager;
+    const struct queue_engine_runtime *runtime;
     struct mover_engine engine;
     struct move_table committed;
 
@@ -73,7 +73,7 @@ struct mover {
 
 static inline const struct metadata *mover_metadata(const struct mover *m)
 {
-    return m->manager->metadata(m->manager->data);
+    return m->runtime->metadata(m->runtime->data);
 }
 static inline uint64_t mover_now_ms(const struct mover *m)
 {

@@ -1,4 +1,5 @@
 /* Validates administrative calls and submits them to the cluster module. */
+#include "node/service/admin/admin.h"
 #include "node/archive/backup/backup.h"
 #include "node/archive/remote/location.h"
 #include "node/cluster/archive_changes.h"
@@ -12,7 +13,6 @@
 #include "node/cluster/recovery/recovery.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
-#include "node/service/admin/admin.h"
 #include "node/service/admin/control.h"
 #include "node/service/metadata_view.h"
 #include "node/service/removal/removal.h"

@@ -1,7 +1,7 @@
 /* The life cycle and metrics of the service layer. */
 #include "node/base/assert.h"
 #include "node/config/config.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/assembly/assembly.h"
 #include "node/service/data/fetch_origins.h"
@@ -54,8 +54,8 @@ void service_drain(struct service *s)
 {
     s->draining = s->sessions.waives_quotas = true;
     name_gate_drain(s->name_gate);
-    if (s->queue_manager != NULL)
-        queue_manager_drain(s->queue_manager);
+    if (s->queue_runtime != NULL)
+        queue_runtime_drain(s->queue_runtime);
 }
 
 void service_stop(struct service *s)

@@ -1,6 +1,6 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/base/assert.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/assembly/queue_router.h"
 #include "node/service/queue_router/appender.h"
 #include "node/service/queues/consume/events.h"
@@ -158,7 +158,7 @@ struct queue_router *queue_router_create(struct service *s)
     struct queue_router *r = memory_zalloc(sizeof *r);
     r->service = s;
     r->env = s->env;
-    r->link = queue_manager_link(s->queue_manager);
+    r->link = queue_runtime_link(s->queue_runtime);
     r->link_receiver = (struct queue_link_receiver){.data = r, .frame = on_frame, .reset = on_link_reset};
     r->access_observer.changed = on_access_changed;
     r->placer = placer_create(r);

@@ -8,7 +8,7 @@
 
 #include "node/service/service.h"
 
-/* The service's queue manager must be set. */
+/* The service's queue runtime must be set. */
 struct queue_router *queue_router_create(struct service *s);
 /* Fails all pending work with ERR_SHUTTING_DOWN, and stops using the lower layers. */
 void queue_router_stop(struct queue_router *r);

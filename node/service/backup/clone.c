@@ -1,7 +1,7 @@
+#include "node/service/backup/clone.h"
 #include "node/archive/clone/runner.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
-#include "node/service/backup/clone.h"
 #include "node/service/metadata_view.h"
 #include "node/service/storage_quota.h"
 #include "node/session/access.h"

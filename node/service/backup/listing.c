@@ -15,7 +15,7 @@ struct listing {
     struct history_req history;
     Flotilla__Archive__Header *newest;
     struct listing_result result;
-    uint64_t floor; /* No earlier cut can be used. */
+    uint64_t floor;     /* No earlier cut can be used. */
     uint64_t low, high; /* The oldest restore point is between these cuts. `high` is a restore point, at
                            result.oldest_ms. */
     uint64_t probe;
@@ -121,10 +121,10 @@ static void on_found(struct history_req *req, int status)
     if (status == ERR_CORRUPT && req->newest == NULL && req->bad_cut > req->oldest_cut) {
         /* The restore points before a damaged newest cut are what the operator needs now. */
         snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
-        history_load(
-            req, l->bucket,
-            (struct history_query){.target = HISTORY_RESTORE_POINT, .number = req->bad_cut, .at_ms = l->at_ms}, NULL,
-            on_found);
+        history_load(req, l->bucket,
+                     (struct history_query){
+                         .target = HISTORY_RESTORE_POINT, .number = req->bad_cut, .at_ms = l->at_ms},
+                     NULL, on_found);
         return;
     }
     l->newest = archive_header_copy(req->newest);

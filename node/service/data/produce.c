@@ -3,7 +3,7 @@
 #include "node/config/config.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/partition.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/data/admission.h"
 #include "node/service/data/produce.h"
 #include "node/service/metadata_view.h"
@@ -74,7 +74,7 @@ static void run(struct partition_call *base, struct partition *partition)
         router_finish_later(base, status);
         return;
     }
-    if (!queue_manager_takes_messages(base->service->queue_manager, partition_group_id(partition)) &&
+    if (!queue_runtime_takes_messages(base->service->queue_runtime, partition_group_id(partition)) &&
         router_delay(base, COMPLETION_WAIT_MS))
         return;
     call->req.earlier = call->earlier;

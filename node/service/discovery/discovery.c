@@ -3,7 +3,7 @@
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/transactions/transaction_op.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>
@@ -124,7 +124,7 @@ static bool transactions_have_coordinators(struct leader_wait *wait, uint64_t *r
     for (size_t i = 0; i < d->count; i++) {
         const struct partition_meta *partition =
             may_find(d, d->names[i])
-                ? transaction_manager_partition(d->service->transaction_manager, d->names[i])
+                ? transaction_runtime_partition(d->service->transaction_runtime, d->names[i])
                 : NULL;
         if (partition != NULL && view_live_leader(d->service, partition) == 0) {
             *raft_group_id = partition->raft_group_id;
@@ -142,7 +142,7 @@ static void on_transactions_topic_poll(struct env_timer *timer)
     for (size_t i = 0; i < d->count && !is_needed; i++)
         is_needed = may_find(d, d->names[i]);
     if (is_needed && !s->draining && env_now_ns(s->env) < d->deadline_ns &&
-        transaction_manager_require_topic(s->transaction_manager) == ERR_LEADER_NOT_AVAILABLE)
+        transaction_runtime_require_topic(s->transaction_runtime) == ERR_LEADER_NOT_AVAILABLE)
         env_timer_start(s->env, timer, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_transactions_topic_poll);
     else
         start_wait(d, d->count, transactions_have_coordinators);

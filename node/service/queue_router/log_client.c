@@ -1,7 +1,7 @@
 #include "node/service/queue_router/log_client.h"
 
 #include "node/base/assert.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -107,7 +107,7 @@ static void disconnect(struct log_client *c)
 static void follow_leader(struct log_client *c)
 {
     struct queue_router *r = c->router;
-    struct queue_log_leader leader = queue_manager_leader(r->service->queue_manager, c->log_id);
+    struct queue_log_leader leader = queue_runtime_leader(r->service->queue_runtime, c->log_id);
     if (log_client_is_connected(c) &&
         (leader.node_id == 0 || (leader.node_id == c->leader.node_id && leader.term == c->leader.term)))
         return;

@@ -1,6 +1,6 @@
+#include "node/service/queues/saved_cursors.h"
 #include "node/cluster/queue_changes.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/saved_cursors.h"
 #include "node/session/creators.h"
 
 const Flotilla__SavedCursor *view_saved_cursor(const struct service *s, const Flotilla__SavedCursor *key)
@@ -23,6 +23,6 @@ void saved_cursors_store(const struct session *session, struct cluster_op *op, F
     change.time_ms = service_time_ms(session->service);
     record->expires_ms = change.time_ms + lifetime_ms;
     *op = (struct cluster_op){.requester = creators_requester(session)};
-    cluster_submit(session->service->cluster, op, METADATA_COMMAND(PUT_SAVED_CURSOR, .put_saved_cursor = &change),
-                   cb);
+    cluster_submit(session->service->cluster, op,
+                   METADATA_COMMAND(PUT_SAVED_CURSOR, .put_saved_cursor = &change), cb);
 }

@@ -7,15 +7,15 @@
  * The count has no fence, so a deletion whose condition is plainly false, or one of whose partitions is down,
  * delays no other client. Catching up proves that a controller could lift the fences. Without a condition,
  * the count is followed by the submission. A purge, a discard or a seek is a single round. */
-#include "node/service/removal/events.h"
 #include "node/service/removal/removal.h"
+#include "node/service/removal/events.h"
 
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/data/stream_removal.h"
 #include "node/service/queue_access.h"
 #include "node/service/removal/survey.h"
@@ -270,7 +270,7 @@ static void on_submitted(struct cluster_op *change)
     struct removal *r = container_of(change, struct removal, change);
     if (r->spec.action == REMOVE_QUEUE && change->status != 0 &&
         error_class_of(change->status) != ERROR_OUTCOME_UNKNOWN)
-        queue_manager_expect_deletion(r->router->service->queue_manager, r->spec.id, false);
+        queue_runtime_expect_deletion(r->router->service->queue_runtime, r->spec.id, false);
     if (change->status == ERR_CONFLICT && !r->router->is_stopped) {
         start_again(r);
         return;
@@ -296,7 +296,7 @@ static void submit(struct removal *r)
     r->change = (struct cluster_op){
         .requester = r->op->requester, .removal = &record, .if_unused = (spec->conditions & IF_UNUSED) != 0};
     if (spec->action == REMOVE_QUEUE)
-        queue_manager_expect_deletion(r->router->service->queue_manager, spec->id, true);
+        queue_runtime_expect_deletion(r->router->service->queue_runtime, spec->id, true);
     if (spec->action == REMOVE_TOPIC) {
         r->change.timeout_ms = max_u64(remaining_ms(r), 1);
         cluster_delete_topic(c, &r->change, r->name, on_submitted);
@@ -558,9 +558,9 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
         env_now_ns(s->env) + (spec->timeout_ms > 0 ? spec->timeout_ms : TIMEOUT_DEFAULT_MS) * NS_PER_MS;
     list_push(&r->router->removals, &r->node);
     if (spec->action == REMOVE_QUEUE && spec->conditions == 0)
-        queue_manager_end_queue(s->queue_manager, spec->id);
+        queue_runtime_end_queue(s->queue_runtime, spec->id);
     if (spec->action == REMOVE_SESSION_QUEUES) {
-        queue_manager_each_of_session(s->queue_manager, spec->id, add_session_queue, &r->survey);
+        queue_runtime_each_of_session(s->queue_runtime, spec->id, add_session_queue, &r->survey);
         submit(r);
     } else if (spec->action == REMOVE_INDEXED) {
         stream_removal_send(spec->stream, on_stream_changed, r);
@@ -617,7 +617,7 @@ static void on_unused_removed(struct cluster_op *op)
     struct queue_router *router = op->data;
     struct unused_queue *u = container_of(op, struct unused_queue, op);
     if (op->status == ERR_IN_USE && !router->is_stopped)
-        queue_manager_note_in_use(router->service->queue_manager, u->id, u->reported_ns);
+        queue_runtime_note_in_use(router->service->queue_runtime, u->id, u->reported_ns);
     HASH_DEL(router->unused_queues, u);
     free(u);
 }

@@ -6,7 +6,7 @@
 
 #include "node/service/metadata_view.h"
 #include "node/session/access.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -83,7 +83,7 @@ int transactions_each(const struct session *session,
                       void (*each)(void *data, const struct transaction_view *view), void *data)
 {
     const struct service *s = session->service;
-    const struct topic_meta *topic = transaction_manager_topic(s->transaction_manager);
+    const struct topic_meta *topic = transaction_runtime_topic(s->transaction_runtime);
     uint32_t count = topic != NULL ? topic->partition_count : 0;
     struct listing listing = {session, each, data};
     for (uint32_t i = 0; i < count; i++)

@@ -5,7 +5,7 @@
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/util/memory.h"
 
 int transaction_find_coordinator(const struct session *session, const char *transactional_id,
@@ -17,10 +17,10 @@ int transaction_find_coordinator(const struct session *session, const char *tran
         return ERR_INVALID_ARGUMENT;
     int status = authorize(session, ACL_DESCRIBE, ACL_TRANSACTIONAL_ID, transactional_id);
     if (status == 0)
-        status = transaction_manager_require_topic(s->transaction_manager);
+        status = transaction_runtime_require_topic(s->transaction_runtime);
     if (status != 0)
         return status;
-    *node_id = view_live_leader(s, transaction_manager_partition(s->transaction_manager, transactional_id));
+    *node_id = view_live_leader(s, transaction_runtime_partition(s->transaction_runtime, transactional_id));
     return *node_id != 0 ? 0 : ERR_LEADER_NOT_AVAILABLE;
 }
 

@@ -4,7 +4,7 @@
 #include "node/cluster/role.h"
 #include "node/session/access.h"
 #include "node/session/creators.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -119,7 +119,7 @@ static void on_topic_poll(struct env_timer *timer);
 static void route(struct transaction_op *op)
 {
     struct service *s = op->service;
-    int status = transaction_manager_require_topic(s->transaction_manager);
+    int status = transaction_runtime_require_topic(s->transaction_runtime);
     if (status == ERR_LEADER_NOT_AVAILABLE && !s->draining && env_now_ns(s->env) < op->topic_deadline_ns) {
         env_timer_start(s->env, &op->topic_poll, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_topic_poll);
         return;
@@ -128,9 +128,9 @@ static void route(struct transaction_op *op)
         transaction_op_fail(op, status, "the cluster has not created " TRANSACTIONS_TOPIC " yet");
         return;
     }
-    uint32_t index = transaction_manager_partition(s->transaction_manager, op->req->transactional_id)->index;
+    uint32_t index = transaction_runtime_partition(s->transaction_runtime, op->req->transactional_id)->index;
     partition_call_init(&op->call,
-                        partition_id_of(transaction_manager_topic(s->transaction_manager)->id, index));
+                        partition_id_of(transaction_runtime_topic(s->transaction_runtime)->id, index));
     op->is_routed = true;
     router_start(&op->call, op->session, &routed_ops);
 }

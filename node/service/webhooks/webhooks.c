@@ -5,7 +5,7 @@
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/delivery_policy.h"
@@ -396,7 +396,7 @@ static bool runs_here(const struct webhooks *w, const struct queue_meta *q)
     if (!has_webhook(q) || !cluster_is_active(s->cluster))
         return false;
     uint64_t log_id = queue_log_id(cluster_metadata(s->cluster), q, 0);
-    return queue_manager_leader(s->queue_manager, log_id).node_id == cluster_self(s->cluster) &&
+    return queue_runtime_leader(s->queue_runtime, log_id).node_id == cluster_self(s->cluster) &&
            has_key_for(s, q->settings.webhook_url) && has_key_for(s, q->settings.webhook_secret);
 }
 

@@ -1,5 +1,5 @@
 #include "node/cluster/cluster.h"
-#include "node/queue/manager_internal.h"
+#include "node/queue/runtime_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/caller.h"
@@ -136,8 +136,8 @@ static bool has_released(const struct liveness *l, const char *name)
             continue;
         const struct metadata *m = cluster_metadata(n->node->cluster);
         const struct queue_meta *q = metadata_queue(m, VHOST_DEFAULT, name);
-        const struct managed_engine *e =
-            q != NULL ? manager_find_engine(n->node->service.queue_manager, queue_log_id(m, q, 0)) : NULL;
+        const struct running_engine *e =
+            q != NULL ? runtime_find_engine(n->node->service.queue_runtime, queue_log_id(m, q, 0)) : NULL;
         int64_t held;
         if (e != NULL && queue_engine_serves(e->engine, q->id) &&
             queue_engine_slowest_queue(e->engine, &held) != 0)

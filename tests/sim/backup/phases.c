@@ -1,5 +1,6 @@
-/* A restore must equal a power failure at the restore point's instant. The repeated run makes that literal: its
- * checkers know exactly what had been sent and acknowledged by then, so they need no rule for restores. */
+/* A restore must equal a power failure at the restore point's instant. The repeated run makes that literal:
+ * its checkers know exactly what had been sent and acknowledged by then, so they need no rule for restores.
+ */
 #include "node/archive/backup/backup.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"

@@ -1,8 +1,8 @@
-/* Wraps the listener and the operations of each queue log, and the frames of each queue manager. */
+/* Wraps the listener and the operations of each queue log, and the frames of each queue runtime. */
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
-#include "node/queue/manager_internal.h"
+#include "node/queue/runtime_internal.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -14,17 +14,17 @@
 
 enum { DIGEST_INTERVAL = 8 /* In entries. A difference stays in the state, so a later digest shows it. */ };
 
-struct manager_tap {
+struct runtime_tap {
     struct queue_verifier *verifier;
     struct sim_node *node;
-    struct queue_manager *manager;
-    struct queue_engine_manager services; /* The manager's own. */
-    struct queue_link_receiver receiver;  /* The manager's own. */
+    struct queue_runtime *runtime;
+    struct queue_engine_runtime services; /* The runtime's own. */
+    struct queue_link_receiver receiver;  /* The runtime's own. */
 };
 
 struct log_tap {
     struct queue_log_ops ops;
-    struct manager_tap *manager;
+    struct runtime_tap *runtime;
     struct log_model *model;
     struct queue_log *log;
     struct queue_engine *engine;
@@ -35,7 +35,7 @@ struct log_tap {
 
 static bool is_checking(const struct log_tap *t)
 {
-    return !t->manager->verifier->is_stopped;
+    return !t->runtime->verifier->is_stopped;
 }
 
 static bool is_newest_leader(const struct log_tap *t)
@@ -43,9 +43,9 @@ static bool is_newest_leader(const struct log_tap *t)
     return is_checking(t) && t->term != 0 && t->term == t->model->term;
 }
 
-static void read_definitions(const struct manager_tap *h)
+static void read_definitions(const struct runtime_tap *h)
 {
-    if (h->manager->cluster != NULL)
+    if (h->runtime->cluster != NULL)
         catalog_read_node(&h->verifier->catalog, h->node);
 }
 
@@ -61,9 +61,9 @@ static void compare_with_other_replicas(const struct log_tap *t, uint64_t index)
         bytes_append(all, &unknown, sizeof(unknown));
     uint32_t *first = (uint32_t *)all->data + index / DIGEST_INTERVAL;
     if (*first != unknown && *first != digest)
-        VERIFIER_FAIL(t->manager->verifier, "log %s: node %u has a different queue state at index %" PRIu64,
-                      t->model->name, t->manager->node->id, index);
-    verifier_count(t->manager->verifier, "queue_states_compared", *first != unknown);
+        VERIFIER_FAIL(t->runtime->verifier, "log %s: node %u has a different queue state at index %" PRIu64,
+                      t->model->name, t->runtime->node->id, index);
+    verifier_count(t->runtime->verifier, "queue_states_compared", *first != unknown);
     *first = digest;
 }
 
@@ -84,7 +84,7 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
     for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end; offset++)
         ready += replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
                  replay_due_ms(q, offset) == 0;
-    verifier_count(t->manager->verifier, "queue_backlogs_compared", ready > 0);
+    verifier_count(t->runtime->verifier, "queue_backlogs_compared", ready > 0);
     if (limits_counted_ready(served) != ready)
         replay_fail(q, end, "follows %" PRIu64 " ready messages, but the leader counts %" PRIu64, ready,
                     limits_counted_ready(served));
@@ -95,11 +95,11 @@ static void compare_plan(const struct log_tap *t)
     struct queue_engine_probe probe = queue_engine_probe(t->engine);
     if (probe.ahead == NULL || !probe.is_at_rest)
         return;
-    verifier_count(t->manager->verifier, "queue_plans_compared", 1);
+    verifier_count(t->runtime->verifier, "queue_plans_compared", 1);
     if (queue_table_digest(probe.ahead) != queue_table_digest(probe.committed))
-        VERIFIER_FAIL(t->manager->verifier,
+        VERIFIER_FAIL(t->runtime->verifier,
                       "log %s: the plan of node %u differs from the committed state at rest", t->model->name,
-                      t->manager->node->id);
+                      t->runtime->node->id);
     if (probe.applied_index == t->model->index)
         for (size_t i = 0; i < probe.served->count; i++)
             compare_backlog(t, probe.served->items[i]);
@@ -119,7 +119,7 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
                              const struct slice *batch)
 {
     const struct log_tap *t = data;
-    read_definitions(t->manager);
+    read_definitions(t->runtime);
     if (is_checking(t))
         replay_apply_batch(t->model, index, batch);
     t->listener->batch_applied(t->engine, index, header, batch);
@@ -137,12 +137,12 @@ static int on_state_applied(void *data, uint64_t index, const void *entry, size_
     int status = t->listener->state_applied(t->engine, index, entry, size);
     /* An election rarely separates a tied entry from its batch, so the model alone would seldom notice. */
     if (is_tied && table_digest(t) != before)
-        VERIFIER_FAIL(t->manager->verifier,
+        VERIFIER_FAIL(t->runtime->verifier,
                       "log %s: node %u applies the tied entry at index %" PRIu64 " before its batch",
-                      t->model->name, t->manager->node->id, index);
+                      t->model->name, t->runtime->node->id, index);
     if (status != 0 && is_checking(t))
-        VERIFIER_FAIL(t->manager->verifier, "log %s: node %u rejects the state entry at index %" PRIu64,
-                      t->model->name, t->manager->node->id, index);
+        VERIFIER_FAIL(t->runtime->verifier, "log %s: node %u rejects the state entry at index %" PRIu64,
+                      t->model->name, t->runtime->node->id, index);
     after_apply(t, index);
     return status;
 }
@@ -158,9 +158,9 @@ static int on_restore(void *data, const void *state, size_t size)
     const struct log_tap *t = data;
     int status = t->listener->restore(t->engine, state, size);
     if (status != 0)
-        VERIFIER_FAIL(t->manager->verifier, "log %s: node %u rejects a snapshot", t->model->name,
-                      t->manager->node->id);
-    verifier_count(t->manager->verifier, "queue_snapshots_restored", size > 0);
+        VERIFIER_FAIL(t->runtime->verifier, "log %s: node %u rejects a snapshot", t->model->name,
+                      t->runtime->node->id);
+    verifier_count(t->runtime->verifier, "queue_snapshots_restored", size > 0);
     return status;
 }
 
@@ -188,7 +188,7 @@ static void on_leading(void *data, bool leads, uint64_t term)
     t->term = leads ? term : 0;
     if (leads && term > t->model->term) {
         t->model->term = term;
-        holders_model_detach(&t->model->holders, t->manager->verifier, 0);
+        holders_model_detach(&t->model->holders, t->runtime->verifier, 0);
     }
     t->listener->leading(t->engine, leads, term);
     if (is_checking(t))
@@ -262,7 +262,7 @@ static const struct queue_log_listener listener = {
 static int op_propose(struct queue_log *log, const void *entry, size_t size)
 {
     const struct log_tap *t = log->listener_data;
-    read_definitions(t->manager);
+    read_definitions(t->runtime);
     int status = t->log_ops->propose(log, entry, size);
     if (status == 0 && is_newest_leader(t))
         deliveries_proposed(t->model, t->term, env_now_ns(log->env), entry, size);
@@ -289,7 +289,7 @@ static int64_t op_time_ms(const struct queue_log *log)
 
 /* ---- frames ---- */
 
-static struct log_tap *tap_of(const struct managed_engine *e)
+static struct log_tap *tap_of(const struct running_engine *e)
 {
     return e != NULL && e->log->listener == &listener ? e->log->listener_data : NULL;
 }
@@ -297,8 +297,8 @@ static struct log_tap *tap_of(const struct managed_engine *e)
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
                      const struct slice *payload)
 {
-    const struct manager_tap *h = ((struct queue_manager *)data)->probe.data;
-    const struct log_tap *t = tap_of(manager_find_engine(h->manager, frame->log_id));
+    const struct runtime_tap *h = ((struct queue_runtime *)data)->probe.data;
+    const struct log_tap *t = tap_of(runtime_find_engine(h->runtime, frame->log_id));
     if (t != NULL && is_newest_leader(t) && frame->term == t->term && frame->holder != 0) {
         holders_model_request(&t->model->holders, from, frame);
         if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE)
@@ -310,8 +310,8 @@ static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFr
 
 static void on_reset(void *data, uint32_t node_id)
 {
-    const struct manager_tap *h = ((struct queue_manager *)data)->probe.data;
-    for (const struct managed_engine *e = h->manager->engines; e != NULL; e = e->hh.next)
+    const struct runtime_tap *h = ((struct queue_runtime *)data)->probe.data;
+    for (const struct running_engine *e = h->runtime->engines; e != NULL; e = e->hh.next)
         if (tap_of(e) != NULL && is_newest_leader(tap_of(e)))
             holders_model_detach(&tap_of(e)->model->holders, h->verifier, node_id);
     h->receiver.reset(data, node_id);
@@ -329,16 +329,16 @@ static void check_stats(const struct log_tap *t, const Flotilla__QueueFrame *fra
 static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                        const struct slice *payload, unsigned payload_count)
 {
-    const struct manager_tap *h = ((struct queue_manager *)data)->probe.data;
+    const struct runtime_tap *h = ((struct queue_runtime *)data)->probe.data;
     const struct log_tap *t =
-        frame->holder != 0 ? tap_of(manager_find_engine(h->manager, frame->log_id)) : NULL;
+        frame->holder != 0 ? tap_of(runtime_find_engine(h->runtime, frame->log_id)) : NULL;
     if (t != NULL && is_newest_leader(t) && frame->term == t->term)
         holders_model_response(&t->model->holders, h->verifier, to, frame);
     if (t != NULL && is_checking(t) && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DELIVER)
         deliveries_sent(t->model, frame);
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_RESULT && frame->result->error == 0 &&
         frame->result->stats != NULL)
-        check_stats(tap_of(manager_find_engine(h->manager, frame->log_id)), frame);
+        check_stats(tap_of(runtime_find_engine(h->runtime, frame->log_id)), frame);
     h->services.send(data, to, frame, payload, payload_count);
 }
 
@@ -363,7 +363,7 @@ static struct log_model *model_of(struct queue_verifier *v, const struct queue_l
     return m;
 }
 
-static bool is_ignored(const struct manager_tap *h, const struct queue_log *log)
+static bool is_ignored(const struct runtime_tap *h, const struct queue_log *log)
 {
     const struct metadata *m = cluster_metadata(h->node->node->cluster);
     const struct partition_meta *partition;
@@ -372,9 +372,9 @@ static bool is_ignored(const struct manager_tap *h, const struct queue_log *log)
     return q != NULL && catalog_ignores(q->name);
 }
 
-static void tap_engine(void *data, struct managed_engine *e)
+static void tap_engine(void *data, struct running_engine *e)
 {
-    struct manager_tap *h = data;
+    struct runtime_tap *h = data;
     struct queue_log *log = e->log;
     /* The other topics have no queues, and some have a single replica that a fault may wipe. */
     bool may_have_queues =
@@ -394,24 +394,24 @@ static void tap_engine(void *data, struct managed_engine *e)
 
 void taps_install(struct queue_verifier *v, struct sim_node *n)
 {
-    struct queue_manager *manager = n->node->service.queue_manager;
-    struct manager_tap *h = memory_alloc(sizeof(*h));
-    *h = (struct manager_tap){v, n, manager, manager->services, manager->receiver};
-    manager->probe.data = h;
-    manager->probe.engine_added = tap_engine;
-    manager->services.relocation =
+    struct queue_runtime *runtime = n->node->service.queue_runtime;
+    struct runtime_tap *h = memory_alloc(sizeof(*h));
+    *h = (struct runtime_tap){v, n, runtime, runtime->services, runtime->receiver};
+    runtime->probe.data = h;
+    runtime->probe.engine_added = tap_engine;
+    runtime->services.relocation =
         (struct relocation_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
-    manager->services.send = send_frame;
-    manager->receiver.frame = on_frame;
-    manager->receiver.reset = on_reset;
-    for (struct managed_engine *e = manager->engines; e != NULL; e = e->hh.next)
+    runtime->services.send = send_frame;
+    runtime->receiver.frame = on_frame;
+    runtime->receiver.reset = on_reset;
+    for (struct running_engine *e = runtime->engines; e != NULL; e = e->hh.next)
         tap_engine(h, e);
     read_definitions(h);
 }
 
 void taps_check_node(const struct sim_node *n)
 {
-    for (const struct managed_engine *e = n->node->service.queue_manager->engines; e != NULL;
+    for (const struct running_engine *e = n->node->service.queue_runtime->engines; e != NULL;
          e = e->hh.next) {
         const struct log_tap *t = tap_of(e);
         if (t == NULL || t->term == 0)
@@ -419,6 +419,6 @@ void taps_check_node(const struct sim_node *n)
         op_start_offset(t->log);
         op_time_ms(t->log);
         if (is_newest_leader(t) && queue_engine_probe(t->engine).is_at_rest)
-            t->model->rest_ns = verifier_now_ns(t->manager->verifier);
+            t->model->rest_ns = verifier_now_ns(t->runtime->verifier);
     }
 }

@@ -40,7 +40,7 @@ static void check_decision(void *data, const struct producer_record *producer)
     struct txn_replicas *r = data;
     CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         const struct topic_meta *topic =
-            cluster_node_is_up(n) ? transaction_manager_topic(n->node->service.transaction_manager) : NULL;
+            cluster_node_is_up(n) ? transaction_runtime_topic(n->node->service.transaction_runtime) : NULL;
         struct partition *p =
             topic != NULL ? broker_partition(n->node->broker, topic->partitions[0].raft_group_id) : NULL;
         if (p != NULL && raft_group_is_ready_leader(partition_group(p)) &&
@@ -88,7 +88,7 @@ void txn_replicas_step(struct txn_replicas *r)
 struct sim_node *txn_replicas_marker_sender(struct sim_cluster *cluster)
 {
     CLUSTER_FOR_EACH_NODE (n, cluster)
-        if (cluster_node_is_up(n) && n->node->service.transaction_manager->markers.pending > 0)
+        if (cluster_node_is_up(n) && n->node->service.transaction_runtime->markers.pending > 0)
             return n;
     return NULL;
 }

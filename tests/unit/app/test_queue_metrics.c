@@ -1,4 +1,4 @@
-/* Tests the series that the leaders of queues export (node/queue/manager_metrics.c). */
+/* Tests the series that the leaders of queues export (node/queue/runtime_metrics.c). */
 #include "node/app/node_internal.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/recovery/recovery.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -492,7 +492,7 @@ static void test_transaction_without_coordinator_is_aborted_and_producer_gets_ne
     assert_int_equal(test_producer_init(&idle, TRANSACTION_MS), 0);
     run_for(3000);
     const struct partition_meta *log =
-        transaction_manager_partition(nodes.nodes[0]->service.transaction_manager, "open");
+        transaction_runtime_partition(nodes.nodes[0]->service.transaction_runtime, "open");
     raft_group_freeze(node(1)->options.replicas->group(node(1)->options.replicas_data, log->raft_group_id),
                       3500);
     run_for(2500);

@@ -50,7 +50,7 @@ struct rig_delivery {
 struct rig {
     struct sim *sim;
     struct env *env;
-    struct queue_engine_manager manager;
+    struct queue_engine_runtime runtime;
     struct metadata *metadata;
     struct rig_replica replicas[RIG_REPLICAS];
     struct rig_replica *leader;

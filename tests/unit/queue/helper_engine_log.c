@@ -387,12 +387,12 @@ static const struct queue_log_ops ops = {
 
 /* ---- the host ---- */
 
-static const struct metadata *manager_metadata(void *data)
+static const struct metadata *runtime_metadata(void *data)
 {
     return ((struct rig *)data)->metadata;
 }
 
-static void manager_each_queue(void *data, uint64_t log_id,
+static void runtime_each_queue(void *data, uint64_t log_id,
                                void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
                                void *each_data)
 {
@@ -403,12 +403,12 @@ static void manager_each_queue(void *data, uint64_t log_id,
             each(each_data, &r->queues[id].meta, r->partitions);
 }
 
-static bool manager_queue_was_deleted(void *data, uint64_t id)
+static bool runtime_queue_was_deleted(void *data, uint64_t id)
 {
     return id < RIG_QUEUES && ((struct rig *)data)->queues[id].state == RIG_DELETED;
 }
 
-static struct queue_log_leader manager_leader(void *data, uint64_t log_id)
+static struct queue_log_leader runtime_leader(void *data, uint64_t log_id)
 {
     (void)log_id;
     return (struct queue_log_leader){1, ((struct rig *)data)->term};
@@ -420,24 +420,24 @@ static bool host_has_ended(void *data, struct queue_peer process)
            process.boot == RIG_ROUTER_BOOT;
 }
 
-static void manager_trip_breaker(void *data, uint64_t queue_id)
+static void runtime_trip_breaker(void *data, uint64_t queue_id)
 {
     (void)queue_id;
     ((struct rig *)data)->breaker_trips++;
 }
 
-static bool manager_may_route(void *data)
+static bool runtime_may_route(void *data)
 {
     return !((struct rig *)data)->metadata_is_stale;
 }
 
-static struct served_time manager_served_time(void *data)
+static struct served_time runtime_served_time(void *data)
 {
     uint64_t now_ms = env_now_ms(((struct rig *)data)->env);
     return (struct served_time){now_ms, now_ms};
 }
 
-static void manager_delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
+static void runtime_delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
 {
     (void)queue_id, (void)cause_version;
     ((struct rig *)data)->deletions = 1; /* The host ignores repetitions. */
@@ -449,7 +449,7 @@ static bool host_is_ending(void *data, uint64_t queue_id)
     return false;
 }
 
-static bool manager_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+static bool runtime_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
                             uint64_t count, uint64_t total)
 {
     (void)log, (void)queue_id, (void)total;
@@ -525,7 +525,7 @@ void rig_restart_from_snapshot(struct rig *r, unsigned index)
     struct bytes state = {0};
     REPORT(replica, snapshot, &state);
     queue_engine_destroy(replica->engine);
-    replica->engine = queue_engine_create(&replica->log, &r->manager);
+    replica->engine = queue_engine_create(&replica->log, &r->runtime);
     assert_int_equal(REPORT(replica, restore, state.data, state.size), 0);
     bytes_close(&state);
 }
@@ -536,21 +536,21 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->sim = sim_create(seed);
     r->env = sim_host_env(sim_host_create(r->sim, "node"));
     r->metadata = metadata_create();
-    r->manager = (struct queue_engine_manager){.data = r,
+    r->runtime = (struct queue_engine_runtime){.data = r,
                                                .records = record_budget_create(CACHE_BYTES),
                                                .relocation = RELOCATION_LIMITS_DEFAULT,
-                                               .metadata = manager_metadata,
-                                               .each_queue = manager_each_queue,
-                                               .queue_was_deleted = manager_queue_was_deleted,
-                                               .leader = manager_leader,
+                                               .metadata = runtime_metadata,
+                                               .each_queue = runtime_each_queue,
+                                               .queue_was_deleted = runtime_queue_was_deleted,
+                                               .leader = runtime_leader,
                                                .has_ended = host_has_ended,
                                                .send = rig_record_frame,
-                                               .may_route = manager_may_route,
-                                               .served_time = manager_served_time,
-                                               .trip_breaker = manager_trip_breaker,
-                                               .delete_unused = manager_delete_unused,
+                                               .may_route = runtime_may_route,
+                                               .served_time = runtime_served_time,
+                                               .trip_breaker = runtime_trip_breaker,
+                                               .delete_unused = runtime_delete_unused,
                                                .is_ending = host_is_ending,
-                                               .removed = manager_removed};
+                                               .removed = runtime_removed};
     r->partitions = 1;
     r->queue_id = 1;
     list_init(&r->rejected);
@@ -563,7 +563,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
             replica->open_since[i] = INT64_MAX;
         replica->log =
             (struct queue_log){.ops = &ops, .env = r->env, .id = 5, .name = "test", .is_private = is_private};
-        replica->engine = queue_engine_create(&replica->log, &r->manager);
+        replica->engine = queue_engine_create(&replica->log, &r->runtime);
     }
     rig_elect(r, 0);
     if (settings != NULL)
@@ -607,7 +607,7 @@ void rig_stop(struct rig *r)
     free(r->entries);
     bytes_close(&r->deliveries);
     batch_builder_close(&r->builder);
-    record_budget_destroy(r->manager.records);
+    record_budget_destroy(r->runtime.records);
     metadata_destroy(r->metadata);
     sim_destroy(r->sim);
     free(r);

@@ -237,8 +237,8 @@ static void test_length_limit_stops_counting_removed_records(void **state)
 {
     (void)state;
     struct rig *r = rig_start(NULL);
-    record_budget_destroy(r->manager.records);
-    r->manager.records = record_budget_create(1); /* The cache keeps only one batch. */
+    record_budget_destroy(r->runtime.records);
+    r->runtime.records = record_budget_create(1); /* The cache keeps only one batch. */
     rig_define(r, 1, "topic=t;hold=false;max-length=4");
     for (int i = 0; i < 4; i++)
         rig_publish(r, 1, MESSAGE(0));

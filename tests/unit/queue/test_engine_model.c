@@ -58,7 +58,7 @@ static struct model *create_model(const char *settings, uint64_t seed)
     m->rig = rig_start_seeded(settings, seed);
     m->rig->data = m;
     m->rig->trims = true;
-    m->rig->manager.relocation = (struct relocation_limits){.min_bytes = 1, .wait_ms = 2};
+    m->rig->runtime.relocation = (struct relocation_limits){.min_bytes = 1, .wait_ms = 2};
     truncate_model(m);
     return m;
 }

@@ -296,7 +296,7 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ROW(admin_req),         ROW(clone_req),        ROW(produce_call),   ROW(list_offset_call),
+        ROW(admin_req),         ROW(clone_req),       ROW(produce_call),   ROW(list_offset_call),
         ROW(epoch_end_call),    ROW(lag_call),        ROW(search_step),    ROW(fetch_call),
         ROW(partition_query),   ROW(transaction_req), ROW(definition_req), ROW(inspect_req),
         ROW(result_req),        ROW(group_req),       ROW(restore_req),    ROW(election_req),

@@ -6,7 +6,7 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/service/data/produce.h"
 #include "node/storage/log/log_aborts.h"
-#include "node/transaction/manager.h"
+#include "node/transaction/runtime.h"
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -51,7 +51,7 @@ unsigned test_producer_coordinator(struct test_producer *p)
         if (p->cluster->nodes[i] == NULL)
             continue;
         running = i;
-        meta = transaction_manager_partition(p->cluster->nodes[i]->service.transaction_manager,
+        meta = transaction_runtime_partition(p->cluster->nodes[i]->service.transaction_runtime,
                                              p->req.transactional_id);
     }
     /* Any node can have the topic created. */

@@ -174,7 +174,7 @@ static void evict(struct served_queue *q, const struct range *entry)
     if (has_overflowed(q) &&
         hashed_owner(q, (uint64_t)entry->first, entry->sequence_base) != holders_find(q, &entry->holder)) {
         if (!q->holders->has_moved_keys)
-            LOG(q->leader->replica->manager->logger, LOG_WARN,
+            LOG(q->leader->replica->runtime->logger, LOG_WARN,
                 "idle keys change their consumer, because a queue with too many keys has got new consumers",
                 "partition=%s queue_id=%" PRIu64 " keys=%" PRIu64, q->leader->log->name, q->id,
                 q->state->assignments.count - 1);

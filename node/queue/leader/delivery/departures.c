@@ -49,15 +49,15 @@ static struct range returned_range(struct leader *l, const struct range *moving,
 /* Returns the frame that passes a departure's advisory to the subscribers, or NULL if it has none. */
 static struct output *create_announcement(struct leader *l, uint64_t queue_id, int64_t offset)
 {
-    const struct queue_engine_manager *manager = l->replica->manager;
-    const struct queue_meta *q = metadata_queue_by_id(manager->metadata(manager->data), queue_id);
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
+    const struct queue_meta *q = metadata_queue_by_id(runtime->metadata(runtime->data), queue_id);
     struct departure departure;
     struct advisory advisory;
     char subject[ADVISORY_SUBJECT_SIZE];
     if (q == NULL || l->log->is_private || !leader_next_departure(l, queue_id, offset, &departure) ||
         !departure_advisory(&departure, q, &advisory, subject))
         return NULL;
-    struct recipient to = {.peer.node_id = manager->leader(manager->data, l->log->id).node_id};
+    struct recipient to = {.peer.node_id = runtime->leader(runtime->data, l->log->id).node_id};
     if (to.peer.node_id == 0)
         return NULL;
     struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_ADVISORY);

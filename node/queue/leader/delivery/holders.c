@@ -241,8 +241,8 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 
 static bool has_ended(const struct served_queue *q, const struct holder *h)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
-    return manager->has_ended(manager->data, (struct queue_peer){h->id.node_id, h->id.boot});
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return runtime->has_ended(runtime->data, (struct queue_peer){h->id.node_id, h->id.boot});
 }
 
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
@@ -428,10 +428,10 @@ static bool breaker_is_armed(const struct served_queue *q)
 
 static void trip(struct served_queue *q)
 {
-    const struct queue_engine_manager *manager = q->leader->replica->manager;
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     breaker_reset(&q->holders->breaker);
     served_queue_set_flag(q, QUEUE_TRIPPED, true);
-    manager->trip_breaker(manager->data, q->id);
+    runtime->trip_breaker(runtime->data, q->id);
 }
 
 static void feed_breaker(struct served_queue *q, uint64_t count, bool is_dead)

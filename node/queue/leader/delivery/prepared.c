@@ -159,9 +159,9 @@ void prepared_release_orphans(struct served_queue *q)
     struct leader *l = q->leader;
     if (!l->has_prepared)
         return;
-    const struct queue_engine_manager *manager = l->replica->manager;
-    int64_t first_id = metadata_recovered_producer_id(manager->metadata(manager->data));
-    uint64_t wait_ms = manager->transaction_max_timeout_ms + MARKER_DELAY_MS;
+    const struct queue_engine_runtime *runtime = l->replica->runtime;
+    int64_t first_id = metadata_recovered_producer_id(runtime->metadata(runtime->data));
+    uint64_t wait_ms = runtime->transaction_max_timeout_ms + MARKER_DELAY_MS;
     uint64_t now_ns = env_now_ns(l->log->env);
     if (first_id != l->orphans.first_id)
         l->orphans = (struct orphan_wait){first_id, now_ns + wait_ms * NS_PER_MS};

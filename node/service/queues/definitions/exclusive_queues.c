@@ -2,7 +2,7 @@
  * own changes and precedes those of later sessions, so it covers a declaration that is still pending, and a
  * name can be declared again without waiting for it. */
 #include "node/base/sorted_set.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/service/admin/clients.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"
@@ -105,7 +105,7 @@ void queues_end_session(const struct session *session)
     owner->has_ended = true;
     env_timer_stop(owner->service->env, &owner->retry);
     owner->cause_version = session->is_lost ? 0 : metadata_version(cluster_metadata(owner->service->cluster));
-    queue_manager_end_session(owner->service->queue_manager, session->id);
+    queue_runtime_end_session(owner->service->queue_runtime, session->id);
     /* The clients of a stopping node reconnect to another one, and may declare the same names there. */
     delete_queues(owner);
 }

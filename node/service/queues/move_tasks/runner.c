@@ -6,7 +6,7 @@
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include "node/selector/selector.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
@@ -81,7 +81,7 @@ static bool runs_here(const struct service *s, const struct queue_meta *q)
     if (q == NULL || queue_active_move_task(q) == NULL || cluster_role(s->cluster) != ROLE_PRIMARY)
         return false;
     uint64_t log_id = queue_log_id(view_metadata(s), q, 0);
-    return queue_manager_leader(s->queue_manager, log_id).node_id == cluster_self(s->cluster);
+    return queue_runtime_leader(s->queue_runtime, log_id).node_id == cluster_self(s->cluster);
 }
 
 /* Returns the run's queue, or NULL if the run is over. */

@@ -436,10 +436,10 @@ static void on_retry(struct env_timer *timer)
  * coordinator has responded to one call or, with `repeats`, until the deadline. */
 static bool call(struct commit *c, enum own_call_kind kind, bool repeats)
 {
-    struct transaction_manager *host = c->router->service->transaction_manager;
+    struct transaction_runtime *host = c->router->service->transaction_runtime;
     if (c->is_calling || env_timer_running(&c->retry))
         return false;
-    if (!c->has_result && transaction_manager_is_stopped(host)) {
+    if (!c->has_result && transaction_runtime_is_stopped(host)) {
         c->result = ERR_TRANSACTION_UNVERIFIED;
         return true;
     }

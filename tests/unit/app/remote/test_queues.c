@@ -1,7 +1,7 @@
 /* Tests queues, stream consumers and deduplication on records that are in the bucket. */
 #include "node/queue/engine_probe.h"
-#include "node/queue/manager_internal.h"
 #include "node/queue/records/side_internal.h"
+#include "node/queue/runtime_internal.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "proto/queue/message.h"
 #include "tests/unit/app/remote/readers.h"
@@ -93,8 +93,8 @@ static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitio
 
 static int64_t index_start(unsigned node)
 {
-    const struct managed_engine *hosted =
-        manager_find_engine(cluster.nodes[node]->service.queue_manager, group_id);
+    const struct running_engine *hosted =
+        runtime_find_engine(cluster.nodes[node]->service.queue_runtime, group_id);
     return queue_engine_probe(hosted->engine).index->start_offset;
 }
 

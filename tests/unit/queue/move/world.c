@@ -81,7 +81,7 @@ static struct world *world_of(void *rig)
     return ((struct world_log *)((struct rig *)rig)->data)->world;
 }
 
-static void manager_send(void *rig, struct queue_peer to, const Flotilla__QueueFrame *frame,
+static void runtime_send(void *rig, struct queue_peer to, const Flotilla__QueueFrame *frame,
                          const struct slice *payload, unsigned payload_count)
 {
     struct world *w = world_of(rig);
@@ -98,7 +98,7 @@ static void manager_send(void *rig, struct queue_peer to, const Flotilla__QueueF
         enqueue(w, frame, is_move ? payload : NULL);
 }
 
-static void manager_each_queue(void *rig, uint64_t log_id,
+static void runtime_each_queue(void *rig, uint64_t log_id,
                                void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
                                void *each_data)
 {
@@ -114,24 +114,24 @@ static void manager_each_queue(void *rig, uint64_t log_id,
     }
 }
 
-static bool manager_queue_was_deleted(void *rig, uint64_t queue_id)
+static bool runtime_queue_was_deleted(void *rig, uint64_t queue_id)
 {
     return metadata_queue_was_deleted(world_of(rig)->metadata, queue_id);
 }
 
-static struct queue_log_leader manager_leader(void *rig, uint64_t log_id)
+static struct queue_log_leader runtime_leader(void *rig, uint64_t log_id)
 {
     const struct world_log *log = find_log(world_of(rig), log_id);
     return (struct queue_log_leader){log->has_no_leader ? 0 : NODE, log->rig->term};
 }
 
-static void manager_create_dead_letter_queue(void *rig, uint64_t queue_id)
+static void runtime_create_dead_letter_queue(void *rig, uint64_t queue_id)
 {
     (void)queue_id;
     world_of(rig)->dead_letter_queue_requests++;
 }
 
-static void manager_create_inbox(void *rig, uint64_t queue_id)
+static void runtime_create_inbox(void *rig, uint64_t queue_id)
 {
     world_of(rig)->requested_inbox = queue_id;
 }
@@ -143,12 +143,12 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     struct world_log *log = r->data = &w->logs[w->log_count++];
     *log = (struct world_log){.world = w, .rig = r, .own_metadata = r->metadata};
     r->metadata = w->metadata;
-    r->manager.send = manager_send;
-    r->manager.each_queue = manager_each_queue;
-    r->manager.queue_was_deleted = manager_queue_was_deleted;
-    r->manager.leader = manager_leader;
-    r->manager.create_dead_letter_queue = manager_create_dead_letter_queue;
-    r->manager.create_inbox = manager_create_inbox;
+    r->runtime.send = runtime_send;
+    r->runtime.each_queue = runtime_each_queue;
+    r->runtime.queue_was_deleted = runtime_queue_was_deleted;
+    r->runtime.leader = runtime_leader;
+    r->runtime.create_dead_letter_queue = runtime_create_dead_letter_queue;
+    r->runtime.create_inbox = runtime_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
         r->replicas[i].log.id = id;
         r->replicas[i].log.partition = partition;

@@ -5,8 +5,8 @@
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "node/service/transactions/transactions.h"
 #include "node/transaction/coordinator.h"
-#include "node/transaction/manager.h"
 #include "node/transaction/markers.h"
+#include "node/transaction/runtime.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
@@ -422,7 +422,7 @@ static void commit_without_marker(void)
     assert_int_equal(commit(), 0);
     char id[32], settings[32];
     snprintf(id, sizeof id, OWN_TRANSACTIONAL_ID_PREFIX "%u-0", f.follower + 1);
-    uint64_t group_id = transaction_manager_partition(service_at(0)->transaction_manager, id)->raft_group_id;
+    uint64_t group_id = transaction_runtime_partition(service_at(0)->transaction_runtime, id)->raft_group_id;
     unsigned coordinator = cluster_leader(service_at(f.follower)->cluster, group_id, NULL) - 1;
     struct transaction_view view;
     assert_true(transaction_coordinator_view(

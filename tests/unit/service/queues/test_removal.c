@@ -5,7 +5,7 @@
 
 #include "node/frontend/common/destinations/destination.h"
 #include "node/queue/engine_probe.h"
-#include "node/queue/manager_internal.h"
+#include "node/queue/runtime_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/queue_router/router.h"
@@ -82,8 +82,8 @@ static void start_topic_deletion(unsigned conditions)
 
 static bool is_fenced(void *log_id)
 {
-    const struct managed_engine *h =
-        manager_find_engine(f.at[f.leader].session.service->queue_manager, *(uint64_t *)log_id);
+    const struct running_engine *h =
+        runtime_find_engine(f.at[f.leader].session.service->queue_runtime, *(uint64_t *)log_id);
     const struct queue_table *table = queue_engine_probe(h->engine).ahead;
     const struct queue_state *q = queue_table_find(table, f.queue_id);
     return table->topic_fence.number != 0 || (q != NULL && q->fence.number != 0);

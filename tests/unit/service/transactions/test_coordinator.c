@@ -437,7 +437,7 @@ static void test_full_share_of_memory_rejects_only_new_ids(void **state)
     test_producer_open(&other, cluster, "other", TRANSACTION_V2);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
     for (unsigned i = 0; i < NODES; i++) {
-        struct transaction_manager_options *o = &cluster->nodes[i]->service.transaction_manager->options;
+        struct transaction_runtime_options *o = &cluster->nodes[i]->service.transaction_runtime->options;
         assert_int_equal(o->tables_bytes, 16 << 20);
         o->tables_bytes = ID_OVERHEAD_BYTES;
     }
@@ -454,7 +454,7 @@ static void test_new_cluster_never_reports_transactions_as_unsupported(void **st
     int status = ERR_LEADER_NOT_AVAILABLE;
     for (unsigned step = 0; step < 100000 && status == ERR_LEADER_NOT_AVAILABLE; step++) {
         sim_run_for(cluster->sim, NS_PER_MS / 10);
-        status = transaction_manager_require_topic(cluster->nodes[step % NODES]->service.transaction_manager);
+        status = transaction_runtime_require_topic(cluster->nodes[step % NODES]->service.transaction_runtime);
     }
     assert_int_equal(status, 0);
 }

@@ -1,11 +1,11 @@
-/* The state that the files of the queue manager share:
+/* The state that the files of the queue runtime share:
  *
- *   manager.c           the engines, and the events that reach them
- *   manager_requests.c  the changes of definitions that engines request
- *   manager_metrics.c   the metrics of each queue
- *   manager_reports.c   removed messages, and the use of the disk */
-#ifndef QUEUE_MANAGER_INTERNAL_H
-#define QUEUE_MANAGER_INTERNAL_H
+ *   runtime.c           the engines, and the events that reach them
+ *   runtime_requests.c  the changes of definitions that engines request
+ *   runtime_metrics.c   the metrics of each queue
+ *   runtime_reports.c   removed messages, and the use of the disk */
+#ifndef QUEUE_RUNTIME_INTERNAL_H
+#define QUEUE_RUNTIME_INTERNAL_H
 
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
@@ -13,16 +13,16 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/queue/log/memory_log.h"
 #include "node/queue/log/partition_log.h"
-#include "node/queue/manager.h"
+#include "node/queue/runtime.h"
 #include <limits.h>
 
-struct managed_engine {
+struct running_engine {
     uint64_t log_id;
     struct queue_log *log;
     struct queue_engine *engine;
-    uint64_t read_generation;  /* The generation of the manager in which it last read all definitions. */
+    uint64_t read_generation;  /* The generation of the runtime in which it last read all definitions. */
     uint64_t stats_generation; /* The generation of the metrics that last included it. */
-    bool takes_messages;       /* See queue_manager_takes_messages. It stays true. */
+    bool takes_messages;       /* See queue_runtime_takes_messages. It stays true. */
     UT_hash_handle hh;
 };
 
@@ -37,7 +37,7 @@ struct known_queue {
     bool is_ending;           /* This process has asked for its deletion. */
     uint64_t session_id;      /* Not 0 if it is exclusive to a session of this process. */
     bool expects_deletion;    /* This process has submitted a deletion, which may fail. */
-    uint64_t found_in_use_ns; /* See struct queue_engine_manager. */
+    uint64_t found_in_use_ns; /* See struct queue_engine_runtime. */
     UT_hash_handle hh;
 };
 
@@ -48,7 +48,7 @@ struct recent_drop {
     char vhost[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1]; /* The report outlasts the queue. */
 };
 
-enum manager_request_kind {
+enum runtime_request_kind {
     REQUEST_DEAD_LETTER_QUEUE,
     REQUEST_INBOX,
     REQUEST_LOG_COMPLETION,
@@ -57,33 +57,33 @@ enum manager_request_kind {
     REQUEST_TOPIC_FENCE
 };
 
-struct manager_metrics {
+struct runtime_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */
     size_t replicated_series, transient_series;
     uint64_t generation;
-    uint64_t marked_generation; /* The manager's generation for which holds_dead_letters was computed. */
+    uint64_t marked_generation; /* The runtime's generation for which holds_dead_letters was computed. */
     uint64_t omitted, moved_keys;
     struct env_timer refresh;
     struct metric node_metrics[5];
 };
 
-struct queue_manager {
-    struct queue_manager_options options;
-    struct cluster *cluster; /* NULL before queue_manager_set_cluster and after queue_manager_stop. */
+struct queue_runtime {
+    struct queue_runtime_options options;
+    struct cluster *cluster; /* NULL before queue_runtime_set_cluster and after queue_runtime_stop. */
     struct queue_link *link;
     struct queue_link_receiver receiver;
     struct rpc_observer observer;
     struct partition_log_owner log_owner;
-    struct queue_engine_manager services;
+    struct queue_engine_runtime services;
     struct memory_log_budget transient_budget;
     char transient_directory[PATH_MAX];
     struct metadata *no_metadata; /* Stands in for the cluster's metadata while replicas close. */
 
-    struct managed_engine *engines; /* Hash table, keyed by log id. */
+    struct running_engine *engines; /* Hash table, keyed by log id. */
     struct known_queue *queues;    /* Hash table, keyed by queue id. */
     uint64_t generation;
-    struct manager_request *requests; /* Hash table, keyed by queue id and kind. */
-    struct manager_metrics metrics;
+    struct runtime_request *requests; /* Hash table, keyed by queue id and kind. */
+    struct runtime_metrics metrics;
     struct recent_drop drops[RECENT_DROPS];
     struct report_budget {
         uint64_t until_ms;
@@ -94,39 +94,39 @@ struct queue_manager {
     /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
     struct {
         void *data;
-        void (*engine_added)(void *data, struct managed_engine *engine);
+        void (*engine_added)(void *data, struct running_engine *engine);
     } probe;
     enum cluster_role role; /* This field and the next are as the engines have last seen them. */
     bool is_paused;
 };
 
-/* ---- manager.c ---- */
+/* ---- runtime.c ---- */
 
-const struct metadata *manager_metadata(const struct queue_manager *manager);
+const struct metadata *runtime_metadata(const struct queue_runtime *runtime);
 /* These two return NULL if there is no match. */
-struct managed_engine *manager_find_engine(const struct queue_manager *manager, uint64_t log_id);
-struct known_queue *manager_find_queue(const struct queue_manager *manager, uint64_t queue_id);
+struct running_engine *runtime_find_engine(const struct queue_runtime *runtime, uint64_t log_id);
+struct known_queue *runtime_find_queue(const struct queue_runtime *runtime, uint64_t queue_id);
 
-/* ---- manager_requests.c ---- */
+/* ---- runtime_requests.c ---- */
 
 /* Starts the request in the next loop iteration, unless the same one is pending. */
-void manager_request(struct queue_manager *manager, enum manager_request_kind kind, uint64_t queue_id);
-/* Implements `lift_fence` of struct queue_engine_manager. */
-void manager_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
+void runtime_request(struct queue_runtime *runtime, enum runtime_request_kind kind, uint64_t queue_id);
+/* Implements `lift_fence` of struct queue_engine_runtime. */
+void runtime_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
-void manager_requests_stop(struct queue_manager *manager);
+void runtime_requests_stop(struct queue_runtime *runtime);
 
-/* ---- manager_reports.c ---- */
+/* ---- runtime_reports.c ---- */
 
-/* Implements `removed` of struct queue_engine_manager. */
-bool manager_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+/* Implements `removed` of struct queue_engine_runtime. */
+bool runtime_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
                             uint64_t count, uint64_t total);
 
-/* ---- manager_metrics.c ---- */
+/* ---- runtime_metrics.c ---- */
 
-void manager_metrics_start(struct queue_manager *manager);
+void runtime_metrics_start(struct queue_runtime *runtime);
 /* Starts the periodic refresh, which runs only while the cluster has queues. */
-void manager_metrics_wake(struct queue_manager *manager);
-void manager_metrics_stop(struct queue_manager *manager);
+void runtime_metrics_wake(struct queue_runtime *runtime);
+void runtime_metrics_stop(struct queue_runtime *runtime);
 
 #endif

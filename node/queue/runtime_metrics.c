@@ -1,10 +1,10 @@
 /* Exports the counts of each queue partition that this node leads. Clients create queues, so the number of
  * series is limited. */
-#include "node/queue/manager_internal.h"
+#include "node/queue/runtime_internal.h"
 
-#include "node/queue/manager_figures.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/replica.h"
+#include "node/queue/runtime_figures.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -94,7 +94,7 @@ static double read_gauge(void *data)
 }
 
 /* Returns the number of series that share a limit with those of the log. */
-static size_t *series_count(struct manager_metrics *metrics, uint64_t log_id)
+static size_t *series_count(struct runtime_metrics *metrics, uint64_t log_id)
 {
     return log_id & QUEUE_LOG_TRANSIENT ? &metrics->transient_series : &metrics->replicated_series;
 }
@@ -113,15 +113,15 @@ static size_t format_labels(char labels[LABELS_SIZE], const struct queue_meta *q
                             partition);
 }
 
-static struct queue_series *series_create(struct queue_manager *manager, const struct queue_meta *q,
+static struct queue_series *series_create(struct queue_runtime *runtime, const struct queue_meta *q,
                                           const struct queue_log *log)
 {
     char labels[LABELS_SIZE];
-    struct metrics *m = manager->options.metrics;
+    struct metrics *m = runtime->options.metrics;
     struct queue_series *series = memory_zalloc(sizeof *series);
     series->key = (struct queue_series_key){q->id, log->id};
-    HASH_ADD(hh, manager->metrics.series, key, sizeof series->key, series);
-    ++*series_count(&manager->metrics, log->id);
+    HASH_ADD(hh, runtime->metrics.series, key, sizeof series->key, series);
+    ++*series_count(&runtime->metrics, log->id);
     format_labels(labels, q, log);
 #define X(id, name, help, value)                                                                             \
     metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, labels, read_gauge,                       \
@@ -163,7 +163,7 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
 }
 
 /* Removes the series that the current refresh has not visited. */
-static void sweep(struct manager_metrics *metrics)
+static void sweep(struct runtime_metrics *metrics)
 {
     struct queue_series *series, *next;
     HASH_ITER (hh, metrics->series, series, next) {
@@ -184,29 +184,29 @@ static void sweep(struct manager_metrics *metrics)
 
 static void mark_dead_letter_queue(void *data, const struct queue_meta *source)
 {
-    const struct queue_manager *manager = data;
+    const struct queue_runtime *runtime = data;
     char name[QUEUE_NAME_MAX + 1];
     if (source->settings.dead_letter != DEAD_LETTER_QUEUE)
         return;
     queue_dead_letter_name(source->name, &source->settings, name);
-    const struct queue_meta *target = metadata_queue(manager_metadata(manager), source->vhost, name);
-    struct known_queue *k = target != NULL ? manager_find_queue(manager, target->id) : NULL;
+    const struct queue_meta *target = metadata_queue(runtime_metadata(runtime), source->vhost, name);
+    struct known_queue *k = target != NULL ? runtime_find_queue(runtime, target->id) : NULL;
     if (k != NULL)
         k->holds_dead_letters = true;
 }
 
-static void mark_dead_letter_queues(struct queue_manager *manager)
+static void mark_dead_letter_queues(struct queue_runtime *runtime)
 {
-    if (manager->metrics.marked_generation == manager->generation)
+    if (runtime->metrics.marked_generation == runtime->generation)
         return;
-    manager->metrics.marked_generation = manager->generation;
-    for (struct known_queue *k = manager->queues; k != NULL; k = k->hh.next)
+    runtime->metrics.marked_generation = runtime->generation;
+    for (struct known_queue *k = runtime->queues; k != NULL; k = k->hh.next)
         k->holds_dead_letters = false;
-    metadata_each_queue(manager_metadata(manager), mark_dead_letter_queue, manager);
+    metadata_each_queue(runtime_metadata(runtime), mark_dead_letter_queue, runtime);
 }
 
 struct walk {
-    struct queue_manager *manager;
+    struct queue_runtime *runtime;
     const struct queue_log *log;
     size_t visited;
 };
@@ -221,7 +221,7 @@ static void set_removed(const struct walk *walk, struct queue_series *series, co
             char labels[LABELS_SIZE];
             size_t used = format_labels(labels, q, walk->log);
             snprintf(labels + used, sizeof labels - used, ",rule=\"%s\"", queue_rules[rule].name);
-            metrics_add_counter(walk->manager->options.metrics, &series->removed_metrics[rule],
+            metrics_add_counter(walk->runtime->options.metrics, &series->removed_metrics[rule],
                                 "flotilla_queue_removed_total",
                                 "Messages that a rule has removed from the queue.", labels,
                                 &series->removed[rule]);
@@ -239,9 +239,9 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
 {
     struct walk *walk = data;
     walk->visited++;
-    struct manager_metrics *metrics = &walk->manager->metrics;
-    const struct queue_meta *q = metadata_queue_by_id(manager_metadata(walk->manager), queue_id);
-    const struct known_queue *k = manager_find_queue(walk->manager, queue_id);
+    struct runtime_metrics *metrics = &walk->runtime->metrics;
+    const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(walk->runtime), queue_id);
+    const struct known_queue *k = runtime_find_queue(walk->runtime, queue_id);
     const struct queue_series_key key = {queue_id, walk->log->id};
     struct queue_series *series;
     if (q == NULL || k == NULL)
@@ -255,10 +255,10 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
         return;
     }
     if (series == NULL)
-        series = series_create(walk->manager, q, walk->log);
+        series = series_create(walk->runtime, q, walk->log);
     if (stats->dead_lettered > stats->inherited_dead_lettered &&
         stats->dead_lettered > series->counters[COUNTER_dead_lettered])
-        series->figures.dead_letter_ms = env_now_ms(walk->manager->options.env);
+        series->figures.dead_letter_ms = env_now_ms(walk->runtime->options.env);
     series->generation = metrics->generation;
     series_set(series, stats, q, k);
     set_removed(walk, series, q, stats);
@@ -268,120 +268,120 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
 static void continue_refresh(struct env_timer *timer)
 {
     enum { VISITS_PER_ITERATION = 4096 };
-    struct queue_manager *manager = container_of(timer, struct queue_manager, metrics.refresh);
-    struct walk walk = {.manager = manager};
-    for (struct managed_engine *h = manager->engines; h != NULL; h = h->hh.next) {
-        manager->metrics.moved_keys += queue_engine_take_moved_keys(h->engine);
-        if (h->stats_generation == manager->metrics.generation)
+    struct queue_runtime *runtime = container_of(timer, struct queue_runtime, metrics.refresh);
+    struct walk walk = {.runtime = runtime};
+    for (struct running_engine *h = runtime->engines; h != NULL; h = h->hh.next) {
+        runtime->metrics.moved_keys += queue_engine_take_moved_keys(h->engine);
+        if (h->stats_generation == runtime->metrics.generation)
             continue;
         if (walk.visited >= VISITS_PER_ITERATION) {
-            env_timer_start(manager->options.env, timer, 0, continue_refresh);
+            env_timer_start(runtime->options.env, timer, 0, continue_refresh);
             return;
         }
-        h->stats_generation = manager->metrics.generation;
+        h->stats_generation = runtime->metrics.generation;
         walk.log = h->log;
         queue_engine_each_stats(h->engine, update_series, &walk);
     }
-    sweep(&manager->metrics);
-    manager_metrics_wake(manager);
+    sweep(&runtime->metrics);
+    runtime_metrics_wake(runtime);
 }
 
 static void on_refresh(struct env_timer *timer)
 {
-    struct queue_manager *manager = container_of(timer, struct queue_manager, metrics.refresh);
-    manager->metrics.generation++;
-    manager->metrics.omitted = 0;
-    mark_dead_letter_queues(manager);
+    struct queue_runtime *runtime = container_of(timer, struct queue_runtime, metrics.refresh);
+    runtime->metrics.generation++;
+    runtime->metrics.omitted = 0;
+    mark_dead_letter_queues(runtime);
     continue_refresh(timer);
 }
 
-void manager_metrics_wake(struct queue_manager *manager)
+void runtime_metrics_wake(struct queue_runtime *runtime)
 {
-    if (manager->queues != NULL && !env_timer_running(&manager->metrics.refresh))
-        env_timer_start(manager->options.env, &manager->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
+    if (runtime->queues != NULL && !env_timer_running(&runtime->metrics.refresh))
+        env_timer_start(runtime->options.env, &runtime->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void queue_manager_each_figures(const struct queue_manager *manager, queue_figures_visitor each, void *data)
+void queue_runtime_each_figures(const struct queue_runtime *runtime, queue_figures_visitor each, void *data)
 {
-    for (const struct queue_series *s = manager->metrics.series; s != NULL; s = s->hh.next) {
-        const struct queue_meta *q = metadata_queue_by_id(manager_metadata(manager), s->key.queue_id);
+    for (const struct queue_series *s = runtime->metrics.series; s != NULL; s = s->hh.next) {
+        const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), s->key.queue_id);
         if (q != NULL)
             each(data, q, &s->figures);
     }
 }
 
-const struct queue_figures *queue_manager_find_figures(const struct queue_manager *manager, uint64_t queue_id,
+const struct queue_figures *queue_runtime_find_figures(const struct queue_runtime *runtime, uint64_t queue_id,
                                                        uint64_t log_id)
 {
     const struct queue_series_key key = {queue_id, log_id};
     const struct queue_series *series;
-    HASH_FIND(hh, manager->metrics.series, &key, sizeof key, series);
+    HASH_FIND(hh, runtime->metrics.series, &key, sizeof key, series);
     return series != NULL ? &series->figures : NULL;
 }
 
-void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each,
+void queue_runtime_each_obstacle(const struct queue_runtime *runtime, queue_obstacles_visitor each,
                                  void *data)
 {
-    for (const struct queue_series *s = manager->metrics.series; s != NULL; s = s->hh.next) {
+    for (const struct queue_series *s = runtime->metrics.series; s != NULL; s = s->hh.next) {
         if (!has_obstacle(&s->obstacles))
             continue;
-        const struct queue_meta *q = metadata_queue_by_id(manager_metadata(manager), s->key.queue_id);
+        const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), s->key.queue_id);
         if (q != NULL)
             each(data, q, &s->obstacles,
-                 metadata_queue_by_id(manager_metadata(manager), s->obstacles.target_queue_id));
+                 metadata_queue_by_id(runtime_metadata(runtime), s->obstacles.target_queue_id));
     }
 }
 
 /* ---- the node's totals ---- */
 
-struct traffic queue_manager_transient_traffic(const struct queue_manager *manager)
+struct traffic queue_runtime_transient_traffic(const struct queue_runtime *runtime)
 {
-    return manager->transient_budget.appended;
+    return runtime->transient_budget.appended;
 }
 
 static double read_cache_bytes(void *data)
 {
-    return (double)record_budget_used_bytes(((const struct queue_manager *)data)->services.records);
+    return (double)record_budget_used_bytes(((const struct queue_runtime *)data)->services.records);
 }
 
 static double read_transient_bytes(void *data)
 {
-    return (double)((const struct queue_manager *)data)->transient_budget.used_bytes;
+    return (double)((const struct queue_runtime *)data)->transient_budget.used_bytes;
 }
 
 static double read_spilled_bytes(void *data)
 {
-    return (double)((const struct queue_manager *)data)->transient_budget.spilled_bytes;
+    return (double)((const struct queue_runtime *)data)->transient_budget.spilled_bytes;
 }
 
 static double read_omitted(void *data)
 {
-    return (double)((const struct queue_manager *)data)->metrics.omitted;
+    return (double)((const struct queue_runtime *)data)->metrics.omitted;
 }
 
-void manager_metrics_start(struct queue_manager *manager)
+void runtime_metrics_start(struct queue_runtime *runtime)
 {
-    struct metrics *m = manager->options.metrics;
-    struct metric *metrics = manager->metrics.node_metrics;
+    struct metrics *m = runtime->options.metrics;
+    struct metric *metrics = runtime->metrics.node_metrics;
     metrics_add_gauge(m, &metrics[0], "flotilla_queue_cache_bytes",
-                      "Memory of the records that queue leaders cache.", NULL, read_cache_bytes, manager);
+                      "Memory of the records that queue leaders cache.", NULL, read_cache_bytes, runtime);
     metrics_add_gauge(m, &metrics[1], "flotilla_queue_transient_bytes",
-                      "Memory of the messages in transient queues.", NULL, read_transient_bytes, manager);
+                      "Memory of the messages in transient queues.", NULL, read_transient_bytes, runtime);
     metrics_add_gauge(
         m, &metrics[2], "flotilla_queue_partitions_omitted",
         "Queue partitions that this node leads but has no series for, because of the limit on series.", NULL,
-        read_omitted, manager);
+        read_omitted, runtime);
     metrics_add_gauge(m, &metrics[3], "flotilla_queue_transient_disk_bytes",
-                      "Backlog of transient queues that is on disk.", NULL, read_spilled_bytes, manager);
+                      "Backlog of transient queues that is on disk.", NULL, read_spilled_bytes, runtime);
     metrics_add_counter(m, &metrics[4], "flotilla_queue_moved_keys_total",
                         "Idle sticky keys that lost their consumer, because their queue has too many keys.",
-                        NULL, &manager->metrics.moved_keys);
+                        NULL, &runtime->metrics.moved_keys);
 }
 
-void manager_metrics_stop(struct queue_manager *manager)
+void runtime_metrics_stop(struct queue_runtime *runtime)
 {
-    struct manager_metrics *metrics = &manager->metrics;
-    env_timer_stop(manager->options.env, &metrics->refresh);
+    struct runtime_metrics *metrics = &runtime->metrics;
+    env_timer_stop(runtime->options.env, &metrics->refresh);
     metrics->generation++;
     sweep(metrics);
     for (size_t i = 0; i < sizeof metrics->node_metrics / sizeof metrics->node_metrics[0]; i++)

@@ -1,11 +1,11 @@
 /* Gives the monitor the counts of the queue partitions that this node leads. */
-#ifndef QUEUE_MANAGER_FIGURES_H
-#define QUEUE_MANAGER_FIGURES_H
+#ifndef QUEUE_RUNTIME_FIGURES_H
+#define QUEUE_RUNTIME_FIGURES_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-struct queue_manager;
+struct queue_runtime;
 struct queue_meta;
 struct queue_obstacles;
 
@@ -22,9 +22,9 @@ typedef void (*queue_figures_visitor)(void *data, const struct queue_meta *q, co
 
 /* Visits the partitions in this node's metrics, including inboxes. Their figures are up to a second old. The
  * alerts and the history both start here, so they cover the same queues as the metrics. */
-void queue_manager_each_figures(const struct queue_manager *manager, queue_figures_visitor each, void *data);
+void queue_runtime_each_figures(const struct queue_runtime *runtime, queue_figures_visitor each, void *data);
 /* Returns the figures of one of those partitions, or NULL. They are valid during the loop iteration. */
-const struct queue_figures *queue_manager_find_figures(const struct queue_manager *manager, uint64_t queue_id,
+const struct queue_figures *queue_runtime_find_figures(const struct queue_runtime *runtime, uint64_t queue_id,
                                                        uint64_t log_id);
 
 /* `target` is that of the blocked move, or NULL. */
@@ -32,7 +32,7 @@ typedef void (*queue_obstacles_visitor)(void *data, const struct queue_meta *q,
                                         const struct queue_obstacles *obstacles,
                                         const struct queue_meta *target);
 /* Visits those of the partitions that have an obstacle. */
-void queue_manager_each_obstacle(const struct queue_manager *manager, queue_obstacles_visitor each,
+void queue_runtime_each_obstacle(const struct queue_runtime *runtime, queue_obstacles_visitor each,
                                  void *data);
 
 #endif

@@ -1,14 +1,14 @@
 /* The transaction layer of one node: the state machine of __transaction_state, a coordinator for each of its
  * partitions that the node leads (coordinator.h), and the traffic between coordinators and partition leaders.
  * See docs/internals/transactions.md. All functions run on the event loop. */
-#ifndef TRANSACTION_MANAGER_H
-#define TRANSACTION_MANAGER_H
+#ifndef TRANSACTION_RUNTIME_H
+#define TRANSACTION_RUNTIME_H
 
 #include "node/partition/partition.h"
 
-struct transaction_manager;
+struct transaction_runtime;
 
-struct transaction_manager_options {
+struct transaction_runtime_options {
     struct env *env;
     struct logger *logger;
     struct metrics *metrics;
@@ -24,24 +24,24 @@ struct transaction_manager_options {
 };
 
 /* Registers the state machine with the broker, which must not have started a replica. */
-struct transaction_manager *transaction_manager_create(const struct transaction_manager_options *options);
+struct transaction_runtime *transaction_runtime_create(const struct transaction_runtime_options *options);
 /* Starts to serve partitions and other nodes. Call it before the first loop iteration of the cluster. */
-void transaction_manager_start(struct transaction_manager *manager, struct cluster *cluster);
+void transaction_runtime_start(struct transaction_runtime *runtime, struct cluster *cluster);
 /* Stops the coordinators, and fails the requests and verifications that wait. Call it before cluster_close.
  * The next coordinators finish the decided transactions. */
-void transaction_manager_stop(struct transaction_manager *manager);
-/* Frees the manager, after the broker is destroyed and the RPC layer has closed. */
-void transaction_manager_destroy(struct transaction_manager *manager);
+void transaction_runtime_stop(struct transaction_runtime *runtime);
+/* Frees the runtime, after the broker is destroyed and the RPC layer has closed. */
+void transaction_runtime_destroy(struct transaction_runtime *runtime);
 /* Retries the markers and verifications that wait for a leader. */
-void transaction_manager_leader_changed(struct transaction_manager *manager, uint64_t raft_group_id);
+void transaction_runtime_leader_changed(struct transaction_runtime *runtime, uint64_t raft_group_id);
 
 /* Returns __transaction_state, or NULL if this node does not know it. */
-const struct topic_meta *transaction_manager_topic(const struct transaction_manager *manager);
+const struct topic_meta *transaction_runtime_topic(const struct transaction_runtime *runtime);
 /* Returns 0 if the topic exists. Otherwise starts to create it, and returns ERR_LEADER_NOT_AVAILABLE until
  * its partitions have leaders. */
-int transaction_manager_require_topic(struct transaction_manager *manager);
+int transaction_runtime_require_topic(struct transaction_runtime *runtime);
 /* Returns the partition of that topic whose leader coordinates the id, or NULL if there is no topic. */
-const struct partition_meta *transaction_manager_partition(const struct transaction_manager *manager,
+const struct partition_meta *transaction_runtime_partition(const struct transaction_runtime *runtime,
                                                            const char *transactional_id);
 
 #endif

@@ -1,5 +1,5 @@
 /* Reports to the operator which messages the queues have removed, and what uses the disk. */
-#include "node/queue/manager_internal.h"
+#include "node/queue/runtime_internal.h"
 
 #include "node/base/id_map.h"
 #include "node/partition/partition.h"
@@ -14,10 +14,10 @@ enum { SPACE_USERS_NAMED = 3, MIB = 1024 * 1024 };
 /* ---- removed messages ---- */
 
 /* Returns the queue's slot, or else the oldest one. */
-static struct recent_drop *slot_for(struct queue_manager *manager, const struct queue_meta *q)
+static struct recent_drop *slot_for(struct queue_runtime *runtime, const struct queue_meta *q)
 {
-    struct recent_drop *oldest = manager->drops;
-    for (struct recent_drop *d = manager->drops; d < manager->drops + RECENT_DROPS; d++) {
+    struct recent_drop *oldest = runtime->drops;
+    for (struct recent_drop *d = runtime->drops; d < runtime->drops + RECENT_DROPS; d++) {
         if (strcmp(d->name, q->name) == 0 && strcmp(d->vhost, q->vhost) == 0)
             return d;
         oldest = d->time_ms < oldest->time_ms ? d : oldest;
@@ -34,25 +34,25 @@ static bool may_log(struct report_budget *budget, uint64_t now_ms)
     return budget->lines++ < LINES_MAX;
 }
 
-bool manager_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
+bool runtime_report_removed(void *data, const struct queue_log *log, uint64_t queue_id, enum queue_rule rule,
                             uint64_t count, uint64_t total)
 {
-    struct queue_manager *manager = data;
-    const struct queue_meta *q = metadata_queue_by_id(manager_metadata(manager), queue_id);
-    uint64_t now_ms = env_now_ms(manager->options.env);
+    struct queue_runtime *runtime = data;
+    const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), queue_id);
+    uint64_t now_ms = env_now_ms(runtime->options.env);
     /* Losses have their own alert. The other rules are the purpose of a setting, or a client's decision. */
     bool is_alarming = rule == QUEUE_RULE_MAX_ATTEMPTS || rule == QUEUE_RULE_NO_ROUTE;
     bool warns = is_alarming || queue_rules[rule].group == QUEUE_GROUP_LOST;
     if (is_alarming && q != NULL) {
-        struct recent_drop *d = slot_for(manager, q);
+        struct recent_drop *d = slot_for(runtime, q);
         *d = (struct recent_drop){now_ms, rule, "", ""};
         strcpy(d->vhost, q->vhost);
         strcpy(d->name, q->name);
     }
-    if (!may_log(&manager->report_budgets[warns], now_ms))
+    if (!may_log(&runtime->report_budgets[warns], now_ms))
         return false;
     char vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
-    LOG(manager->options.logger, warns ? LOG_WARN : LOG_INFO, "a rule has removed messages from a queue",
+    LOG(runtime->options.logger, warns ? LOG_WARN : LOG_INFO, "a rule has removed messages from a queue",
         "vhost=%s queue=%s queue_id=%" PRIu64 " partition=%s rule=%s messages=%" PRIu64 " total=%" PRIu64,
         logger_quote(vhost, sizeof vhost, q != NULL ? q->vhost : ""),
         logger_quote(name, sizeof name, q != NULL ? q->name : ""), queue_id, log->name,
@@ -60,12 +60,12 @@ bool manager_report_removed(void *data, const struct queue_log *log, uint64_t qu
     return true;
 }
 
-void queue_manager_each_drop(const struct queue_manager *manager, uint64_t window_ms,
+void queue_runtime_each_drop(const struct queue_runtime *runtime, uint64_t window_ms,
                              void (*each)(void *data, const char *vhost, const char *name, const char *cause),
                              void *data)
 {
-    for (const struct recent_drop *d = manager->drops; d < manager->drops + RECENT_DROPS; d++) {
-        if (d->name[0] != '\0' && env_now_ms(manager->options.env) - d->time_ms < window_ms)
+    for (const struct recent_drop *d = runtime->drops; d < runtime->drops + RECENT_DROPS; d++) {
+        if (d->name[0] != '\0' && env_now_ms(runtime->options.env) - d->time_ms < window_ms)
             each(data, d->vhost, d->name, queue_rules[d->rule].text);
     }
 }
@@ -80,22 +80,22 @@ struct space_user {
 };
 
 /* Returns the queue that still needs a record from the first quarter of the log, or NULL. */
-static const struct queue_meta *slowest_queue(const struct queue_manager *manager,
-                                              const struct managed_engine *h)
+static const struct queue_meta *slowest_queue(const struct queue_runtime *runtime,
+                                              const struct running_engine *h)
 {
     int64_t start = h->log->ops->start_offset(h->log), end = h->log->ops->stable_offset(h->log), offset;
     uint64_t id = queue_engine_slowest_queue(h->engine, &offset);
-    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(manager_metadata(manager), id)
+    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(runtime_metadata(runtime), id)
                                                   : NULL;
 }
 
-static void add_partition(const struct queue_manager *manager, const struct managed_engine *h,
+static void add_partition(const struct queue_runtime *runtime, const struct running_engine *h,
                           struct id_map *topics, struct space_user *user)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(manager_metadata(manager), h->log_id, &partition);
-    const struct partition *p = broker_partition(manager->options.broker, h->log_id);
+        metadata_topic_by_group(runtime_metadata(runtime), h->log_id, &partition);
+    const struct partition *p = broker_partition(runtime->options.broker, h->log_id);
     if (topic == NULL || p == NULL)
         return;
     struct space_user *earlier = id_map_find(topics, (uintptr_t)topic);
@@ -105,8 +105,8 @@ static void add_partition(const struct queue_manager *manager, const struct mana
     user->bytes += log_size_bytes(raft_group_log(partition_group(p)));
     user->topic = topic->queue_id == 0 ? topic : NULL;
     if (user->queue == NULL)
-        user->queue = topic->queue_id != 0 ? metadata_queue_by_id(manager_metadata(manager), topic->queue_id)
-                                           : slowest_queue(manager, h);
+        user->queue = topic->queue_id != 0 ? metadata_queue_by_id(runtime_metadata(runtime), topic->queue_id)
+                                           : slowest_queue(runtime, h);
 }
 
 static int compare_size(const void *left, const void *right)
@@ -128,18 +128,18 @@ static void describe_user(const struct space_user *u, const char *prefix, char *
                  u->queue->vhost, mib);
 }
 
-void queue_manager_describe_space(const struct queue_manager *manager, char *text, size_t size)
+void queue_runtime_describe_space(const struct queue_runtime *runtime, char *text, size_t size)
 {
-    struct space_user *users = memory_zalloc((HASH_COUNT(manager->engines) + 1) * sizeof *users);
+    struct space_user *users = memory_zalloc((HASH_COUNT(runtime->engines) + 1) * sizeof *users);
     struct id_map topics = {0};
     size_t count = 0;
-    for (const struct managed_engine *h = manager->engines; h != NULL; h = h->hh.next, count++) {
+    for (const struct running_engine *h = runtime->engines; h != NULL; h = h->hh.next, count++) {
         if (h->log_id & QUEUE_LOG_TRANSIENT)
             users[count] = (struct space_user){
                 memory_log_spilled_bytes(h->log),
-                .queue = metadata_queue_by_id(manager_metadata(manager), h->log_id & ~QUEUE_LOG_TRANSIENT)};
+                .queue = metadata_queue_by_id(runtime_metadata(runtime), h->log_id & ~QUEUE_LOG_TRANSIENT)};
         else
-            add_partition(manager, h, &topics, &users[count]);
+            add_partition(runtime, h, &topics, &users[count]);
     }
     qsort(users, count, sizeof *users, compare_size);
     for (size_t i = 0; i < count && i < SPACE_USERS_NAMED && users[i].bytes >= MIB; i++) {
@@ -150,9 +150,9 @@ void queue_manager_describe_space(const struct queue_manager *manager, char *tex
     free(users);
 }
 
-int64_t queue_manager_spilled_bytes(const struct queue_manager *manager, uint64_t log_id)
+int64_t queue_runtime_spilled_bytes(const struct queue_runtime *runtime, uint64_t log_id)
 {
-    const struct managed_engine *h;
-    HASH_FIND(hh, manager->engines, &log_id, sizeof log_id, h);
+    const struct running_engine *h;
+    HASH_FIND(hh, runtime->engines, &log_id, sizeof log_id, h);
     return h != NULL ? (int64_t)memory_log_spilled_bytes(h->log) : -1;
 }

@@ -15,7 +15,7 @@ enum {
 static void *create(void *data, struct partition *p)
 {
     struct transaction_replica *replica = memory_zalloc(sizeof(*replica));
-    replica->manager = data;
+    replica->runtime = data;
     replica->partition = p;
     outbox_init(&replica->outbox, p);
     return replica;
@@ -40,7 +40,7 @@ static void apply(void *state, const struct batch_header *header, const struct s
         batch_reader_init(&reader, batch->data, batch->size, UNCOMPRESSED_MAX) != 0)
         return;
     while (batch_reader_next(&reader, &record) == 1)
-        (void)id_table_apply(&replica->table, &record, env_now_ns(replica->manager->options.env));
+        (void)id_table_apply(&replica->table, &record, env_now_ns(replica->runtime->options.env));
     batch_reader_close(&reader);
 }
 
@@ -52,13 +52,13 @@ static void snapshot(void *state, struct bytes *out)
 static int restore(void *state, const void *bytes, size_t size)
 {
     struct transaction_replica *replica = state;
-    return id_table_restore(&replica->table, bytes, size, env_now_ns(replica->manager->options.env));
+    return id_table_restore(&replica->table, bytes, size, env_now_ns(replica->runtime->options.env));
 }
 
 static void leading(void *state, bool leads, uint64_t term)
 {
     struct transaction_replica *replica = state;
-    if (leads && replica->manager->cluster != NULL)
+    if (leads && replica->runtime->cluster != NULL)
         transaction_coordinator_start(replica, term);
     else
         transaction_coordinator_stop(replica);
@@ -66,18 +66,18 @@ static void leading(void *state, bool leads, uint64_t term)
 
 /* ---- the topic ---- */
 
-const struct topic_meta *transaction_manager_topic(const struct transaction_manager *manager)
+const struct topic_meta *transaction_runtime_topic(const struct transaction_runtime *runtime)
 {
     const struct topic_meta *topic =
-        manager->cluster != NULL ? metadata_topic(cluster_metadata(manager->cluster), TRANSACTIONS_TOPIC)
+        runtime->cluster != NULL ? metadata_topic(cluster_metadata(runtime->cluster), TRANSACTIONS_TOPIC)
                                  : NULL;
     return topic != NULL && topic->internal ? topic : NULL;
 }
 
-const struct partition_meta *transaction_manager_partition(const struct transaction_manager *manager,
+const struct partition_meta *transaction_runtime_partition(const struct transaction_runtime *runtime,
                                                            const char *transactional_id)
 {
-    const struct topic_meta *topic = transaction_manager_topic(manager);
+    const struct topic_meta *topic = transaction_runtime_topic(runtime);
     if (topic == NULL)
         return NULL;
     return &topic->partitions[crc32c(0, transactional_id, strlen(transactional_id)) % topic->partition_count];
@@ -86,50 +86,50 @@ const struct partition_meta *transaction_manager_partition(const struct transact
 static void on_created(struct cluster_op *op)
 {
     /* After a failure, the next request tries again. */
-    container_of(op, struct transaction_manager, creation)->is_creating = false;
+    container_of(op, struct transaction_runtime, creation)->is_creating = false;
 }
 
-int transaction_manager_require_topic(struct transaction_manager *manager)
+int transaction_runtime_require_topic(struct transaction_runtime *runtime)
 {
-    if (manager->is_creating || manager->cluster == NULL)
+    if (runtime->is_creating || runtime->cluster == NULL)
         return ERR_LEADER_NOT_AVAILABLE;
-    if (transaction_manager_topic(manager) != NULL)
+    if (transaction_runtime_topic(runtime) != NULL)
         return 0;
-    if (!cluster_metadata_loaded(manager->cluster) || !cluster_metadata_current(manager->cluster))
+    if (!cluster_metadata_loaded(runtime->cluster) || !cluster_metadata_current(runtime->cluster))
         return ERR_LEADER_NOT_AVAILABLE;
-    manager->is_creating = true;
-    manager->creation.timeout_ms = CREATION_TIMEOUT_MS;
-    cluster_create_internal_topic(manager->cluster, &manager->creation, TRANSACTIONS_TOPIC,
-                                  manager->options.topic_partitions, on_created);
+    runtime->is_creating = true;
+    runtime->creation.timeout_ms = CREATION_TIMEOUT_MS;
+    cluster_create_internal_topic(runtime->cluster, &runtime->creation, TRANSACTIONS_TOPIC,
+                                  runtime->options.topic_partitions, on_created);
     return ERR_LEADER_NOT_AVAILABLE;
 }
 
 /* ---- the life cycle ---- */
 
-struct transaction_manager *transaction_manager_create(const struct transaction_manager_options *options)
+struct transaction_runtime *transaction_runtime_create(const struct transaction_runtime_options *options)
 {
-    struct transaction_manager *manager = memory_zalloc(sizeof(*manager));
-    manager->options = *options;
-    manager->machine = (struct partition_state_machine){.create = create,
+    struct transaction_runtime *runtime = memory_zalloc(sizeof(*runtime));
+    runtime->options = *options;
+    runtime->machine = (struct partition_state_machine){.create = create,
                                                         .destroy = destroy,
                                                         .apply = apply,
                                                         .snapshot = snapshot,
                                                         .restore = restore,
                                                         .leading = leading,
-                                                        .data = manager};
-    list_init(&manager->coordinators);
-    list_init(&manager->verifications);
-    broker_register_state_machine(options->broker, TRANSACTIONS_TOPIC, &manager->machine);
-    transaction_metrics_add(manager);
-    return manager;
+                                                        .data = runtime};
+    list_init(&runtime->coordinators);
+    list_init(&runtime->verifications);
+    broker_register_state_machine(options->broker, TRANSACTIONS_TOPIC, &runtime->machine);
+    transaction_metrics_add(runtime);
+    return runtime;
 }
 
 /* The transactions of the peer's queues end before their timeouts. */
 static void on_peer_lost(void *data, uint32_t node_id)
 {
-    struct transaction_manager *manager = data;
+    struct transaction_runtime *runtime = data;
     (void)node_id;
-    LIST_FOR_EACH (node, &manager->coordinators) {
+    LIST_FOR_EACH (node, &runtime->coordinators) {
         struct transaction_coordinator *c = LIST_ITEM(node, struct transaction_coordinator, node);
         for (const struct active_id *a = c->active; a != NULL; a = a->hh.next)
             if (transactional_id_is_own(a->id))
@@ -137,42 +137,42 @@ static void on_peer_lost(void *data, uint32_t node_id)
     }
 }
 
-void transaction_manager_start(struct transaction_manager *manager, struct cluster *cluster)
+void transaction_runtime_start(struct transaction_runtime *runtime, struct cluster *cluster)
 {
-    const struct transaction_manager_options *o = &manager->options;
-    manager->cluster = cluster;
-    marker_sender_init(&manager->markers, o->env, o->rpc, o->broker, cluster);
+    const struct transaction_runtime_options *o = &runtime->options;
+    runtime->cluster = cluster;
+    marker_sender_init(&runtime->markers, o->env, o->rpc, o->broker, cluster);
     rpc_set_request_handler(o->rpc, RPC_REQUEST_WRITE_MARKERS, markers_receive, o->broker);
-    verifier_start(manager);
-    manager->observer =
-        (struct rpc_observer){.data = manager, .peer_dead = on_peer_lost, .peer_silent = on_peer_lost};
-    rpc_add_observer(o->rpc, &manager->observer);
+    verifier_start(runtime);
+    runtime->observer =
+        (struct rpc_observer){.data = runtime, .peer_dead = on_peer_lost, .peer_silent = on_peer_lost};
+    rpc_add_observer(o->rpc, &runtime->observer);
 }
 
-void transaction_manager_stop(struct transaction_manager *manager)
+void transaction_runtime_stop(struct transaction_runtime *runtime)
 {
-    if (manager->cluster == NULL)
+    if (runtime->cluster == NULL)
         return;
-    manager->cluster = NULL;
-    rpc_set_request_handler(manager->options.rpc, RPC_REQUEST_WRITE_MARKERS, NULL, NULL);
-    rpc_remove_observer(&manager->observer);
-    verifier_stop(manager);
-    while (!list_empty(&manager->coordinators))
+    runtime->cluster = NULL;
+    rpc_set_request_handler(runtime->options.rpc, RPC_REQUEST_WRITE_MARKERS, NULL, NULL);
+    rpc_remove_observer(&runtime->observer);
+    verifier_stop(runtime);
+    while (!list_empty(&runtime->coordinators))
         transaction_coordinator_stop(
-            LIST_ITEM(list_first(&manager->coordinators), struct transaction_coordinator, node)->replica);
-    marker_sender_stop(&manager->markers);
+            LIST_ITEM(list_first(&runtime->coordinators), struct transaction_coordinator, node)->replica);
+    marker_sender_stop(&runtime->markers);
 }
 
-void transaction_manager_destroy(struct transaction_manager *manager)
+void transaction_runtime_destroy(struct transaction_runtime *runtime)
 {
-    transaction_metrics_remove(manager);
-    free(manager);
+    transaction_metrics_remove(runtime);
+    free(runtime);
 }
 
-void transaction_manager_leader_changed(struct transaction_manager *manager, uint64_t raft_group_id)
+void transaction_runtime_leader_changed(struct transaction_runtime *runtime, uint64_t raft_group_id)
 {
-    if (manager->cluster == NULL)
+    if (runtime->cluster == NULL)
         return;
-    marker_sender_leader_changed(&manager->markers);
-    verifier_leader_changed(manager, raft_group_id);
+    marker_sender_leader_changed(&runtime->markers);
+    verifier_leader_changed(runtime, raft_group_id);
 }
