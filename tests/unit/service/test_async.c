@@ -65,7 +65,7 @@ REQUEST(clone_req)
 {
     struct clone_req *req =
         NEW(clone_req, .url = "file:///archive", .source = "t", .name = "u", .at_ms = INT64_MAX);
-    admin_start_clone(s, req, on_copy_req);
+    admin_start_clone(s, req, on_clone_req);
     return &req->async;
 }
 

@@ -89,7 +89,7 @@ static void on_last_located(struct partition_query *query, int status)
         complete(call, status, NULL);
 }
 
-static void on_bookmarked(struct saved_cursor *b, int status)
+static void on_cursor_saved(struct saved_cursor *b, int status)
 {
     struct call *call = container_of(b, struct call, saved_cursor);
     char message[sizeof b->op.text + 80];
@@ -111,7 +111,7 @@ static void on_sought(struct inspect_req *req, int status)
     bool limits_reconnects = c->options.opens_once_after_seek && !call->public.is_time;
     if (status == 0 &&
         (call->public.batch_offset >= 0 || limits_reconnects || c->saved_cursor.record.is_taken))
-        saved_cursor_put(&call->saved_cursor, call->consumer, &call->public, on_bookmarked);
+        saved_cursor_put(&call->saved_cursor, call->consumer, &call->public, on_cursor_saved);
     else
         complete(call, status, req->message);
 }
@@ -126,7 +126,7 @@ static void on_target_located(struct partition_query *query, int status)
         queue_seek_evicting(&c->session, &call->inspection, c->queue_id, c->options.partition,
                             call->public.offset, on_sought);
     else if (status == 0)
-        saved_cursor_put(&call->saved_cursor, c, &call->public, on_bookmarked);
+        saved_cursor_put(&call->saved_cursor, c, &call->public, on_cursor_saved);
     else
         complete(call, status, NULL);
 }
