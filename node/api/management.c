@@ -40,3 +40,19 @@ bool api_management(struct api_call *call, struct management *m)
     api_fail(call, ERR_INVALID_CONFIG, RULES_UNKNOWN_TEXT);
     return false;
 }
+
+bool api_management_agrees(struct api_call *call, const struct management *stored)
+{
+    struct management given;
+    if (!api_management(call, &given))
+        return false;
+    if ((given.manager == NULL || management_is_by(stored, given.manager)) &&
+        (given.rules == 0 || given.rules == stored->rules) &&
+        queue_settings_difference(stored->attributes, stored->attribute_count, given.attributes,
+                                  given.attribute_count) == NULL)
+        return true;
+    api_fail(call, ERR_DEFINITION_DIFFERS,
+             "it exists with other values of managed_by, rules or attributes, which only its protocol can "
+             "change; omit them");
+    return false;
+}

@@ -99,11 +99,13 @@ static void check_name(struct mistakes *m, const struct definition *d)
         mistake(m, d->line, "names that begin with amq. are reserved; rename %s", d->name);
 }
 
-bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
-                          size_t reason_size)
+/* `topic` applies unless the queue names one, and may be NULL. */
+static bool parse_queue(const struct definition *queue, const char *topic, struct queue_settings *settings,
+                        char *reason, size_t reason_size)
 {
     struct queue_setting *set = memory_zalloc((queue->property_count + 1) * sizeof(*set));
     size_t count = 0;
+    set[count++] = (struct queue_setting){"topic", topic};
     for (size_t i = 0; i < queue->property_count; i++)
         if (!managed_is_property(queue->properties[i].name))
             set[count++] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
@@ -113,6 +115,19 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
         strncmp(reason, "webhook-url=", strlen("webhook-url=")) == 0)
         snprintf(reason, reason_size, "webhook-url is invalid or too long");
     return rc == 0;
+}
+
+bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
+                          size_t reason_size)
+{
+    return parse_queue(queue, NULL, settings, reason, reason_size);
+}
+
+/* A managed queue inherits its topic, which only the plan can know. The plan checks the settings again. */
+static bool is_valid_if_attached(const struct definition *queue, struct queue_settings *settings)
+{
+    char reason[REASON_SIZE];
+    return parse_queue(queue, "inherited", settings, reason, sizeof(reason));
 }
 
 /* Returns the line of the setting that a reason of queue_settings_parse is about: the first unknown one, or
@@ -138,7 +153,8 @@ static void check_queue(struct mistakes *m, struct definitions *set, struct defi
     if (definition_get(d, "paused") != NULL)
         mistake(m, definition_line(d, "paused"),
                 "paused is a state and not part of the file; remove it, and use `flotilla queue pause`");
-    else if (!check_queue_settings(d, &settings, reason, sizeof(reason)))
+    else if (!check_queue_settings(d, &settings, reason, sizeof(reason)) &&
+             !is_valid_if_attached(d, &settings))
         mistake(m, line_of_reason(d, reason), "%s", reason);
     else if (settings.filter != NULL &&
              selector_compile(settings.filter, &selector, reason, sizeof(reason)) != 0)
@@ -342,6 +358,8 @@ static void check_one(struct mistakes *m, struct definitions *set, struct defini
     case KIND_POLICY:
     case KIND_OPERATOR_POLICY:
         policy_definition_check(m, set, d);
+        break;
+    case KIND_PERMISSION:
         break;
     case KIND_ACL:
         check_rule(m, set, d);

@@ -264,8 +264,9 @@ size_t definition_line(const struct definition *d, const char *name)
 
 const char *definition_kind_name(enum definition_kind kind)
 {
-    static const char *const names[] = {"schema",  "topic",  "vhost",           "exchange", "queue",
-                                        "binding", "policy", "operator-policy", "user",     "acl"};
+    static const char *const names[] = {"schema", "topic",   "vhost",     "exchange",
+                                        "queue",  "binding", "policy",    "operator-policy",
+                                        "user",   "acl",     "permission"};
     return names[kind];
 }
 

@@ -35,7 +35,8 @@ enum definition_kind {
     KIND_POLICY, /* A policy can make dead letters immediately, so the routes for them come first. */
     KIND_OPERATOR_POLICY,
     KIND_USER,
-    KIND_ACL
+    KIND_ACL,
+    KIND_PERMISSION /* A permission is a property of its user, and a definition only in order to be pruned. */
 };
 
 struct property {
@@ -55,6 +56,7 @@ struct definition {
     size_t property_count;
     bool is_temporary;   /* True for a queue that ends with a connection or a node, and for its bindings. */
     bool is_inexact;     /* True if a document cannot hold it, as with binary text or a repeated condition. */
+    bool is_derived;     /* True for a cluster's ACL that exists only as a part of a permission. */
     uint64_t queue_id;   /* Of a cluster's queue. */
     uint32_t iterations; /* Of a cluster's user: the most that one of its credentials has. */
     struct {

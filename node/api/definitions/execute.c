@@ -193,8 +193,8 @@ static bool add_changes(json_t *arguments, const struct step *step)
     if (has_settings)
         json_object_set(arguments, "settings", settings);
     json_decref(settings);
-    return managed_add_arguments(arguments, step) || has_settings ||
-           json_object_get(arguments, "partitions") != NULL;
+    managed_add_arguments(arguments, step);
+    return has_settings || json_object_get(arguments, "partitions") != NULL;
 }
 
 /* This starts the moves, which the cluster completes in the background. */
@@ -259,7 +259,7 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
                   alternate != NULL && alternate[0] != 0 ? alternate : NULL, "internal",
                   is_true(d, "internal"), "auto_delete", is_true(d, "auto-delete"), "hash_header",
                   definition_get(d, "hash-header"), "hash_property", definition_get(d, "hash-property"));
-    (void)managed_add_arguments(arguments, step);
+    managed_add_arguments(arguments, step);
     apply_task_call(task, "putExchange", arguments, on_step_done);
 }
 
@@ -463,6 +463,14 @@ static void delete_user(struct apply_task *task, const struct definition *d)
     apply_task_call(task, "deleteUser", json_pack("{ss}", "user", d->name), on_deleted);
 }
 
+static void delete_permission(struct apply_task *task, const struct definition *d)
+{
+    apply_task_call(task, "deletePermission",
+                    json_pack("{ss ss* ss*}", "user", definition_get(d, "user"), "vhost",
+                              definition_get(d, "vhost"), "exchange", definition_get(d, "exchange")),
+                    on_deleted);
+}
+
 static void delete_rule(struct apply_task *task, const struct definition *d)
 {
     apply_task_call(task, "deleteAcls", acl_to_json(&d->rule), on_deleted);
@@ -485,6 +493,7 @@ static const struct {
     [KIND_OPERATOR_POLICY] = {change_policy, change_policy, 1},
     [KIND_USER] = {store_user, delete_user, 1},
     [KIND_ACL] = {store_rules, delete_rule, 1},
+    [KIND_PERMISSION] = {NULL, delete_permission, 1},
 };
 
 static size_t execution_window(const struct apply_job *job, size_t index)

@@ -104,6 +104,18 @@ static void put_rule(json_t *root, const struct definition *d, const struct defi
                           json_string(acl_operation_name(d->rule.operation)));
 }
 
+/* All properties of an exported user are permissions. */
+static void put_user(json_t *object, const struct definition *d)
+{
+    for (size_t i = 0; i < d->property_count; i++) {
+        json_t *permission = json_loads(d->properties[i].value, 0, NULL);
+        if (json_object_get(permission, "tags") != NULL)
+            json_object_update_new(object, permission);
+        else
+            json_array_append_new(member(object, "permissions", json_array), permission);
+    }
+}
+
 static void put(json_t *root, const struct definition *d, const struct definition *previous)
 {
     switch (d->kind) {
@@ -111,7 +123,9 @@ static void put(json_t *root, const struct definition *d, const struct definitio
         put_schema(named_object(root, "schemas", d), d);
         break;
     case KIND_USER:
-        named_object(root, "users", d);
+        put_user(named_object(root, "users", d), d);
+        break;
+    case KIND_PERMISSION:
         break;
     case KIND_TOPIC:
         put_properties(named_object(root, "topics", d), d);
@@ -159,7 +173,7 @@ static json_t *content_of(const struct definitions *set)
     const struct definition *previous = NULL;
     for (size_t i = 0; i < set->count; i++) {
         const struct definition *d = set->items[i];
-        if (d->is_temporary || d->is_inexact || is_untouched(set, i))
+        if (d->is_temporary || d->is_inexact || d->is_derived || is_untouched(set, i))
             continue;
         put(root, d, previous);
         previous = d;

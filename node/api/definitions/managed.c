@@ -75,9 +75,8 @@ void managed_inherit(struct definitions *set, struct definition *d, const struct
     }
 }
 
-bool managed_add_arguments(json_t *arguments, const struct step *step)
+void managed_add_arguments(json_t *arguments, const struct step *step)
 {
-    const size_t size = json_object_size(arguments);
     json_t *attributes = json_object();
     for (size_t i = 0; i < step->change_count; i++)
         if (after(ATTRIBUTE_PREFIX, step->changes[i].name) != NULL)
@@ -90,7 +89,6 @@ bool managed_add_arguments(json_t *arguments, const struct step *step)
         json_object_update_new(arguments,
                                json_pack("{ss* ss*}", "managed_by", manager_of(step->definition), "rules",
                                          definition_get(step->definition, PROPERTY_RULES)));
-    return json_object_size(arguments) > size;
 }
 
 /* Returns true if the queue is a subscription, and the binding is its other half. */

@@ -16,9 +16,8 @@ void managed_check(struct mistakes *mistakes, struct definitions *set, struct de
                    uint32_t allowed);
 /* Adds the properties of the cluster's definition that stay although the file omits them. */
 void managed_inherit(struct definitions *set, struct definition *d, const struct definition *present);
-/* Adds the step's changes of those properties to the arguments of an operation. Returns false if it has none.
- */
-bool managed_add_arguments(json_t *arguments, const struct step *step);
+/* Adds those properties to the arguments of an operation, if the step creates the object. */
+void managed_add_arguments(json_t *arguments, const struct step *step);
 /* Returns the manager for which pruning spares a definition of the cluster, or NULL. */
 const char *managed_by(const struct definitions *current, const struct definition *d);
 

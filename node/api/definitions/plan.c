@@ -341,6 +341,7 @@ struct step *apply_plan_add(struct apply_plan *plan, enum step_action action, co
 static void make_step(struct planner *p, struct step *step)
 {
     const struct definition *d = step->definition;
+    char reason[512];
     p->step = step;
     p->old = definitions_find(p->current, d);
     definition_title(d, p->title);
@@ -350,6 +351,9 @@ static void make_step(struct planner *p, struct step *step)
             add_change(p, d->properties[i].name);
         if (d->kind == KIND_SCHEMA)
             add_schema_change(p);
+        else if (d->kind == KIND_QUEUE &&
+                 !check_queue_settings(d, &(struct queue_settings){0}, reason, sizeof(reason)))
+            mistake(p->mistakes, d->line, "%s: %s", p->title, reason);
         else if (must_exist(d))
             mistake(p->mistakes, d->line, "%s has bindings, but is neither in the file nor in the cluster",
                     p->title);
@@ -373,8 +377,12 @@ static void make_step(struct planner *p, struct step *step)
         compare_schema(p);
     else if (d->kind == KIND_USER)
         compare_user(p);
-    if (apply_step_changes(step, PROPERTY_MANAGER) && definition_get(p->old, PROPERTY_MANAGER) != NULL)
-        reject_fixed(p, PROPERTY_MANAGER, "");
+    for (size_t i = 0; i < step->change_count; i++)
+        if (managed_is_property(step->changes[i].name))
+            mistake(p->mistakes, definition_line(d, step->changes[i].name),
+                    "%s: %s cannot change after the creation, except through its protocol; remove the line "
+                    "to keep the present value",
+                    p->title, step->changes[i].name);
     step->action = step->change_count > 0 ? STEP_CHANGE : STEP_UNCHANGED;
 }
 

@@ -4,6 +4,7 @@
 #include "node/api/definitions/schemas.h"
 
 #include "node/api/definitions/managed.h"
+#include "node/api/definitions/rabbitmq/permissions.h"
 #include "proto/queue/message.h"
 #include "proto/queue/settings.h"
 #include "proto/util/memory.h"
@@ -27,9 +28,10 @@ static bool is_candidate(const struct pruner *p, const struct definition *d)
         return false;
     enum definition_kind section = strcmp(d->vhost, DEFAULT_VHOST) != 0 ? KIND_VHOST
                                    : d->kind == KIND_BINDING            ? KIND_EXCHANGE
+                                   : d->kind == KIND_PERMISSION         ? KIND_USER
                                                                         : d->kind;
-    return (p->wanted->sections >> section & 1) != 0 && !d->is_temporary && !definition_is_predefined(d) &&
-           d->stream.name == NULL && definitions_find(p->wanted, d) == NULL;
+    return (p->wanted->sections >> section & 1) != 0 && !d->is_temporary && !d->is_derived &&
+           !definition_is_predefined(d) && d->stream.name == NULL && definitions_find(p->wanted, d) == NULL;
 }
 
 /* ---- what stays ---- */
@@ -92,6 +94,20 @@ static void keep_dead_letter_target(struct pruner *p, const struct definition *d
         keep_named(p, KIND_QUEUE, definition_get(d, "dead-letter-routing-key"), d);
 }
 
+/* Deleting a virtual host would delete the permissions in it. */
+static void keep_vhosts_of_user(struct pruner *p, const struct definition *d)
+{
+    for (size_t i = 0; i < d->property_count; i++) {
+        if (!permission_is_name(d->properties[i].name))
+            continue;
+        json_t *permission = json_loads(d->properties[i].value, 0, NULL);
+        const char *vhost = json_string_value(json_object_get(permission, "vhost"));
+        if (vhost != NULL)
+            keep(p, definitions_find_name(p->current, KIND_VHOST, vhost, vhost), d);
+        json_decref(permission);
+    }
+}
+
 static void keep_dependencies(struct pruner *p, const struct definition *d)
 {
     int version;
@@ -110,6 +126,8 @@ static void keep_dependencies(struct pruner *p, const struct definition *d)
     } else if (d->kind == KIND_BINDING) {
         keep_named(p, KIND_EXCHANGE, d->name, d);
         keep_named(p, d->destination.kind, d->destination.name, d);
+    } else if (d->kind == KIND_USER) {
+        keep_vhosts_of_user(p, d);
     }
     if (d->kind == KIND_QUEUE || (d->kind == KIND_EXCHANGE && !definition_is_predefined(d)))
         keep_named(p, KIND_VHOST, d->vhost, d);
@@ -149,8 +167,8 @@ static void mark(struct pruner *p, const struct definitions *hidden)
 
 enum { RANKS = 3 + SCHEMA_DEPTH_LIMIT };
 
-/* Returns the turn of a deletion. No right may widen meanwhile, so the deny rules follow the users and the
- * allow rules. A schema precedes those to which it refers. */
+/* Returns the turn of a deletion. No right may widen meanwhile, so the deny rules and the permissions follow
+ * the users and the allow rules. A schema precedes those to which it refers. */
 static unsigned rank_of(const struct definition *d)
 {
     if (d->kind == KIND_USER || (d->kind == KIND_ACL && d->rule.permission == ACL_ALLOW))

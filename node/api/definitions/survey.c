@@ -151,21 +151,29 @@ static void read_rule(void *data, const struct acl *rule)
         d->kept_because = "it is your own access";
 }
 
-/* Without one of its deny rules, a permission would grant more than it says. */
-static void keep_rules_of_permissions(struct apply_job *job)
+static void mark_rules_of_permissions(struct apply_job *job)
 {
-    struct acl_table *rules = acl_table_create();
-    (void)admin_collect_permission_rules(job->session, true, rules);
+    struct acl_table *all = acl_table_create(), *derived = acl_table_create();
+    const bool omits_permissions = job->is_export && !api_boolean(job->call, "users");
+    (void)admin_collect_permission_rules(job->session, true, all);
+    (void)admin_collect_permission_rules(job->session, false, derived);
     for (size_t i = 0; i < job->current.count; i++) {
         struct definition *d = job->current.items[i];
-        if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
-            d->kept_because = "it belongs to a permission of the user";
+        if (d->kind != KIND_ACL || !acl_table_contains(all, &d->rule))
+            continue;
+        /* Without one of the deny rules, the permission or the user's other ACLs would grant more. */
+        d->kept_because = "it belongs to a permission of the user";
+        d->is_derived =
+            acl_table_contains(derived, &d->rule) && !(omits_permissions && d->rule.permission == ACL_DENY);
     }
-    acl_table_destroy(rules);
+    if (omits_permissions && acl_table_count(derived) > 0)
+        apply_job_warn(job, "the rights that tags and permissions grant are omitted; export the users too");
+    acl_table_destroy(all);
+    acl_table_destroy(derived);
 }
 
-/* An export lists the rules of permissions too. A document must therefore not take them over, or applying an
- * export would keep a later change of a permission from revoking them. */
+/* A document does not take over the existing rule of a permission, so that a change of the permission still
+ * revokes it. */
 static void warn_of_rules_of_permissions(struct apply_job *job)
 {
     struct acl_table *rules = acl_table_create();
@@ -191,8 +199,38 @@ static void read_permission(void *data, const Flotilla__PermissionRecord *record
     char name[PERMISSION_NAME_SIZE], *text = json_dumps(permission, JSON_COMPACT);
     add_text(set, set->items[set->count - 1], permission_name(permission, name),
              is_modified && !job->is_export ? "(some of its ACLs were deleted)" : text);
+    if (is_modified && job->is_export)
+        apply_job_warn(
+            job,
+            definitions_format(
+                set, "user \"%s\": applying the export restores the deleted ACLs of its permission \"%s\"",
+                record->user, name));
     free(text);
     json_decref(permission);
+}
+
+/* Adds a definition for pruning if the file has the user without this permission. */
+static void read_omitted_permission(void *data, const Flotilla__PermissionRecord *record, bool is_modified)
+{
+    struct apply_job *job = data;
+    struct definitions *set = &job->current;
+    json_t *permission = permission_from_record(record);
+    char name[PERMISSION_NAME_SIZE];
+    (void)is_modified;
+    permission_name(permission, name);
+    json_decref(permission);
+    if (definition_get(definitions_find_name(&job->wanted, KIND_USER, DEFAULT_VHOST, record->user), name) !=
+        NULL)
+        return;
+    struct definition *d = definitions_add(set, KIND_PERMISSION, DEFAULT_VHOST,
+                                           definitions_format(set, "%s: %s", record->user, name), 0);
+    add_text(set, d, "user", record->user);
+    if (record->kind != PERMISSION_TAGS)
+        add_text(set, d, "vhost", record->vhost);
+    if (record->kind == PERMISSION_TOPIC)
+        add_text(set, d, "exchange", record->exchange);
+    if (is_own_access(job, record->user))
+        d->kept_because = "it is your own access";
 }
 
 static void read_user(void *data, const struct user_view *user)
@@ -200,8 +238,10 @@ static void read_user(void *data, const struct user_view *user)
     struct apply_job *job = data;
     struct definition *d = definitions_add(&job->current, KIND_USER, DEFAULT_VHOST, user->name, 0);
     d->iterations = user->iterations[0] > user->iterations[1] ? user->iterations[0] : user->iterations[1];
-    if (api_boolean(job->call, "rabbitmq") || definitions_find(&job->wanted, d) != NULL)
+    if (is_wanted(job, KIND_USER, DEFAULT_VHOST, user->name))
         (void)admin_describe_permissions(job->session, user->name, read_permission, job);
+    if (job->prunes && definitions_find(&job->wanted, d) != NULL)
+        (void)admin_describe_permissions(job->session, user->name, read_omitted_permission, job);
     if (user->is_super_user)
         d->kept_because = "it is a super user";
     else if (is_own_access(job, user->name))
@@ -226,8 +266,8 @@ static int read_access(struct apply_job *job)
     int rc = has_rules ? admin_describe_acls(job->session, &all, read_rule, job) : 0;
     if (has_rules && rc == 0 && !job->is_export)
         warn_of_rules_of_permissions(job);
-    if (has_rules && rc == 0 && job->prunes)
-        keep_rules_of_permissions(job);
+    if (has_rules && rc == 0 && (job->prunes || job->is_export))
+        mark_rules_of_permissions(job);
     if (job->is_export && rc == ERR_CLUSTER_DENIED)
         apply_job_warn(job, "the ACLs are omitted, because they need the right to describe the cluster");
     if (job->is_export && (rc == ERR_CLUSTER_DENIED || rc == ERR_SECURITY_DISABLED))

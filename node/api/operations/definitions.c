@@ -78,8 +78,9 @@ static const struct field change_fields[] = {
 };
 static const struct field step_fields[] = {
     STRING("action", REQUIRED, "create, change, delete or keep."),
-    STRING("kind", REQUIRED,
-           "schema, topic, vhost, exchange, queue, binding, policy, operator-policy, user or acl."),
+    STRING(
+        "kind", REQUIRED,
+        "schema, topic, vhost, exchange, queue, binding, policy, operator-policy, user, acl or permission."),
     STRING("vhost", OPTIONAL, "The virtual host, for the kinds that have one."),
     STRING("name", REQUIRED, "The name, or a description of a binding or an ACL."),
     INTEGER("line", REQUIRED, "The line in the document, or 0."),
@@ -121,7 +122,7 @@ const struct api_operation definition_operations[] = {
      .parameters =
          (const struct field[]){
              BOOLEAN("json", OPTIONAL, "Write JSON instead of YAML."),
-             BOOLEAN("users", OPTIONAL, "Also list the users."),
+             BOOLEAN("users", OPTIONAL, "Also list the users, with their tags and permissions."),
              BOOLEAN("rabbitmq", OPTIONAL, "Write RabbitMQ's definitions.json, without password hashes."),
              STRING_IN("vhost", OPTIONAL, 1, 255, "Limits that format to one virtual host."),
              {0}},

@@ -159,8 +159,13 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
 static void on_exchange_declared(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    const struct exchange_meta *e = call->state;
-    if (status != 0 || req->created || (e->set_count == 0 && management_is_empty(&e->management)))
+    struct exchange_meta *e = call->state;
+    const bool existed = status == 0 && !req->created;
+    const struct exchange_meta *stored = existed ? view_exchange(call->session, e->vhost, e->name) : NULL;
+    if (stored != NULL && !api_management_agrees(call, &stored->management))
+        return;
+    e->management = (struct management){0};
+    if (!existed || e->set_count == 0)
         api_finish_creation(req, status);
     else
         exchange_alter(call->session, req, e, api_finish_creation);

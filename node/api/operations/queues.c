@@ -1,8 +1,8 @@
 /* The operations on virtual hosts and queues. */
+#include "node/api/operations/queues.h"
 #include "node/api/management.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/policies.h"
-#include "node/api/operations/queues.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
@@ -388,9 +388,7 @@ static const struct field settings_body[] = {
     {0}};
 
 static const struct field change_body[] = {
-    MAP("settings", OPTIONAL, "The settings to change. A null value selects the default."),
-    MANAGEMENT_FIELDS,
-    {0}};
+    MAP("settings", OPTIONAL, "The settings to change. A null value selects the default."), {0}};
 
 static const struct field creation_body[] = {
     MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
@@ -437,6 +435,9 @@ static void on_declared(struct definition_req *req, int status)
     struct api_call *call = req->data;
     if (api_definition_failed(req, status))
         return;
+    const struct queue_meta *q = view_queue(call->session, req->queue_id);
+    if (!req->created && q != NULL && !api_management_agrees(call, &q->management))
+        return;
     api_on_cancel(call, cancel_inspect_req);
     queue_describe(call->session, call->state, req->queue_id, false, on_ready);
 }
@@ -482,7 +483,6 @@ static void put_queue(struct api_call *call)
         return;
     if (!api_management(call, &d->management))
         return;
-    d->compared_attribute_count = d->management.attribute_count;
     struct creation *c = api_allocate(call, sizeof(*c));
     *c = (struct creation){{.data = call}, {.data = call, .timeout_ms = call->timeout_ms}};
     call->state = &c->ready;
@@ -493,11 +493,8 @@ static void alter_queue(struct api_call *call)
 {
     size_t count;
     const struct queue_setting *settings = api_setting_list(call, "settings", &count);
-    struct management management;
-    if (api_management(call, &management))
-        queue_alter_managed(call->session, api_definition_req(call), api_vhost(call),
-                            api_string(call, "queue", NULL), settings, count, &management,
-                            api_finish_definition);
+    queue_alter(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
+                settings, count, api_finish_definition);
 }
 
 static const struct field comparison_fields[] = {

@@ -1,10 +1,10 @@
 /* The operations that list, describe, create, change and delete topics. */
+#include "node/api/operations/topics.h"
 #include "node/api/management.h"
 #include "node/api/operations/admin.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/browse/readers.h"
 #include "node/api/operations/offsets.h"
-#include "node/api/operations/topics.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/service/topic_figures.h"
@@ -346,7 +346,6 @@ static const struct field create_fields[] = {
 static const struct field alter_fields[] = {
     INTEGER_IN("partitions", OPTIONAL, 1, INT32_MAX, "The new, larger number of partitions."),
     MAP("settings", OPTIONAL, "The settings to change. A null value restores the default."),
-    MANAGEMENT_FIELDS,
     {0},
 };
 
@@ -398,8 +397,7 @@ static void create_topic(struct api_call *call)
 static void alter_topic(struct api_call *call)
 {
     struct topic_spec spec = decode_spec(call, api_string(call, "topic", NULL));
-    if (api_management(call, &spec.management))
-        admin_alter_topic(call->session, api_admin_req(call), &spec, api_finish_admin);
+    admin_alter_topic(call->session, api_admin_req(call), &spec, api_finish_admin);
 }
 
 static void delete_topic(struct api_call *call)

@@ -88,6 +88,12 @@ static int check_change(struct controller_request *r, const struct topic_meta *p
     int rc = metadata_streams_permit(m, planned, planned->partition_count, after, reason, sizeof reason);
     if (rc == 0) {
         const struct topic_config config = topic_effective_config(planned, after, metadata_defaults(m));
+        const bool was_sealed =
+            topic_effective_config(planned, &planned->settings, metadata_defaults(m)).is_sealed;
+        if (planned->management.manager != NULL && was_sealed && !config.is_sealed) {
+            return controller_reject(r, ERR_INVALID_CONFIG,
+                                     "subjects.sealed cannot be undone; use another topic");
+        }
         rc = plan_check_remote(r->cluster, planned, &config, reason, sizeof reason);
     }
     return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;

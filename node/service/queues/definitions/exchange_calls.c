@@ -101,6 +101,7 @@ static int create_exchange(struct definition_op *op)
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
              e->alternate != NULL ? " alternate=" : "", e->alternate != NULL ? e->alternate : "");
+    management_describe(&e->management, detail, sizeof detail);
     op_begin_creation(op, "create-exchange", detail);
     cluster_create_exchange(op->service->cluster, &op->change, e, op_on_changed);
     return OP_PENDING;

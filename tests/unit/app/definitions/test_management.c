@@ -6,6 +6,7 @@
 #include "node/env/http/http_client.h"
 #include "node/service/admin/admin.h"
 #include "node/service/groups/share_queues.h"
+#include "node/storage/segment/segment.h"
 #include "tests/built_protocols.h"
 #include "tests/unit/app/definitions/fixture.h"
 #if HAS_NATS
@@ -221,13 +222,31 @@ static void on_replaced(struct admin_req *req, int status)
     outcome = (struct call_outcome){true, status};
 }
 
+static void try_to_change_management(const struct object *o)
+{
+    static const char *const changes[][3] = {
+        {"managed-by", "thief", "{'managed_by': 'thief'}"},
+        {"attribute.nats.deny_purge", "false", "{'attributes': {'nats.deny_purge': 'false'}}"}};
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        char reason[SCHEMA_REASON_SIZE];
+        (void)call(&admin, "applyDefinitions",
+                   document(document_with(o, changes[i][0], changes[i][1]), false));
+        assert_true(result_has("cannot change after the creation"));
+        json_t *change = json_loads(quoted(changes[i][2]), 0, NULL);
+        json_object_update_new(change, arguments_of(o));
+        if (o->kind == EXCHANGE)
+            assert_int_equal(alter(o, json_incref(change)), ERR_DEFINITION_DIFFERS);
+        else
+            assert_false(operation_accepts(operation_by_id(kinds[o->kind].alter), change, reason));
+        json_decref(change);
+    }
+}
+
 static void try_to_take_over(const struct object *o)
 {
     assert_int_equal(reset(o, "managed-by"), ERR_INVALID_CONFIG);
     assert_int_equal(reset(o, "rules"), ERR_INVALID_CONFIG);
-    assert_int_equal(alter(o, json_pack("{ss}", "managed_by", "thief")), ERR_INVALID_CONFIG);
-    (void)call(&admin, "applyDefinitions", document(document_with(o, "managed-by", "thief"), false));
-    assert_true(result_has("managed-by cannot change"));
+    try_to_change_management(o);
     if (o->kind != TOPIC)
         return;
     struct admin_req req = {0};
@@ -410,6 +429,51 @@ static void test_plain_queue_keeps_its_protections_and_attributes(void **state)
     assert_int_equal(q->management.attribute_count, 1);
 }
 
+static void test_plain_object_cannot_get_a_manager(void **state)
+{
+    (void)state;
+    apply(&admin, "{queues: {t: }, exchanges: {t: {type: x-sns}}}", false);
+    for (enum kind kind = TOPIC; kind <= EXCHANGE; kind++)
+        try_to_change_management(&(struct object){.kind = kind, .name = "t"});
+    assert_int_equal(call(&admin, "putQueue", json_pack("{ss ss}", "queue", "t", "managed_by", "a")),
+                     ERR_DEFINITION_DIFFERS);
+}
+
+static void test_sealed_topic_stays_sealed(void **state)
+{
+    const struct object o = {.kind = TOPIC, .name = "s"};
+    (void)state;
+    apply(&admin, "topics: {s: {partitions: 1, managed-by: nats, subjects.sealed: true}}", false);
+    assert_int_equal(reset(&o, "subjects.sealed"), ERR_INVALID_CONFIG);
+    (void)call(&admin, "applyDefinitions", document(document_with(&o, "subjects.sealed", "false"), false));
+    assert_true(result_has("cannot be undone"));
+}
+
+static void test_only_a_managed_queue_inherits_its_topic(void **state)
+{
+    const char *const text = "queues: {q: {hold: false}}";
+    (void)state;
+    assert_int_equal(call(&admin, "applyDefinitions", document(text, false)), ERR_INVALID_ARGUMENT);
+    assert_true(result_has("set topic too"));
+    apply(&admin, "queues: {q: {topic: t, managed-by: other}}", false);
+    apply(&admin, text, false);
+    assert_false(metadata_queue(metadata(), VHOST_DEFAULT, "q")->settings.hold);
+}
+
+static void test_creation_of_an_exchange_is_audited_with_its_management(void **state)
+{
+    struct bytes log = {0};
+    char path[64];
+    (void)state;
+    apply(&admin, "exchanges: {e: {managed-by: other, attribute.other.a: b}}", false);
+    sim_run_for(cluster->sim, 2000 * NS_PER_MS);
+    snprintf(path, sizeof path, "/nodes/%u/audit.log", at + 1);
+    assert_int_equal(segment_read_file(local_nodes_env(cluster, at), path, 1 << 20, &log), 0);
+    bytes_append(&log, "", 1);
+    assert_non_null(strstr((const char *)log.data, "type=direct managed-by=other other.a=b"));
+    bytes_close(&log);
+}
+
 static void test_invalid_management_is_rejected(void **state)
 {
     static const char *const cases[][2] = {
@@ -463,6 +527,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_invalid_management_is_rejected, set_up_node, tear_down),
         cmocka_unit_test_setup_teardown(test_snapshot_with_a_removed_attribute_is_rejected, set_up_node,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_plain_object_cannot_get_a_manager, set_up_node, tear_down),
+        cmocka_unit_test_setup_teardown(test_sealed_topic_stays_sealed, set_up_node, tear_down),
+        cmocka_unit_test_setup_teardown(test_only_a_managed_queue_inherits_its_topic, set_up_node, tear_down),
+        TEST(test_creation_of_an_exchange_is_audited_with_its_management),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -188,6 +188,54 @@ static void test_permission_leaves_an_identical_rule_that_was_created_after_it(v
     assert_false(app_may(ACL_READ, ACL_EXCHANGE, "q") || app_may(ACL_READ, ACL_QUEUE, "r"));
 }
 
+/* The caller frees the result. */
+static char *export_with_users(void)
+{
+    assert_int_equal(call(&admin, "exportDefinitions", json_pack("{sb}", "users", true)), 0);
+    return strdup(json_string_value(json_object_get(last.body, "document")));
+}
+
+static void test_exported_permissions_are_rebuilt_and_can_be_revoked(void **state)
+{
+    (void)state;
+    apply(&admin,
+          "vhosts: {v: {}}\n"
+          "acls: [{user: app, queue: q, allow: [read]}]\n"
+          "users: {app: {password-hash: none, tags: [administrator, custom], permissions: [\n"
+          "  {vhost: /, configure: '', write: '.*', read: '^(q|r)$'},\n"
+          "  {vhost: v, exchange: e, write: '^a', read: '.*'}]}}",
+          false);
+    const size_t count = acl_table_count(metadata_acls(metadata()));
+    assert_int_equal(call(&admin, "exportDefinitions", json_object()), 0);
+    assert_true(result_has("export the users too") && result_has("deny:") && !result_has("cluster:"));
+    char *original = export_with_users();
+    assert_int_equal(call(&admin, "deleteUser", json_pack("{ss}", "user", "app")), 0);
+    apply(&admin, "{users: {app: {password-hash: none}, bob: }, acls: []}", true);
+    assert_int_equal(acl_table_count(metadata_acls(metadata())), 0);
+
+    apply(&admin, original, false);
+    char *copy = export_with_users();
+    assert_string_equal(copy, original);
+    apply(&admin, original, true);
+    assert_int_equal(number("done") + number("keep"), 0);
+    apply(&admin, "users: {app: }", false);
+    assert_int_equal(acl_table_count(metadata_acls(metadata())), count);
+
+    apply(&admin,
+          "{vhosts: {}, users: {bob: , app: {permissions: [{vhost: v, exchange: e, write: '^a', read: "
+          "'.*'}]}}}",
+          true);
+    assert_int_equal(number("delete"), 2);
+    apply(&admin, "users: {app: , bob: {tags: [administrator]}}", true);
+    assert_int_equal(number("delete"), 1);
+    assert_true(app_may(ACL_READ, ACL_QUEUE, "q"));
+    assert_false(app_may(ACL_READ, ACL_QUEUE, "r") || app_may(ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME));
+    apply(&bob, "users: {app: , bob: }", true);
+    assert_int_equal(number("delete"), 0);
+    free(original);
+    free(copy);
+}
+
 static void set_bobs_tags(const char *tag)
 {
     assert_int_equal(call(&admin, "setPermission", json_pack("{ss s[s]}", "user", "bob", "tags", tag)), 0);
@@ -387,6 +435,7 @@ int main(void)
         TEST(test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them),
         TEST(test_permission_leaves_an_identical_rule_that_existed_before),
         TEST(test_permission_leaves_an_identical_rule_that_was_created_after_it),
+        TEST(test_exported_permissions_are_rebuilt_and_can_be_revoked),
         TEST(test_tag_monitoring_shows_only_the_vhosts_with_a_permission),
         TEST(test_tag_policymaker_allows_policies_where_the_user_has_all_rights),
         TEST(test_deleting_a_vhost_deletes_its_permissions),
