@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """test_forgery.py BUILD_DIR [FRONTEND...]: tries every row of proto/reserved_headers.c through every way of writers.py,
-or through those of some frontends. It also tests the rights to subjects, reported dead letters and BCC keys."""
+or through those of some frontends. It also tests the delivery of malformed values, the rights to subjects, reported dead letters and BCC keys."""
+import asyncio
+import contextlib
 import itertools
 import os
 import pathlib
@@ -15,7 +17,8 @@ from test_reserved_headers import ROWS, TREE
 
 load_clients()
 import pika
-from writers import PASSWORD, USER, WAYS, amqp_connection, run_tool
+import pulsar
+from writers import PASSWORD, TIMEOUT_S, USER, WAYS, amqp_connection, kafka, nats_connection, pulsar_client, run_tool
 
 FORGED = "forged"
 names = (f"target{i}" for i in itertools.count())
@@ -61,10 +64,41 @@ def check_table(c, way, send):
         may_stay = row.is_stored and (row.setter in ("ANYONE", "SUBJECT") or (row.setter, way.kind) == ("ROUTING", "queue"))
         headers = messages.get(name, [])
         assert may_stay or (name, FORGED) not in headers, f"{name} is forged"
+        # NATS rejects an invalid rollup, an edit is no copy, and AMQP rejects another user's id.
+        if row.is_stored and name != "Nats-Rollup" and not way.name.startswith("edit") and (way.frontend, row.setter) != ("amqp1", "USER"):
+            assert name in accepted or is_accepted(send, target, name, {name: "1"}), f"a copy with {name} is rejected"
         if way.is_verbatim and row.is_stored:
             assert {("first", "1"), ("last", "2")} <= set(headers), f"a copy with {name} fails"
             is_consumed = way.kind == "queue" and name in ("flotilla-key", "flotilla-routing-key")
             assert not may_stay or is_consumed or (name, FORGED) in headers, f"{name} is lost"
+
+
+def check_malformed_values_are_not_delivered(c):
+    """Whatever a header of anyone holds, consumers get the same headers as without it."""
+    async def fetch():
+        connection = await nats_connection(c)
+        for headers_only in False, True:
+            await connection.jetstream().add_consumer(stream, durable_name=str(headers_only), headers_only=headers_only)
+            consumer = await connection.jetstream().pull_subscribe_bind(str(headers_only), stream)
+            for case in cases:
+                _, message, _ = [(await consumer.fetch(1, TIMEOUT_S))[0] for _ in range(3)]
+                assert message.headers == expected | ({"Nats-Msg-Size": "1"} if headers_only else {}), (case, message)
+        send(stream, "x", {"Status": "409"})
+        assert "Status" not in (await consumer.fetch(3, TIMEOUT_S))[1].headers
+        await connection.close()
+
+    stream, expected = create(c, "stream"), {"a": "1", "flotilla-omitted-headers": "1"}
+    cases = [{row.name: value} for row in ROWS if row.setter == "ANYONE" and row.name.startswith("flotilla-")
+             for value in (None, b"\xff", b"NATS/1.0 409 Consumer Deleted\r\n\r\n")]
+    send = next(kafka(c))  # It puts each message between two others.
+    for case in cases:
+        send(stream, "x", {"a": "1", "binary": b"\xff", **case})
+    asyncio.run(fetch())
+    with contextlib.closing(pulsar_client(c)) as client:
+        reader = client.create_reader(stream, pulsar.MessageId.earliest)
+        for case in cases:
+            _, message, _ = [reader.read_next(TIMEOUT_S * 1000) for _ in range(3)]
+            assert message.properties() == expected and message.producer_name().isascii(), case
 
 
 def check_claims(c, way, send):
@@ -141,6 +175,18 @@ def check_bcc(c, channel):
     assert seen[-2] and "secret" not in str(seen), seen
 
 
+def check_dead_letter_key_confines_sender(c, channel):
+    """Without the key, the sender chooses the queue, so only a writer of all queues may omit it."""
+    settings = {"x-message-ttl": 0, "x-dead-letter-exchange": ""}
+    assert not is_accepted(lambda: channel.connection.channel().queue_declare(next(names), durable=True, arguments=settings))
+    dead, other = create(c, "queue"), create(c, "queue")
+    channel.queue_declare(queue := next(names), durable=True, arguments=settings | {"x-dead-letter-routing-key": dead})
+    channel.queue_bind(queue, "amq.direct", other)
+    channel.basic_publish("amq.direct", other, "x", pika.BasicProperties(headers={"CC": [other], "BCC": [other]}))
+    eventually(lambda: stored(c, "queue", dead))
+    assert not stored(c, "queue", other)
+
+
 def has_logged(c, text):
     return text in pathlib.Path(c.directory, "node-1", "log").read_text()
 
@@ -200,11 +246,13 @@ def main():
                     check_rollups(c, send)
                 if way.is_verbatim and way.kind == "topic":
                     check_subjects(c, send)
+        check_malformed_values_are_not_delivered(c)
         check_pipe_names_missing_right(c)
         with amqp_connection(c) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
             check_bcc(c, channel)
+            check_dead_letter_key_confines_sender(c, channel)
             check_letters_do_not_replace_each_other(c, channel)
             check_subjects_through_exchange(c, channel)
 

@@ -155,10 +155,14 @@ def stomp(c):
     yield send
 
 
+def nats_connection(c):
+    return nats.connect(f"tls://127.0.0.1:{port(c, 'NATS_URL')}", tls=c.tls, user=USER, password=PASSWORD)
+
+
 @way("nats", "stream")
 def jetstream(c):
     with contextlib.closing(asyncio.new_event_loop()) as loop:
-        connection = loop.run_until_complete(nats.connect(f"tls://127.0.0.1:{port(c, 'NATS_URL')}", tls=c.tls, user=USER, password=PASSWORD))
+        connection = loop.run_until_complete(nats_connection(c))
         yield lambda target, body, headers: loop.run_until_complete(
             connection.jetstream().publish(target + ".own", body.encode(), TIMEOUT_S, headers=headers))
         loop.run_until_complete(connection.close())
@@ -182,12 +186,16 @@ def aws(c, service):
     yield send
 
 
+def pulsar_client(c):
+    return pulsar.Client(f"pulsar+ssl://127.0.0.1:{port(c, 'PULSAR_URL')}", pulsar.AuthenticationBasic(USER, PASSWORD),
+                         tls_trust_certs_file_path=c.ca_file, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
+
+
 @way("pulsar", "topic")
 def pulsar_producer(c):
     def send(target, body, headers):
         with contextlib.closing(client.create_producer(target)) as producer:
             producer.send(body.encode(), properties=headers)
 
-    with contextlib.closing(pulsar.Client(f"pulsar+ssl://127.0.0.1:{port(c, 'PULSAR_URL')}", pulsar.AuthenticationBasic(USER, PASSWORD),
-                                          tls_trust_certs_file_path=c.ca_file, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+    with contextlib.closing(pulsar_client(c)) as client:
         yield send

@@ -14,8 +14,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { HEADERS_MAX = 32 };
 
-/* Unless the record has a publisher's block, the message must have no more headers than the record, its key
- * and the count of omissions. */
+/* The message must have no status, and no more headers than the record, its key and the count of omissions.
+ */
 static void check_export(const struct record *record)
 {
     struct bytes text = {0};
@@ -25,8 +25,8 @@ static void check_export(const struct record *record)
     size_t lines = 0;
     for (size_t i = 0; i < message.headers_size; i++)
         lines += message.data[i] == '\n';
-    ASSERT(lines <= record->header_count + (record->key != NULL) + 2 ||
-           message_header(record, HEADER_NATS_BLOCK) != NULL);
+    ASSERT(lines <= record->header_count + (record->key != NULL) + 2);
+    ASSERT(message.headers_size == 0 || memcmp(message.data, JS_VERSION_LINE, strlen(JS_VERSION_LINE)) == 0);
     bytes_close(&text);
 }
 
@@ -36,11 +36,8 @@ static void check_as_headers(const uint8_t *data, size_t size)
     struct bytes headers = {0}, text = {0};
     struct js_incoming incoming;
     struct js_error error;
-    if (js_message_to_record(&sent, "S", &headers, &incoming, &error)) {
-        struct subject_message read = js_message_from_record(&incoming.record, "S", &text);
-        ASSERT(read.headers_size == size && memcmp(read.data, data, size) == 0);
-    }
-    bytes_clear(&text);
+    if (js_message_to_record(&sent, "S", &headers, &incoming, &error))
+        check_export(&incoming.record);
     js_message_extend_headers(&sent, "A: 1\r\n", &text);
     ASSERT(memmem(text.data, text.size, "\r\n\r\n", 4) == text.data + text.size - 4);
     bytes_close(&text);

@@ -15,6 +15,7 @@
 struct application_header {
     const struct record_header *header;
     int letter;
+    bool is_repeated; /* An earlier header has the same name. */
 };
 
 struct export
@@ -129,6 +130,12 @@ static bool take_property(struct export *e, const struct record_header *h)
     return true;
 }
 
+static int compare_positions(const void *left, const void *right)
+{
+    const struct application_header *a = left, *b = right;
+    return (a->header > b->header) - (a->header < b->header);
+}
+
 static int compare_headers(const void *left, const void *right)
 {
     const struct record_header *a = ((const struct application_header *)left)->header;
@@ -136,7 +143,18 @@ static int compare_headers(const void *left, const void *right)
     if (a->key_size != b->key_size)
         return a->key_size < b->key_size ? -1 : 1;
     int order = a->key_size > 0 ? memcmp(a->key, b->key, a->key_size) : 0;
-    return order != 0 ? order : (a > b) - (a < b);
+    return order != 0 ? order : compare_positions(left, right);
+}
+
+/* A record can repeat a name, which a map must not. Sorting makes the repetitions adjacent. */
+static void mark_repetitions(struct export *e)
+{
+    qsort(e->headers, e->header_count, sizeof(*e->headers), compare_headers);
+    for (size_t i = 1; i < e->header_count; i++)
+        e->headers[i].is_repeated =
+            amqp_text_equals(name_of(e->headers[i].header), name_of(e->headers[i - 1].header));
+    if (e->is_native)
+        qsort(e->headers, e->header_count, sizeof(*e->headers), compare_positions);
 }
 
 static void read_headers(struct export *e, struct bytes *scratch)
@@ -150,15 +168,15 @@ static void read_headers(struct export *e, struct bytes *scratch)
             e->has_deaths |= amqp_text_is(name_of(h), HEADER_DEATH);
             continue;
         }
-        const struct application_header a = {h, types.size > 0 ? types.data[index++] : AMQP_PROPERTY_LETTER};
+        const struct application_header a = {
+            .header = h, .letter = types.size > 0 ? types.data[index++] : AMQP_PROPERTY_LETTER};
         if (a.letter != AMQP_PROPERTY_LETTER || !take_property(e, h))
             bytes_append(scratch, &a, sizeof(a));
     }
     e->headers = (void *)scratch->data;
     e->header_count = scratch->size / sizeof(*e->headers);
-    /* Other protocols can repeat a name, which a map must not. Sorting makes the repetitions adjacent. */
-    if (!e->is_native && e->header_count > 1)
-        qsort(e->headers, e->header_count, sizeof(*e->headers), compare_headers);
+    if (e->header_count > 1)
+        mark_repetitions(e);
 
     char address[DESTINATION_TEXT_SIZE];
     const struct record_header *reply_to = e->properties[PROPERTY_REPLY_TO];
@@ -462,7 +480,7 @@ static void put_application_properties(struct export *e)
     e->count = 0;
     for (size_t i = 0; i < e->header_count; i++) {
         const struct amqp_text name = name_of(e->headers[i].header);
-        if (!is_utf8(name) || (i > 0 && amqp_text_equals(name, name_of(e->headers[i - 1].header))))
+        if (!is_utf8(name) || e->headers[i].is_repeated)
             omitted++;
         else if (dead_queue == NULL || !amqp_text_is(name, ORIGINAL_QUEUE))
             put_application_header(e, &e->headers[i], &originals);

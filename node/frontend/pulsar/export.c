@@ -62,7 +62,7 @@ static void export_properties(const struct record *record, Pulsar__Metadata *m, 
         const struct record_header *h = &record->headers[i];
         if (message_header_is_reserved(h))
             continue;
-        if (m->producer_name.len > 0 || (is_text(h->key, h->key_size) && is_text(h->value, h->value_size)))
+        if (is_text(h->key, h->key_size) && is_text(h->value, h->value_size))
             add_property(m, properties, h);
         else
             omitted++;
@@ -92,7 +92,8 @@ static void export_record(const struct pulsar_topic *topic, const struct record 
 {
     Pulsar__Metadata m = PULSAR__METADATA__INIT;
     const struct record_header *producer = message_header(record, HEADER_PULSAR_PRODUCER);
-    m.producer_name = producer != NULL ? field_of(producer->value, producer->value_size) : field_of("", 0);
+    bool has_name = producer != NULL && is_text(producer->value, producer->value_size);
+    m.producer_name = has_name ? field_of(producer->value, producer->value_size) : field_of("", 0);
     m.sequence_id = (uint64_t)number_or(record, HEADER_PULSAR_SEQUENCE, record->offset);
     m.publish_time_ms = (uint64_t)number_or(record, HEADER_CREATED, record->timestamp_ms);
     m.event_time_ms = (uint64_t)number_or(record, HEADER_PULSAR_EVENT_TIME, 0);

@@ -148,10 +148,8 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
         const Pulsar__Property *p = item->properties[i];
         const struct record_header h = {(const char *)data_of(p->key), p->key.len, data_of(p->value),
                                         p->value.len};
-        if (!message_header_is_reserved(&h))
+        if (!message_header_is_reserved(&h)) /* A copied one would hide the metadata below. */
             im->headers[im->record.header_count++] = h;
-        else if (!message_header_has_name(&h, HEADER_OMITTED)) /* A client's retry repeats what it got. */
-            return "the names of properties must not begin with " HEADER_RESERVED_PREFIX;
     }
     const size_t property_count = im->record.header_count;
     const char *fault = import_keys(im, item);

@@ -207,10 +207,6 @@ static bool import_header(struct stomp_connection *c, const struct stomp_header 
         return stomp_reject(c, "the names and values of headers must be UTF-8");
     if (known == NULL && !message_header_is_reserved(&h))
         add_header(c, &p->record, h);
-    else if (known == NULL &&
-             !starts_with(h.key, h.key_size, DEAD_PREFIX) && /* A client may forward these. */
-             !message_header_has_name(&h, HEADER_OMITTED))
-        return stomp_reject(c, "the header %.100s is reserved; remove it", given->name);
     if (known == NULL || known->treatment == IS_DROPPED)
         return true;
     if (known->treatment == IS_REJECTED)

@@ -38,6 +38,40 @@ static struct record_header header_of(const char *name, const void *value, size_
     return (struct record_header){name, strlen(name), value, size};
 }
 
+/* Reads up to the next "\r\n" or the end, and splits the line at its first colon. Without one, the line is
+ * the name, and the value is NULL. */
+static struct record_header read_line(struct reader *r)
+{
+    const unsigned char *start = r->at, *found = memmem(start, reader_left(r), "\r\n", 2);
+    const unsigned char *end = found != NULL ? found : r->end;
+    const unsigned char *colon = memchr(start, ':', (size_t)(end - start));
+    r->at = found != NULL ? end + 2 : end;
+    if (colon == NULL)
+        return (struct record_header){(const char *)start, (size_t)(end - start), NULL, 0};
+    const unsigned char *value = colon + 1;
+    while (value < end && (*value == ' ' || *value == '\t'))
+        value++;
+    return (struct record_header){(const char *)start, (size_t)(colon - start), value, (size_t)(end - value)};
+}
+
+/* Positions the reader at the block's second line. Returns false if the first line is more or other than the
+ * version, or if the last one is not empty. */
+static bool open_block(struct reader *r, const unsigned char *text, size_t size)
+{
+    size_t start = strlen(JS_VERSION_LINE);
+    bool is_ended = size >= 4 && memcmp(text + size - 4, "\r\n\r\n", 4) == 0;
+    reader_init(r, text, is_ended ? size - 2 : size);
+    read_line(r);
+    return is_ended && size >= start + 2 && memcmp(text, JS_VERSION_LINE, start) == 0;
+}
+
+/* Clients would take a message with "Status" and without a body for the server's status. */
+static bool is_deliverable(const struct record_header *h, const struct record *record)
+{
+    return is_header_name(h->key, h->key_size) && is_line(h->value, h->value_size) &&
+           (record->value_size > 0 || !message_header_has_name(h, "Status"));
+}
+
 /* ---- from records ---- */
 
 static void put_subject(struct bytes *out, const struct record *record, const char *stream)
@@ -55,6 +89,7 @@ static void put_subject(struct bytes *out, const struct record *record, const ch
 }
 
 struct header_writer {
+    const struct record *record;
     struct bytes *out;
     size_t start;
     size_t omitted;
@@ -74,27 +109,61 @@ static void put_header(struct header_writer *w, struct record_header h)
 {
     /* The limit is doubled, because a publisher may have left out the space after each colon. */
     bool fits = w->out->size - w->start + h.key_size + h.value_size <= 2 * HEADERS_BYTES_MAX;
-    if (fits && is_header_name(h.key, h.key_size) && is_line(h.value, h.value_size))
+    if (fits && is_deliverable(&h, w->record))
         put_line(w, h);
     else
         w->omitted++;
 }
 
+static bool is_same_header(const struct record_header *a, const struct record_header *b)
+{
+    return a->value != NULL && b->value != NULL && a->key_size == b->key_size &&
+           a->value_size == b->value_size && memcmp(a->key, b->key, a->key_size) == 0 &&
+           memcmp(a->value, b->value, a->value_size) == 0;
+}
+
+static size_t skip_reserved(const struct record *record, size_t i)
+{
+    while (i < record->header_count && message_header_is_reserved(&record->headers[i]))
+        i++;
+    return i;
+}
+
+/* Returns true if the block has exactly the record's key and headers, and all are deliverable. Any sender can
+ * have written it, so it may decide only their spacing and the position of the key. */
+static bool block_matches(const struct record_header *block, const struct record *record)
+{
+    struct record_header key = header_of(HEADER_KEY, record->key, record->key_size);
+    size_t next = skip_reserved(record, 0);
+    struct reader r;
+    if (block->value_size == 0 || block->value_size > HEADERS_BYTES_MAX ||
+        !open_block(&r, block->value, block->value_size))
+        return false;
+    while (reader_left(&r) > 0) {
+        struct record_header h = read_line(&r);
+        if (!is_deliverable(&h, record))
+            return false;
+        if (is_same_header(&h, &key))
+            key.value = NULL;
+        else if (next < record->header_count && is_same_header(&h, &record->headers[next]))
+            next = skip_reserved(record, next + 1);
+        else
+            return false;
+    }
+    return next == record->header_count && key.value == NULL;
+}
+
 static void put_headers(struct bytes *out, const struct record *record)
 {
-    struct header_writer w = {.out = out, .start = out->size};
+    struct header_writer w = {.record = record, .out = out, .start = out->size};
     const struct record_header *block = message_header(record, HEADER_NATS_BLOCK);
-    if (block != NULL && block->value_size <= HEADERS_BYTES_MAX) {
+    if (block != NULL && block_matches(block, record)) {
         bytes_append(out, block->value, block->value_size);
         return;
     }
-    for (size_t i = 0; i < record->header_count; i++) {
-        const struct record_header *h = &record->headers[i];
-        if (record->value_size == 0 && message_header_has_name(h, "Status"))
-            w.omitted++; /* Clients would take the message for the server's status. */
-        else if (!message_header_is_reserved(h))
-            put_header(&w, *h);
-    }
+    for (size_t i = 0; i < record->header_count; i++)
+        if (!message_header_is_reserved(&record->headers[i]))
+            put_header(&w, record->headers[i]);
     if (record->key != NULL)
         put_header(&w, header_of(HEADER_KEY, record->key, record->key_size));
     if (w.omitted > 0) {
@@ -122,22 +191,6 @@ struct subject_message js_message_from_record(const struct record *record, const
 }
 
 /* ---- blocks of headers ---- */
-
-/* Reads up to the next "\r\n" or the end, and splits the line at its first colon. Without one, the line is
- * the name, and the value is NULL. */
-static struct record_header read_line(struct reader *r)
-{
-    const unsigned char *start = r->at, *found = memmem(start, reader_left(r), "\r\n", 2);
-    const unsigned char *end = found != NULL ? found : r->end;
-    const unsigned char *colon = memchr(start, ':', (size_t)(end - start));
-    r->at = found != NULL ? end + 2 : end;
-    if (colon == NULL)
-        return (struct record_header){(const char *)start, (size_t)(end - start), NULL, 0};
-    const unsigned char *value = colon + 1;
-    while (value < end && (*value == ' ' || *value == '\t'))
-        value++;
-    return (struct record_header){(const char *)start, (size_t)(colon - start), value, (size_t)(end - value)};
-}
 
 static bool has_line(const char *lines, const struct record_header *h)
 {
@@ -171,9 +224,7 @@ void js_message_extend_headers(const struct subject_message *message, const char
 static bool is_reproduced(const struct record_header *h, const struct record *record)
 {
     return h->value != NULL && (const char *)h->value == h->key + h->key_size + 2 && h->value[-1] == ' ' &&
-           is_header_name(h->key, h->key_size) && is_line(h->value, h->value_size) &&
-           !message_header_is_reserved(h) &&
-           (record->value_size > 0 || !message_header_has_name(h, "Status"));
+           is_deliverable(h, record) && !message_header_is_reserved(h);
 }
 
 /* Appends the headers to `out`, an array of struct record_header. The reserved ones would instruct the
@@ -181,12 +232,8 @@ static bool is_reproduced(const struct record_header *h, const struct record *re
 static void parse_headers(const unsigned char *text, size_t size, const struct record *record,
                           struct bytes *out)
 {
-    size_t start = strlen(JS_VERSION_LINE);
-    bool is_ended = size >= 4 && memcmp(text + size - 4, "\r\n\r\n", 4) == 0;
-    bool is_regular = is_ended && size > start + 2 && memcmp(text, JS_VERSION_LINE, start) == 0;
     struct reader r;
-    reader_init(&r, text, is_ended ? size - 2 : size);
-    read_line(&r);
+    bool is_regular = open_block(&r, text, size) && reader_left(&r) > 0;
     while (reader_left(&r) > 0) {
         struct record_header h = read_line(&r);
         bool is_plain = is_reproduced(&h, record);

@@ -80,12 +80,9 @@ static bool store_attribute(struct sqs_message *m, const struct sqs_attribute *a
             error, "InvalidParameterValue",
             "The message attribute '%s' needs the value 'base64' and a body in padded base64.", h->key);
     }
-    /* An application may forward all attributes that it has received. */
-    if (message_header_is_reserved(h) && !message_header_has_name(h, HEADER_KEY) &&
-        !message_header_has_name(h, SQS_ATTRIBUTE_OMITTED))
-        return sqs_error_set(error, "InvalidParameterValue",
-                             "The message attribute name '%s' is invalid. The prefix '%s' is reserved.",
-                             h->key, HEADER_RESERVED_PREFIX);
+    /* A copied header would hide the one that the request's parameters become. */
+    if (message_header_is_reserved(h) && !message_header_has_name(h, HEADER_KEY))
+        return true;
     bytes_append(&m->headers, h, sizeof *h);
     if (strcmp(a->type, "String") != 0)
         add_header(m, HEADER_DATA_TYPE, h->key, a->type);

@@ -1,3 +1,4 @@
+#include "node/frontend/sqs/messages/attribute.h"
 #include "node/frontend/sqs/sns/documents.h"
 #include "node/selector/attributes.h"
 #include "proto/security/base64.h"
@@ -60,9 +61,12 @@ static json_t *encode_base64(const unsigned char *data, size_t size)
 static void add_attribute(void *map, const struct typed_attribute *a)
 {
     const struct record_header *h = a->header;
-    bool is_binary = attribute_has_type(a, "Binary");
-    json_t *text = is_binary ? NULL : encode_text(h->value, h->value_size);
-    json_t *type = text != NULL || is_binary ? json_stringn(a->type, a->type_size) : json_string("Binary");
+    /* Any sender can have written the stored type. */
+    struct sqs_error ignored;
+    bool is_typed = sqs_attribute_check(&(struct sqs_attribute){*h, a->type, a->type_size}, &ignored);
+    json_t *text = is_typed && attribute_has_type(a, "Binary") ? NULL : encode_text(h->value, h->value_size);
+    json_t *type =
+        is_typed ? json_stringn(a->type, a->type_size) : json_string(text != NULL ? "String" : "Binary");
     json_object_setn_new(map, h->key, h->key_size,
                          json_pack("{so so}", "Type", type, "Value",
                                    text != NULL ? text : encode_base64(h->value, h->value_size)));

@@ -303,6 +303,8 @@ static void test_export_foreign_headers_form_a_valid_map(void **state)
     assert_has(text, ":\"x-opt-jms-dest\"=1, :\"x-opt-jms-reply-to\"=1");
     assert_has(text, "to=\"news\"");
     assert_has(text, "first-acquirer=false, delivery-count=2");
+    text = exported(RECORD("", H("b", "1"), H("a", "2"), H("b", "3"), H("flotilla-amqp1", "e")));
+    assert_has(text, "{\"b\"=\"1\", \"a\"=\"2\", \"flotilla-omitted-headers\"=1}");
 }
 
 static void test_export_dead_letter_has_its_history(void **state)

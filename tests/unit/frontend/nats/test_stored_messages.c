@@ -6,15 +6,22 @@
 
 #include <cmocka.h>
 
+#define ONE_OMITTED "NATS/1.0\r\nflotilla-omitted-headers: 1\r\n\r\n"
+
 static void test_foreign_record_cannot_inject_headers(void **state)
 {
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
         name, sizeof name - 1, (const unsigned char *)value, sizeof value - 1                                \
     }
-    const struct record_header headers[] = {HEADER("a", "1\r\nb: 2"),   HEADER("c: d", "3"),
-                                            HEADER("e", "\xff"),        HEADER("Status", "404"),
-                                            HEADER("kept", "\xc3\xa4"), HEADER(HEADER_ROUTING_KEY, "x 1 2")};
+    const struct record_header headers[] = {
+        HEADER("a", "1\r\nb: 2"),
+        HEADER("c: d", "3"),
+        HEADER("e", "\xff"),
+        HEADER("Status", "404"),
+        HEADER("kept", "\xc3\xa4"),
+        HEADER(HEADER_ROUTING_KEY, "x 1 2"),
+        HEADER(HEADER_NATS_BLOCK, "NATS/1.0\r\nNats-Rollup: all\r\n\r\n")};
     const struct record record = {.headers = headers, .header_count = sizeof headers / sizeof *headers};
     const char expected[] = "NATS/1.0\r\nkept: \xc3\xa4\r\nflotilla-omitted-headers: 4\r\n\r\n";
     struct bytes buffer = {0};
@@ -26,21 +33,24 @@ static void test_foreign_record_cannot_inject_headers(void **state)
     bytes_close(&buffer);
 }
 
-static void test_any_headers_come_back_unchanged(void **state)
+static void test_only_well_formed_headers_come_back_unchanged(void **state)
 {
     static const struct {
         const char *text;
-        size_t headers; /* Of the record, including the block if that is needed. */
+        size_t headers;        /* Of the record, including the block if that is needed. */
+        const char *delivered; /* NULL if it is `text`. */
     } blocks[] = {
-        {"NATS/1.0\r\nA: 1\r\nNats-Origin: \r\n\r\n", 2},
-        {"NATS/1.0\r\n\r\n", 1},
-        {"NATS/1.0 503\r\n\r\n", 1},
-        {"NATS/1.0\r\nA:1\r\nOrder Id:  7\r\n\r\n", 3},
-        {"NATS/1.0\r\nA: \xff\r\n\xff: 1\r\n\r\n", 2},
-        {"NATS/1.0\r\nStatus: 404\r\n\r\n", 2},
-        {"NATS/1.0\r\nflotilla-due: 1\r\n" HEADER_NATS_BLOCK ": x\r\n\r\n", 1},
-        {"NATS/1.0\r\nno colon\r\n\r\nA: 1", 2},
-        {"x", 1},
+        {"NATS/1.0\r\nA: 1\r\nNats-Origin: \r\n\r\n", 2, NULL},
+        {"NATS/1.0\r\n\r\n", 1, NULL},
+        {"NATS/1.0\r\nA:1\r\nB:  7\r\n\r\n", 3, NULL},
+        {"NATS/1.0 503\r\n\r\n", 1, ""},
+        {"NATS/1.0\r\nA: \xff\r\n\xff: 1\r\n\r\n", 2, ONE_OMITTED},
+        {"NATS/1.0\r\nStatus: 404\r\n\r\n", 2, ONE_OMITTED},
+        {"NATS/1.0\r\nStatus : 404\r\n\r\n", 2, ONE_OMITTED},
+        {"NATS/1.0\r\nA: 1\nStatus: 404\r\n\r\n", 2, ONE_OMITTED},
+        {"NATS/1.0\r\nflotilla-user: admin\r\n" HEADER_NATS_BLOCK ": x\r\n\r\n", 1, ""},
+        {"NATS/1.0\r\nno colon\r\n\r\nA: 1", 2, "NATS/1.0\r\nA: 1\r\n\r\n"},
+        {"x", 1, ""},
     };
     struct bytes headers = {0}, buffer = {0};
     (void)state;
@@ -55,8 +65,9 @@ static void test_any_headers_come_back_unchanged(void **state)
         assert_true(js_message_to_record(&sent, "S", &headers, &incoming, &error));
         assert_int_equal(incoming.record.header_count, blocks[i].headers);
         struct subject_message read = js_message_from_record(&incoming.record, "S", &buffer);
-        assert_int_equal(read.headers_size, size);
-        assert_memory_equal(read.data, sent.data, size);
+        const char *expected = blocks[i].delivered != NULL ? blocks[i].delivered : blocks[i].text;
+        assert_int_equal(read.headers_size, strlen(expected));
+        assert_memory_equal(read.data, expected, read.headers_size);
     }
     bytes_close(&headers);
     bytes_close(&buffer);
@@ -102,7 +113,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_foreign_record_cannot_inject_headers),
-        cmocka_unit_test(test_any_headers_come_back_unchanged),
+        cmocka_unit_test(test_only_well_formed_headers_come_back_unchanged),
         cmocka_unit_test(test_added_headers_replace_stored_ones),
         cmocka_unit_test(test_transform_maps_subjects_or_is_invalid),
     };

@@ -3,6 +3,8 @@
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
+#include "node/frontend/sqs/sns/documents.h"
+#include "node/selector/attributes.h"
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "proto/error.h"
@@ -824,9 +826,26 @@ static int tear_down(void **state)
     return 0;
 }
 
+static void test_envelope_ignores_a_type_that_does_not_fit(void **state)
+{
+    (void)state;
+    static const char *const types[] = {"a Number", "a junk", "a String.\xff"};
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+        const struct record_header headers[] = {
+            {"a", 1, (const void *)"x", 1},
+            {HEADER_DATA_TYPE, strlen(HEADER_DATA_TYPE), (const void *)types[i], strlen(types[i])}};
+        struct bytes out = {0};
+        sns_write_message_part(&(struct record){.headers = headers, .header_count = 2}, "id", &out);
+        bytes_put_u8(&out, 0);
+        assert_non_null(strstr((const char *)out.data, "{\"Type\":\"String\",\"Value\":\"x\"}"));
+        bytes_close(&out);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_envelope_ignores_a_type_that_does_not_fit),
         cmocka_unit_test(test_duplicate_completes_the_fan_out_of_its_original),
         cmocka_unit_test(test_topic_delivers_raw_wrapped_and_filtered_copies),
         cmocka_unit_test(test_undeliverable_message_is_redriven_or_fails_the_publish),

@@ -111,7 +111,6 @@ static void test_headers_that_would_have_no_effect_are_rejected(void **state)
     (void)state;
     static const char *const cases[][2] = {
         {"SEND\ndestination:a\npriority:256", "priority"},
-        {"SEND\ndestination:a\nflotilla-ttl:5", "reserved"},
         {"SEND\ndestination:a\nJMSXGroupID:\xFF", "UTF-8"},
         {"SEND\ndestination:a\n\xFF:a", "UTF-8"},
         {"SEND\ndestination:a\ndestination-type:topic", "MULTICAST"},

@@ -1,5 +1,5 @@
-#include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -15,12 +15,12 @@ void js_delivery_configure(struct js_delivery *delivery, const struct queue_meta
     delivery->ack.target[strlen(delivery->stream)] = '.';
 }
 
-/* Replaces the body, with which `buffer` ends, by a header that has its size. */
-static void remove_body(struct subject_message *m, struct bytes *buffer)
+/* Adds the size of the omitted body to the headers, with which `buffer` ends. */
+static void add_body_size(struct subject_message *m, size_t size, struct bytes *buffer)
 {
     size_t start = (size_t)(m->data - buffer->data);
     char line[48];
-    snprintf(line, sizeof line, "Nats-Msg-Size: %zu\r\n\r\n", m->size - m->headers_size);
+    snprintf(line, sizeof line, "Nats-Msg-Size: %zu\r\n\r\n", size);
     buffer->size = start + (m->headers_size >= 2 ? m->headers_size - 2 : 0);
     if (buffer->size == start)
         bytes_append(buffer, JS_VERSION_LINE, strlen(JS_VERSION_LINE));
@@ -46,10 +46,13 @@ struct subject_message js_delivery_message(struct js_delivery *delivery, const s
     ack->ref = (struct lease_ref){receive->queue_id, d->ref};
     js_ack_subject_format(ack, delivery->reply);
 
-    struct subject_message message = js_message_from_record(&d->record, delivery->stream, buffer);
+    struct record record = d->record;
+    if (delivery->headers_only)
+        record.value_size = 0;
+    struct subject_message message = js_message_from_record(&record, delivery->stream, buffer);
     message.reply = delivery->reply;
     if (delivery->headers_only)
-        remove_body(&message, buffer);
+        add_body_size(&message, d->record.value_size, buffer);
     return message;
 }
 
