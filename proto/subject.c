@@ -1,5 +1,5 @@
 #include "proto/subject.h"
-#include "proto/nats/subject_literal.h"
+#include "proto/subject_literal.h"
 
 bool subject_literal_is_valid(const char *subject)
 {

@@ -1,7 +1,7 @@
 #include "proto/queue/stream_record.h"
 
-#include "proto/nats/subject_literal.h"
 #include "proto/queue/message.h"
+#include "proto/subject_literal.h"
 #include <strings.h>
 
 /* NATS counts a sequence and a time. A file also has two lengths and a checksum, and a third length for

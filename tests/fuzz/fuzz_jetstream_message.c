@@ -6,8 +6,8 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/transform.h"
-#include "proto/nats/subject_literal.h"
 #include "proto/queue/stream_record.h"
+#include "proto/subject_literal.h"
 #include "proto/util/memory.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

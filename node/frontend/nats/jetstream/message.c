@@ -1,7 +1,7 @@
 #include "node/frontend/nats/jetstream/message.h"
 
-#include "proto/nats/subject_literal.h"
 #include "proto/queue/stream_record.h"
+#include "proto/subject_literal.h"
 #include <strings.h>
 
 #define HEADER_OMITTED "flotilla-omitted-headers"

@@ -1,6 +1,6 @@
 #include "node/frontend/nats/jetstream/transform.h"
 
-#include "proto/nats/subject_literal.h"
+#include "proto/subject_literal.h"
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

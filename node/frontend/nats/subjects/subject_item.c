@@ -1,7 +1,7 @@
 /* Encodes and decodes items; see subject_item.h. */
 #include "node/frontend/nats/subjects/subject_item.h"
 #include "node/security/acl_table.h"
-#include "proto/nats/subject_literal.h"
+#include "proto/subject_literal.h"
 
 bool subject_envelope_is_valid(const struct subject_envelope *e)
 {
