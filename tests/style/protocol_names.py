@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if code below node/frontend/ names a protocol that it does not define (decision 173).
+"""Fails if code below node/frontend/, including proto/, names a protocol that it does not define (decision 173).
 
 Identifiers, strings and paths count. Comments do not, because they cite the source of a rule.
 test_includes.sh runs this from the root of the repository.
@@ -19,7 +19,22 @@ EXEMPT = (
     "node/security/access_policy.c",
     # The simulator's list of deliberate defects covers all layers.
     "node/env/sabotage.h",
+    # These cover all protocols: the detection of a client on the wrong port, and the stored headers.
+    "proto/frame.c",
+    "proto/reserved_headers.c",
 )
+# The lower layers use these formats of other protocols under neutral identifiers. Each file has exactly these names.
+FORMATS = {
+    "proto/queue/advisory.c": {"nats", "jetstream"},  # The events that a queue stores.
+    "proto/queue/binding_filter.h": {"jms"},
+    "proto/queue/exchange_type.h": {"jms", "sns"},
+    "proto/queue/message.h": {"amqp1"},
+    "proto/queue/notification.h": {"sns", "sqs"},
+    "proto/queue/obstacle.h": {"sns"},
+    "proto/queue/stream_record.c": {"nats"},  # The size that a stream counts for a record.
+    "proto/queue/stream_record.h": {"nats"},
+    "proto/trace_id.c": {"jms"},
+}
 
 names = {path.parent.name for path in NODE.glob("frontend/*/descriptor.c")} - DEFINED_BELOW
 NAME = re.compile(r"(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))(?i:" + "|".join(sorted(names | ALIASES)) + ")")
@@ -35,8 +50,11 @@ def mentions(source):
 assert mentions('/* NATS\n */ vsnprintf(is_pulsar, "/* hasSqs */"); // SNS') == [(2, "pulsar"), (2, "Sqs")]
 
 failures = []
-for path in sorted(NODE.rglob("*.[ch]")):
+for path in sorted([*NODE.rglob("*.[ch]"), *pathlib.Path("proto").rglob("*.[ch]")]):
     if not str(path).startswith(("node/frontend/", "node/app/", *EXEMPT)):
-        for line, name in mentions(f"{path} {path.read_text()}"):
-            failures.append(f"{path}:{line}: names {name}; move the code to that frontend, or give it a named rule")
+        found, allowed = mentions(f"{path} {path.read_text()}"), FORMATS.get(str(path), set())
+        failures += [f"{path}:{line}: names {name}; move the code to that frontend, or give it a named rule"
+                     for line, name in found if name.lower() not in allowed]
+        failures += [f"{path}: no longer names {name}; remove it from FORMATS"
+                     for name in allowed - {name.lower() for _, name in found}]
 sys.exit("\n".join(failures) or 0)
