@@ -178,7 +178,8 @@ def check_bcc(c, channel):
 def check_dead_letter_key_confines_sender(c, channel):
     """Without the key, the sender chooses the queue, so only a writer of all queues may omit it."""
     settings = {"x-message-ttl": 0, "x-dead-letter-exchange": ""}
-    assert not is_accepted(lambda: channel.connection.channel().queue_declare(next(names), durable=True, arguments=settings))
+    with amqp_connection(c) as connection:
+        assert not is_accepted(lambda: connection.channel().queue_declare(next(names), durable=True, arguments=settings))
     dead, other = create(c, "queue"), create(c, "queue")
     channel.queue_declare(queue := next(names), durable=True, arguments=settings | {"x-dead-letter-routing-key": dead})
     channel.queue_bind(queue, "amq.direct", other)

@@ -233,6 +233,42 @@ int op_require_declare(struct definition_op *op, enum acl_resource resource, boo
     return op_require(op, ACL_CREATE, resource, op->name);
 }
 
+struct denial_search {
+    bool (*applies)(const void *data, const struct acl *rule);
+    const void *data;
+    char prefix[ACL_SCOPED_NAME_SIZE];
+    bool is_found;
+};
+
+static bool is_in_vhost(const char *prefix, const char *name)
+{
+    if (prefix[0] == '\0') /* Its names that begin with @ have the prefix @/. */
+        return name[0] != '@' || name[1] == '/' || name[1] == '\0';
+    return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static void check_denial(void *data, const struct acl *rule)
+{
+    struct denial_search *s = data;
+    if (!s->is_found && rule->permission == ACL_DENY &&
+        (rule->resource == ACL_QUEUE || rule->resource == ACL_EXCHANGE) && is_in_vhost(s->prefix, rule->name))
+        s->is_found = s->applies(s->data, rule);
+}
+
+bool op_has_deny_rule(const struct definition_op *op,
+                      bool (*applies)(const void *data, const struct acl *rule), const void *data)
+{
+    struct denial_search s = {.applies = applies, .data = data};
+    acl_scoped_name(op->vhost, "", s.prefix);
+    acl_table_each(metadata_acls(op_metadata(op)), NULL, check_denial, &s);
+    return s.is_found;
+}
+
+static bool forbids_queue_write(const void *session, const struct acl *rule)
+{
+    return rule->resource == ACL_QUEUE && !authorize_permits(session, ACL_WRITE, ACL_QUEUE, rule->name);
+}
+
 int op_require_queue_target(struct definition_op *op, const char *name)
 {
     if (denied_by_policy(op->session, ACL_WRITE, ACL_QUEUE, op->vhost, name))
@@ -245,7 +281,13 @@ int op_require_exchange_target(struct definition_op *op, const char *exchange, c
     if (exchange[0] != '\0')
         return op_require(op, ACL_WRITE, ACL_EXCHANGE, exchange);
     /* Without a routing key, messages can reach any queue. Only a rule for all names covers the name "*". */
-    return op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
+    int rc = op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
+    if (rc != 0 || routing_key != NULL || !op_has_deny_rule(op, forbids_queue_write, op->session))
+        return rc;
+    return op_fail(op, ERR_QUEUE_DENIED,
+                   "the default exchange reaches queues in vhost '%s' to which user %s may not write; "
+                   "use another exchange, or a dead-letter routing key",
+                   op->vhost, op->session->user);
 }
 
 int op_require_dead_letter_exchange(struct definition_op *op, const char *exchange, const char *routing_key)

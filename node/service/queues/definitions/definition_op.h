@@ -103,6 +103,10 @@ int op_require_declare(struct definition_op *op, enum acl_resource resource, boo
 /* Checks what a declaration or a change asks of protection.h. `settings` is the result of the changes. */
 int op_check_protection(struct definition_op *op, const struct queue_setting *changes, size_t count,
                         const struct queue_settings *settings);
+/* Returns true if `applies` does for a deny rule on the virtual host's queues or exchanges. A right on all
+ * names says nothing about the names that such a rule takes out. */
+bool op_has_deny_rule(const struct definition_op *op,
+                      bool (*applies)(const void *data, const struct acl *rule), const void *data);
 /* Requires the right to send dead letters to a queue. Unlike op_require, it also applies the queue's policy,
  * because a dead letter has no session to which that could apply later. */
 int op_require_queue_target(struct definition_op *op, const char *name);

@@ -16,16 +16,14 @@
 static const enum acl_operation needed[] = {ACL_ALTER, ACL_READ, ACL_WRITE, ACL_DELETE};
 enum { NEEDED = sizeof needed / sizeof needed[0] };
 
-struct denial_search {
+struct policy_author {
     const struct session *session;
-    char prefix[ACL_SCOPED_NAME_SIZE]; /* Of the virtual host's resource names. Empty for the default one. */
     bool is_policymaker;
-    bool is_denied;
 };
 
 /* RabbitMQ's permissions lack the right to alter. Its tag policymaker replaces that, unless a rule denies it.
  */
-static bool has_right(const struct denial_search *s, enum acl_operation operation, enum acl_resource resource,
+static bool has_right(const struct policy_author *s, enum acl_operation operation, enum acl_resource resource,
                       const char *name)
 {
     struct access_explanation explanation;
@@ -35,27 +33,17 @@ static bool has_right(const struct denial_search *s, enum acl_operation operatio
             authorize_explain(s->session, &request, &explanation) == 0 && !explanation.denied_by_rule);
 }
 
-static bool is_in_vhost(const char *prefix, const char *name)
+static bool takes_needed_right(const void *data, const struct acl *rule)
 {
-    if (prefix[0] == '\0') /* Its names that begin with @ have the prefix @/. */
-        return name[0] != '@' || name[1] == '/' || name[1] == '\0';
-    return strncmp(name, prefix, strlen(prefix)) == 0;
-}
-
-/* A right on all names says nothing about the names that a deny rule takes out. */
-static void check_denial(void *data, const struct acl *rule)
-{
-    struct denial_search *s = data;
-    if (rule->permission != ACL_DENY || (rule->resource != ACL_QUEUE && rule->resource != ACL_EXCHANGE) ||
-        !is_in_vhost(s->prefix, rule->name))
-        return;
-    for (size_t i = 0; i < NEEDED && !s->is_denied; i++)
-        s->is_denied = !has_right(s, needed[i], rule->resource, rule->name);
+    for (size_t i = 0; i < NEEDED; i++)
+        if (!has_right(data, needed[i], rule->resource, rule->name))
+            return true;
+    return false;
 }
 
 static bool administers_vhost(const struct definition_op *op)
 {
-    struct denial_search s = {op->session,
+    struct policy_author s = {op->session,
                               .is_policymaker = metadata_user_has_tag(cluster_metadata(op->service->cluster),
                                                                       op->session->user, "policymaker")};
     char all[ACL_SCOPED_NAME_SIZE];
@@ -63,9 +51,7 @@ static bool administers_vhost(const struct definition_op *op)
     for (size_t i = 0; i < NEEDED; i++)
         if (!has_right(&s, needed[i], ACL_QUEUE, all) || !has_right(&s, needed[i], ACL_EXCHANGE, all))
             return false;
-    acl_scoped_name(op->vhost, "", s.prefix);
-    acl_table_each(metadata_acls(op_metadata(op)), NULL, check_denial, &s);
-    return !s.is_denied;
+    return !op_has_deny_rule(op, takes_needed_right, &s);
 }
 
 static int require_change(struct definition_op *op)
