@@ -425,16 +425,20 @@ static uint32_t replicas_of(const struct topic_meta *topic)
     return partition_target(&topic->partitions[0]).count;
 }
 
-static const char *current_text(const struct service *s, const struct topic_meta *topic,
-                                const struct mapping *m)
+static void set_current_field(json_t *config, const struct service *s, const struct topic_meta *topic,
+                              const struct mapping *m)
 {
-    if (m == &mappings[STORAGE])
-        return m->choices[topic->config.counts_as_memory];
+    if (m == &mappings[STORAGE]) {
+        set_field(config, m, m->choices[topic->config.counts_as_memory]);
+        return;
+    }
     const struct topic_config_key *key = topic_config_key(m->setting);
-    if (key == NULL)
-        return management_attribute(&topic->management, m->setting);
+    if (key == NULL) {
+        set_field(config, m, management_attribute(&topic->management, m->setting));
+        return;
+    }
     const struct setting_view view = view_setting(s, topic, key);
-    return setting_view_value(&view);
+    set_field(config, m, setting_view_value(&view));
 }
 
 /* Returns a new object with the fields that the topic's settings store. */
@@ -442,7 +446,7 @@ static json_t *current_fields(const struct service *s, const struct topic_meta *
 {
     json_t *config = json_object();
     for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++)
-        set_field(config, m, current_text(s, topic, m));
+        set_current_field(config, s, topic, m);
     return config;
 }
 
