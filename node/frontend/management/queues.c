@@ -141,7 +141,8 @@ static struct figures figures_of(const struct api_call *call, const struct queue
         f.rates[i] =
             age_ms > RATE_AGE_MAX_MS ? NAN : f.values[i] * 1000 / (double)(age_ms > 1000 ? age_ms : 1000);
     struct sampling sampling = {.rates = f.rates};
-    struct object_reader reader = {call->session, now_ms - RATE_AGE_MAX_MS, add_sample, &sampling};
+    struct object_reader reader = {call->session, now_ms - RATE_AGE_MAX_MS, add_sample, &sampling,
+                                   call->monitoring->monitor};
     const struct topic_meta *topic;
     if (q->storage != QUEUE_STREAM) {
         objects_read_queue(&reader, q->id);
