@@ -203,12 +203,12 @@ static void print_quoted(FILE *out, const char *name, const char *value)
     fputs("'\n", out);
 }
 
-/* Omits a default port, because a port setting cannot be combined with `listeners`. */
 static uint16_t port_of(const struct planned_node *node, const char *protocol)
 {
     return node->ports[protocol_index(&built_protocols, protocol)];
 }
 
+/* Omits a default port, because a port setting cannot be combined with `listeners`. */
 static void print_ports(FILE *out, const struct planned_node *node)
 {
     for (unsigned i = 0; i < built_protocols.count; i++) {

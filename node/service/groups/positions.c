@@ -50,8 +50,6 @@ bool group_read_assignment(const struct service *s, const char *protocol_type,
     return r.is_complete;
 }
 
-/* Continues an FNV-1a hash with a text and its terminator. */
-
 static struct position_owner owner_of(const char *host, const char *client_id, const char *member_id)
 {
     uint64_t client = client_key_of(host, client_id);
