@@ -2,6 +2,7 @@
 
 #include "proto/queue/message.h"
 #include "proto/subject_literal.h"
+#include "proto/util/minmax.h"
 #include <strings.h>
 
 /* NATS counts a sequence and a time. A file also has two lengths and a checksum, and a third length for
@@ -34,6 +35,18 @@ static enum stream_rollup rollup_of(const struct record_header *h)
     return strncasecmp(value, "all", 3) == 0 ? ROLLUP_ALL : ROLLUP_NONE;
 }
 
+/* Returns the least size that the header block counts as. Any sender can fill reserved headers, or understate
+ * the others in HEADER_NATS_BLOCK, and would thus evade a limit on bytes. A message from NATS never counts
+ * more for this, because it stores a value at most as a header, in the block and as HEADER_DEDUP_ID. */
+static size_t least_block_size(const struct record *record, size_t subject_size)
+{
+    enum { COPIES_MAX = 3, EXEMPT_BYTES = 1024 };
+    size_t stored = record->key_size, exempt = EXEMPT_BYTES + subject_size;
+    for (size_t i = 0; i < record->header_count; i++)
+        stored += record->headers[i].key_size + record->headers[i].value_size + LINE_OVERHEAD;
+    return stored > exempt ? (stored - exempt) / COPIES_MAX : 0;
+}
+
 void stream_record_of(const struct record *record, const char *topic, struct stream_record *out)
 {
     out->names_subject = take_subject(message_header(record, HEADER_ROUTING_KEY), out);
@@ -46,6 +59,7 @@ void stream_record_of(const struct record *record, const char *topic, struct str
     out->rollup = lines > 0 ? rollup_of(message_header(record, HEADER_ROLLUP)) : ROLLUP_NONE;
     const struct record_header *raw = message_header(record, HEADER_NATS_BLOCK);
     size_t block = raw != NULL ? raw->value_size : lines > 0 ? BLOCK_OVERHEAD + lines : 0;
+    block = max_size(block, least_block_size(record, out->subject_size));
     out->has_headers = block > 0;
     out->content_size = (uint32_t)(out->subject_size + record->value_size + block);
 }

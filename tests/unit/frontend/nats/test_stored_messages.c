@@ -2,7 +2,9 @@
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/transform.h"
 #include "proto/queue/stream_record.h"
+#include "proto/reserved_headers.h"
 #include <setjmp.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -73,6 +75,46 @@ static void test_only_well_formed_headers_come_back_unchanged(void **state)
     bytes_close(&buffer);
 }
 
+static size_t counted_header_bytes(const struct record *record)
+{
+    struct stream_record counted;
+    stream_record_of(record, "S", &counted);
+    return counted.content_size - counted.subject_size;
+}
+
+static void test_no_header_hides_bytes_from_the_limit(void **state)
+{
+    static const unsigned char large[100000];
+    (void)state;
+    for (size_t i = 0; i < reserved_header_count; i++) {
+        const char *name = reserved_headers[i].name;
+        const struct record_header headers[] = {HEADER(HEADER_NATS_BLOCK, ""),
+                                                {name, strlen(name), large, sizeof large}};
+        const struct record records[] = {
+            {.headers = headers, .header_count = 2},
+            {.headers = headers + 1, .header_count = 1},
+            {.headers = headers, .header_count = 1, .key = large, .key_size = sizeof large}};
+        for (size_t k = 0; k < sizeof records / sizeof *records; k++)
+            assert_true(counted_header_bytes(&records[k]) > sizeof large / 4);
+    }
+}
+
+static void test_header_that_is_stored_three_times_counts_once(void **state)
+{
+    static char text[61000];
+    size_t size = (size_t)snprintf(text, sizeof text, "NATS/1.0\r\nNats-Msg-Id:%060000d\r\n\r\n", 1);
+    const struct subject_message sent = {
+        .subject = "s", .data = (unsigned char *)text, .headers_size = size, .size = size};
+    struct bytes headers = {0};
+    struct js_incoming incoming;
+    struct js_error error;
+    (void)state;
+    assert_true(js_message_to_record(&sent, "S", &headers, &incoming, &error));
+    assert_int_equal(incoming.record.header_count, 3);
+    assert_int_equal(counted_header_bytes(&incoming.record), size);
+    bytes_close(&headers);
+}
+
 static void test_added_headers_replace_stored_ones(void **state)
 {
     const char stored[] = "NATS/1.0\r\nNats-Sequence: 1\r\nA:2\r\n\r\n";
@@ -114,6 +156,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_foreign_record_cannot_inject_headers),
         cmocka_unit_test(test_only_well_formed_headers_come_back_unchanged),
+        cmocka_unit_test(test_no_header_hides_bytes_from_the_limit),
+        cmocka_unit_test(test_header_that_is_stored_three_times_counts_once),
         cmocka_unit_test(test_added_headers_replace_stored_ones),
         cmocka_unit_test(test_transform_maps_subjects_or_is_invalid),
     };
