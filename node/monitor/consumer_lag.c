@@ -263,6 +263,17 @@ static int64_t initial_offset_of(const struct lag_series *series)
     return origin.is_initial ? origin.offset : -1;
 }
 
+/* Returns false if the name is too long. Encoding the colon keeps a real group out of the series of
+ * stream_readers_each_position. */
+static bool encode_group(const char *name, char label[GROUP_LABEL_SIZE])
+{
+    static const char prefix[] = "readers:", encoded[] = "readers%3A";
+    if (strncmp(name, prefix, strlen(prefix)) != 0)
+        return metrics_encode_label(name, label, GROUP_LABEL_SIZE);
+    return metrics_encode_label(name + strlen(prefix), stpcpy(label, encoded),
+                                GROUP_LABEL_SIZE - strlen(encoded));
+}
+
 static size_t format_labels(char labels[LABELS_SIZE], const char *encoded_group, const char *topic,
                             uint32_t partition)
 {
@@ -356,8 +367,7 @@ static void visit_group(void *data, const struct group_summary *group)
         return;
     walk->name = group->name;
     walk->last = NULL;
-    walk->is_truncated =
-        walk->budget == 0 || !metrics_encode_label(group->name, walk->group, sizeof walk->group);
+    walk->is_truncated = walk->budget == 0 || !encode_group(group->name, walk->group);
     if (!walk->is_truncated && !group_each_position(s, group, &walk->position_budget, visit_position, walk))
         walk->is_truncated = true;
     end_group(walk);
@@ -462,7 +472,7 @@ int64_t consumer_lag_initial_offset(const struct monitor *m, const char *group, 
 {
     const struct consumer_lag *lag = monitor_consumer_lag(m);
     char encoded[GROUP_LABEL_SIZE], labels[LABELS_SIZE];
-    if (lag == NULL || !metrics_encode_label(group, encoded, sizeof(encoded)))
+    if (lag == NULL || !encode_group(group, encoded))
         return -1;
     size_t length = format_labels(labels, encoded, topic, partition);
     struct lag_series *series;

@@ -537,6 +537,21 @@ static struct message_source *open_reader(struct visitor *v, uint64_t stream_id,
     return stream_reader_open(&v->session, &options);
 }
 
+static void test_group_with_the_name_of_readers_has_its_own_series(void **state)
+{
+    struct visitor v;
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 10);
+    visitor_init(&v, &cluster, 0, NULL);
+    struct message_source *reader = open_reader(&v, 0, 0);
+    commit("readers:1:orders", 1, 3);
+    assert_lag("readers:1:orders", 0, 10);
+    assert_lag("readers%3A1:orders", 0, 7);
+    source_close(reader, NULL, NULL);
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), 1);
+}
+
 static void coordinate_on_one_node(struct node_config *config)
 {
     config->offsets_partitions = 1;
@@ -593,6 +608,7 @@ int main(void)
         cmocka_unit_test_teardown(
             test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace,
             local_nodes_tear_down),
+        TEST(test_group_with_the_name_of_readers_has_its_own_series),
         TEST(test_lag_without_a_commit_counts_from_the_first_fetch),
         TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader),
         TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
