@@ -208,6 +208,10 @@ static void test_exported_permissions_are_rebuilt_and_can_be_revoked(void **stat
     const size_t count = acl_table_count(metadata_acls(metadata()));
     assert_int_equal(call(&admin, "exportDefinitions", json_object()), 0);
     assert_true(result_has("export the users too") && result_has("deny:") && !result_has("cluster:"));
+    char *plain = strdup(json_string_value(json_object_get(last.body, "document")));
+    apply(&admin, plain, true);
+    free(plain);
+    assert_int_equal(number("done") + number("keep"), 0);
     char *original = export_with_users();
     assert_int_equal(call(&admin, "deleteUser", json_pack("{ss}", "user", "app")), 0);
     apply(&admin, "{users: {app: {password-hash: none}, bob: }, acls: []}", true);
