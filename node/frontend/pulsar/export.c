@@ -62,7 +62,8 @@ static void export_properties(const struct record *record, Pulsar__Metadata *m, 
         const struct record_header *h = &record->headers[i];
         if (message_header_is_reserved(h))
             continue;
-        if (is_text(h->key, h->key_size) && is_text(h->value, h->value_size))
+        /* Pulsar delivers any bytes. A sender that forges the name could also send them as a producer. */
+        if (m->producer_name.len > 0 || (is_text(h->key, h->key_size) && is_text(h->value, h->value_size)))
             add_property(m, properties, h);
         else
             omitted++;
