@@ -732,6 +732,22 @@ static char *export_definitions(void)
 }
 
 /* It continues with the topic of the previous tests. */
+static int apply_document(const char *document)
+{
+    /* The document must not pass through the replacement of quotes. */
+    json_t *text = json_string(document);
+    char *quoted = json_dumps(text, JSON_ENCODE_ANY);
+    struct bytes escaped = {0};
+    for (const char *at = quoted; *at != '\0'; at++)
+        bytes_append(&escaped, *at == '\'' ? "\\u0027" : at, *at == '\'' ? 6 : 1);
+    int status = client_run(&native, NULL, "applyDefinitions", "{'document': %.*s}", (int)escaped.size,
+                            (char *)escaped.data);
+    bytes_close(&escaped);
+    free(quoted);
+    json_decref(text);
+    return status;
+}
+
 static void test_deleted_topic_returns_with_its_export(void **state)
 {
     (void)state;
@@ -744,23 +760,17 @@ static void test_deleted_topic_returns_with_its_export(void **state)
     char *between = export_definitions();
     assert_null(strstr(between, "hooks"));
     for (int round = 0; round < 2; round++) {
-        /* The document must not pass through the replacement of quotes. */
-        json_t *text = json_string(before);
-        char *quoted = json_dumps(text, JSON_ENCODE_ANY);
-        struct bytes escaped = {0};
-        for (const char *at = quoted; *at != '\0'; at++)
-            bytes_append(&escaped, *at == '\'' ? "\\u0027" : at, *at == '\'' ? 6 : 1);
-        assert_int_equal(client_run(&native, NULL, "applyDefinitions", "{'document': %.*s}",
-                                    (int)escaped.size, (char *)escaped.data),
-                         0);
-        bytes_close(&escaped);
-        free(quoted);
-        json_decref(text);
+        assert_int_equal(apply_document(before), 0);
         char *after = export_definitions();
         assert_string_equal(after, before);
         free(after);
-        OK(FORM("Action=TagResource&ResourceArn=" ARN "hooks&Tags.member.1.Key=team&Tags.member.1.Value=b"));
     }
+    /* An outdated export must not undo what the topic's manager has changed since. */
+    OK(FORM("Action=TagResource&ResourceArn=" ARN "hooks&Tags.member.1.Key=team&Tags.member.1.Value=b"));
+    assert_int_equal(apply_document(before), ERR_INVALID_ARGUMENT);
+    char *tagged = export_definitions();
+    assert_has(tagged, "team: b");
+    free(tagged);
     OK(FORM("Action=GetSubscriptionAttributes&SubscriptionArn=%s", subscription));
     endpoint.outcome.status = 200;
     OK(CALL("Publish", "&Message=again"));
