@@ -218,7 +218,7 @@ def check_deleted_topic(c):
     assert succeeds(c, "consume", "back", "--from", "earliest", "-n", "2") == "one\ntwo\n"
     assert "retention.ms=" in output, output
     run_printed_command(c, output)
-    assert result(c, "restore", "status")["copy"]["state"] == "done"
+    assert result(c, "restore", "status")["clone"]["state"] == "done"
     succeeds(c, "restore", "cancel")
 
 

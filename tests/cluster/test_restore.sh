@@ -15,7 +15,7 @@ has_orders() { cmp -s <(on "$1" consume orders --from beginning --exit-at-end | 
 start a --nodes 1 --archive archive
 on a topic create orders --partitions 2 >/dev/null
 seq 100 | on a produce orders >/dev/null
-moment=$(on a standby demote | grep -o '20[0-9-]*T[0-9:.]*Z')
+restore_point=$(on a standby demote | grep -o '20[0-9-]*T[0-9:.]*Z')
 on a standby demote --cancel >/dev/null
 seq 101 200 | on a produce orders >/dev/null
 has "$(on a restore archive 2>&1 || true)" "not empty"
