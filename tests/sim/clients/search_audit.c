@@ -1,5 +1,6 @@
 /* Searches every partition in both directions; see search_audit.h. */
 #include "tests/sim/clients/search_audit.h"
+#include "node/base/hash.h"
 #include "node/service/data/search.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
@@ -16,15 +17,43 @@ struct auditor {
     unsigned *pending;
 };
 
+struct found_offset {
+    int64_t offset;
+    unsigned passes; /* The number of passes that have found it. */
+    UT_hash_handle hh;
+};
+
 struct audit {
     struct auditor auditor;
     struct search_step step;
     char topic[TOPIC_NAME_MAX + 1];
     unsigned pass;
-    int64_t previous; /* The last offset of this pass, or -1. */
-    int64_t end;      /* Later records are ignored. */
-    uint8_t found[];  /* For each offset, the number of passes that have found it. */
+    int64_t previous;           /* The last offset of this pass, or -1. */
+    int64_t end;                /* Later records are ignored. */
+    struct found_offset *found; /* A table, because a log can skip billions of offsets. */
 };
+
+static struct found_offset *find_or_add(struct audit *a, int64_t offset)
+{
+    struct found_offset *f;
+    HASH_FIND(hh, a->found, &offset, sizeof offset, f);
+    if (f == NULL) {
+        f = memory_zalloc(sizeof *f);
+        f->offset = offset;
+        HASH_ADD(hh, a->found, offset, sizeof offset, f);
+    }
+    return f;
+}
+
+static void destroy(struct audit *a)
+{
+    struct found_offset *f, *next;
+    HASH_ITER (hh, a->found, f, next) {
+        HASH_DEL(a->found, f);
+        free(f);
+    }
+    free(a);
+}
 
 static void on_record(struct search_step *step, const struct record *r)
 {
@@ -34,7 +63,7 @@ static void on_record(struct search_step *step, const struct record *r)
     if (r->offset >= a->end)
         return;
     bool is_in_order = a->previous < 0 || (r->offset < a->previous) == step->is_backward;
-    if (!is_in_order || a->found[r->offset]++ != a->pass)
+    if (!is_in_order || find_or_add(a, r->offset)->passes++ != a->pass)
         history_fail(h, "a search of %s/%u skipped, repeated or reordered offset %" PRId64, a->topic,
                      step->id.index, r->offset);
     if (tracked >= 0)
@@ -62,7 +91,7 @@ static void on_step(struct search_step *step, int status)
     if (status != 0 || (step->is_complete && ++a->pass == PASSES)) {
         counters_add(a->auditor.history->counters, status == 0 ? "searches_completed" : "searches_failed", 1);
         --*a->auditor.pending;
-        free(a);
+        destroy(a);
         return;
     }
     if (step->is_complete)
@@ -80,7 +109,7 @@ static void audit_topic(void *data, const struct topic_meta *topic)
         if (view_live_leader(s, &topic->partitions[i]) != auditor->node->id ||
             !view_local_replica(s, &topic->partitions[i], &replica))
             continue;
-        struct audit *a = memory_zalloc(sizeof(*a) + (size_t)replica.last_stable_offset);
+        struct audit *a = memory_zalloc(sizeof(*a));
         a->auditor = *auditor;
         a->step.id = partition_id_of(topic->id, i);
         a->end = replica.last_stable_offset;
