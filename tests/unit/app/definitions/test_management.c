@@ -22,6 +22,13 @@
 #include "node/frontend/pulsar/subscriptions/topic_consumer.h"
 #endif
 
+/* A node without SQS rejects the type of exchange that SNS uses. */
+#if HAS_SQS
+#define EXCHANGE_TYPE "x-sns"
+#else
+#define EXCHANGE_TYPE "fanout"
+#endif
+
 enum kind { TOPIC, QUEUE, EXCHANGE };
 static const struct {
     const char *section, *parameter, *get, *alter, *delete, *setting, *value;
@@ -173,7 +180,7 @@ static int alter(const struct object *o, json_t *change)
 {
     json_object_update_new(change, arguments_of(o));
     if (o->kind == EXCHANGE)
-        json_object_set_new(change, "type", json_string("x-sns"));
+        json_object_set_new(change, "type", json_string(EXCHANGE_TYPE));
     return call(&admin, kinds[o->kind].alter, change);
 }
 
@@ -193,7 +200,7 @@ static const char *document_with(const struct object *o, const char *name, const
 {
     static char text[512];
     snprintf(text, sizeof text, "%s: {'%s': {%s%s: %s}}", kinds[o->kind].section, o->name,
-             o->kind == EXCHANGE ? "type: x-sns, " : "", name, value);
+             o->kind == EXCHANGE ? "type: " EXCHANGE_TYPE ", " : "", name, value);
     return text;
 }
 
@@ -407,8 +414,9 @@ static void test_labels_and_names_make_no_object_managed(void **state)
     static const struct object plain[] = {
         {NULL, TOPIC, "t", NULL}, {NULL, QUEUE, "g@t", NULL}, {NULL, EXCHANGE, "e", NULL}};
     (void)state;
-    apply(&admin, "queues: {g@t: {topic: t}}\nexchanges: {e: {type: x-sns}}", false);
-    for (size_t i = 0; i < 3; i++) {
+    apply(&admin, "queues: {g@t: {topic: t}}\nexchanges: {e: {type: " EXCHANGE_TYPE "}}", false);
+    const size_t labeled = HAS_SQS ? 3 : 2; /* The other types of exchange have no labels. */
+    for (size_t i = 0; i < labeled; i++) {
         add_and_remove_labels(&plain[i]);
         assert_int_equal(alter(&plain[i], json_pack("{so}", "settings", misleading_labels())), 0);
     }
@@ -432,7 +440,7 @@ static void test_plain_queue_keeps_its_protections_and_attributes(void **state)
 static void test_plain_object_cannot_get_a_manager(void **state)
 {
     (void)state;
-    apply(&admin, "{queues: {t: }, exchanges: {t: {type: x-sns}}}", false);
+    apply(&admin, "{queues: {t: }, exchanges: {t: {type: " EXCHANGE_TYPE "}}}", false);
     for (enum kind kind = TOPIC; kind <= EXCHANGE; kind++)
         try_to_change_management(&(struct object){.kind = kind, .name = "t"});
     assert_int_equal(call(&admin, "putQueue", json_pack("{ss ss}", "queue", "t", "managed_by", "a")),
