@@ -21,7 +21,7 @@
 #define METADATA_BATCH_ENTRY(batch)                                                                          \
     (&(Flotilla__MetadataEntry){PROTOBUF_C_MESSAGE_INIT(&flotilla__metadata_entry__descriptor), NULL, batch})
 
-/* Who creates a command, and what cluster_submit guarantees for it. */
+/* The origin of a command, and the guarantees of cluster_submit for it. */
 enum command_kind {
     /* Only the controller creates it, by itself or from a plan in a ControllerRequest. */
     COMMAND_PLANNED = 1,
