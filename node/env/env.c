@@ -148,6 +148,14 @@ static void queue_task(struct list *queue, struct env_task *task, void (*cb)(str
     list_push(queue, &task->node);
 }
 
+/* An idle task must not point to itself. A copy, such as that of a completed request, would seem to be
+ * queued, and would never run. */
+static void dequeue_task(struct env_task *task)
+{
+    list_remove(&task->node);
+    task->node = (struct list){0};
+}
+
 void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task))
 {
     queue_task(&env->deferred, task, cb);
@@ -162,7 +170,7 @@ void env_task_stop(struct env *env, struct env_task *task)
 {
     (void)env;
     if (task_waiting(task))
-        list_remove(&task->node);
+        dequeue_task(task);
 }
 
 /* Runs the tasks that are in the queue now. */
@@ -173,7 +181,7 @@ static void run_tasks(struct list *queue)
     list_move(queue, &batch);
     while (!list_empty(&batch)) {
         struct env_task *task = LIST_ITEM(list_first(&batch), struct env_task, node);
-        list_remove(&task->node);
+        dequeue_task(task);
         task->cb(task);
     }
 }

@@ -350,6 +350,19 @@ static void test_newest_first_includes_the_inbox_of_an_attached_queue(void **sta
     assert_int_equal(json_array_size(json_object_get(result, "messages")), 3);
 }
 
+/* The search copies its completed request, and the scan submits the copy for the next partition. */
+static void test_search_newest_first_continues_after_a_partition_with_messages(void **state)
+{
+    (void)state;
+    visitor_declare(&visitor, "q", "partitions=2");
+    for (unsigned key = 0; key < 8; key++)
+        RUN("publishToQueue", "{'queue': 'q', 'key': '%u', 'value': 'body'}", key);
+    assert_int_equal(
+        client_run(&client, &result, "browseQueue", "{'queue': 'q', 'search': 'body', 'order': 'newest'}"),
+        0);
+    assert_int_equal(json_array_size(json_object_get(result, "messages")), 8);
+}
+
 /* ---- faults ---- */
 
 /* Makes the operator ask node `index` + 1. */
@@ -506,6 +519,7 @@ int main(void)
         TEST(test_node_forgets_only_the_takes_that_were_settled_elsewhere),
         TEST(test_consumer_of_many_partitions_is_listed_once),
         TEST(test_newest_first_includes_the_inbox_of_an_attached_queue),
+        TEST(test_search_newest_first_continues_after_a_partition_with_messages),
         TEST(test_holders_are_known_after_a_failover),
         TEST(test_client_of_a_frozen_node_is_unknown),
         cmocka_unit_test_teardown(test_clients_of_other_users_are_hidden_without_the_right, tear_down),
