@@ -98,16 +98,20 @@ void time_checks_step(struct time_checks *c)
 {
     add_drift(c);
     CLUSTER_FOR_EACH_NODE (n, c->cluster) {
-        const struct cluster *cluster = cluster_node_is_up(n) ? n->node->cluster : NULL;
+        /* A stopping node may lead until it closes its cluster, so its time counts too. */
+        const struct cluster *cluster =
+            n->node != NULL && !n->stopped && !n->frozen ? n->node->cluster : NULL;
         if (cluster != NULL && cluster_clock_trusted(cluster)) {
             if (n->has_run)
                 check_time(c, n);
             continue;
         }
         c->last[n->slot].is_set = false;
-        if (cluster != NULL && n == n->first_core)
+        if (cluster == NULL || !cluster_node_is_up(n))
+            continue;
+        if (n == n->first_core)
             note_doubt(c, n);
-        if (cluster != NULL && (cluster_metadata_loaded(cluster) || cluster->lease.until_ms != 0))
+        if (cluster_metadata_loaded(cluster) || cluster->lease.until_ms != 0)
             history_fail(c->history, "node %u serves clients before it knows the time", n->id);
     }
 }

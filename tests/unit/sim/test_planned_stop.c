@@ -1,6 +1,9 @@
 /* Tests how long a producer waits for an acknowledgement while the leader's node stops gracefully. In virtual
- * time, the delay depends only on the disk syncs that are on the critical path. */
+ * time, the delay depends only on the disk syncs that are on the critical path. Also tests that the checkers
+ * follow the time of such a node. */
+#include "node/cluster/cluster.h"
 #include "tests/sim/clients/producer.h"
+#include "tests/sim/clocks/time_checks.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/sim/cluster_fixture.h"
 #include <setjmp.h>
@@ -128,12 +131,36 @@ static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **st
     assert_in_range(shortest_ms, 0, 4 * SYNC_MS + SYNC_MS / 2);
 }
 
+/* A stopping node still ends leases by its time, so the checkers of deadlines must know its error. */
+static void test_time_checks_include_the_drift_of_a_stopping_node(void **state)
+{
+    (void)state;
+    struct time_checks checks;
+    begin(1);
+    struct sim_node *n = settled_leader();
+    time_checks_init(&checks, &fixture.cluster, &fixture.history);
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        set_sync_ms(&fixture.cluster.nodes[i], SLOW_SYNC_MS);
+    sim_host_drift(n->host, 100000);
+    cluster_stop(n);
+    int64_t ahead_ms = 0;
+    while (ahead_ms < 10 || !n->has_run) {
+        fixture_step(&fixture);
+        time_checks_step(&checks);
+        assert_true(n->node != NULL && n->node->cluster != NULL);
+        ahead_ms = cluster_time_ms(n->node->cluster) - sim_wall_ms(fixture.sim);
+    }
+    assert_true(fixture.cluster.time_ahead_ms >= ahead_ms);
+    assert_string_equal(fixture.history.violation, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow),
         cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow),
         cmocka_unit_test(test_graceful_stop_of_leader_delays_producer_by_four_syncs),
+        cmocka_unit_test(test_time_checks_include_the_drift_of_a_stopping_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
