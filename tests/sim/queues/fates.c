@@ -1,6 +1,8 @@
 /* Checks each change of a message's fate against its record, its history and the actions of the workload. */
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
@@ -147,6 +149,48 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
     }
 }
 
+/* A key can hold a message back, and a consumer with a selector or with affinity searches by offset. */
+static void check_turn(struct queue_model *q, int64_t offset, const struct range *lease)
+{
+    const struct worker_terms terms = terms_of(q, &lease->holder);
+    const uint64_t turn = replay_copy(q, offset)->turn;
+    if (turn == 0 || terms.color >= 0 || terms.affinity != KEY_AFFINITY_NONE || q->had_affinity ||
+        q->definition->settings.ordered_by_key)
+        return;
+    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other++) {
+        const struct copy *c = replay_copy(q, other);
+        if (c->fate != MESSAGE_READY || c->turn == 0 || level_of(q, other) != lease->level)
+            continue;
+        if (c->turn < turn)
+            replay_fail(q, offset, "is redelivered before offset %" PRId64 ", which has returned earlier",
+                        other);
+        count(q, "queue_redeliveries_in_turn", other < offset);
+    }
+}
+
+/* The leader has planned a lease between its last rest and now. A cursor passes delayed records, so the queue
+ * may have caught up before it leases one. */
+static void check_pace(struct queue_model *q, int64_t offset)
+{
+    enum { GAP_IGNORED_MS = 1, DRIFT_PERCENT = 10 };
+    struct pace_model *p = &q->pace;
+    if (p->term != q->log->term || offset >= p->end) {
+        p->end = 0;
+        return;
+    }
+    const int64_t timestamp_ms = replay_record(q->log, offset)->facts.timestamp_ms;
+    if (p->timestamp_ms > 0 && timestamp_ms > p->timestamp_ms + GAP_IGNORED_MS &&
+        replay_due_ms(q, offset) == 0) {
+        p->leased_ns +=
+            (uint64_t)(timestamp_ms - p->timestamp_ms) * (NS_PER_MS * (100 - DRIFT_PERCENT) / 100);
+        count(q, "queue_leases_paced", true);
+    }
+    if (p->leased_ns > verifier_now_ns(q->log->verifier))
+        replay_fail(q, offset, "is leased ahead of its original pace");
+    p->leased_ns = max_u64(p->leased_ns, q->log->rest_ns);
+    p->timestamp_ms = timestamp_ms;
+}
+
 static void begin_lease(struct queue_model *q, int64_t offset, const struct range *lease)
 {
     const struct message_facts *facts = &replay_record(q->log, offset)->facts;
@@ -165,6 +209,10 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
         check_key(q, offset);
     if (d->settings.priorities > 1)
         check_priority(q, offset, lease);
+    if ((d->rules & RULE_REDELIVERS_IN_ORDER) != 0 && c->fate == MESSAGE_READY)
+        check_turn(q, offset, lease);
+    if ((d->rules & RULE_KEEPS_ORIGINAL_PACE) != 0 && c->fate == FATE_BACKLOG)
+        check_pace(q, offset);
     check_terms(q, offset, &lease->holder);
     c->leases++;
     c->client_id = NULL;
@@ -307,7 +355,7 @@ static bool may_drop(struct queue_model *q, int64_t offset, enum death_reason re
 
 static void put_back(struct queue_model *q, int64_t offset, const struct range *range)
 {
-    const struct copy *c = replay_copy(q, offset);
+    struct copy *c = replay_copy(q, offset);
     const struct definition *target = catalog_find(&q->log->verifier->catalog, c->move.target_id);
     if (c->fate == MESSAGE_MOVING && (target == NULL || !target->is_deleted))
         replay_fail(q, offset, "returns from a move whose target exists");
@@ -318,6 +366,8 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
     if (is_unsent ? c->deliveries < 64 && (c->received >> c->deliveries & 1)
                   : range->deliveries != c->deliveries)
         replay_fail(q, offset, "goes from %u to %u deliveries", c->deliveries, range->deliveries);
+    if (c->fate != MESSAGE_READY)
+        c->turn = range->deliveries > 0 && !is_unsent && c->fate != MESSAGE_MOVING ? ++q->returns : 0;
     count(q, "queue_leases_unsent", is_unsent);
     count(q, "queue_backoffs", c->fate == MESSAGE_LEASED && range->state == MESSAGE_DELAYED);
     count(q, "queue_redrives_returned", c->fate == MESSAGE_MOVING);
@@ -413,6 +463,7 @@ void fates_seek(struct queue_model *q, int64_t offset)
         c->transaction = NULL;
     }
     count(q, "queue_seeks_backward", offset < q->unsettled_from);
+    q->pace = (struct pace_model){0};
     q->unsettled_from = offset;
 }
 

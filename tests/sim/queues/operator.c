@@ -1,11 +1,11 @@
 /* Sends the operator's requests. The checkers read their effects from the nodes' metadata (catalog.h). */
+#include "tests/sim/queues/operator.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/queues/operator.h"
 #include "tests/sim/queues/policies.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"
@@ -432,8 +432,7 @@ static void change_at_random(struct queue_operator *o, const struct definition *
         begin(o, "queues_purged", d->name, NULL);
         change_queue(o, "purgeQueue", d->name, NULL, 0);
     } else {
-        begin(o, "queues_deleted", d->name, NULL);
-        change_queue(o, "deleteQueue", d->name, NULL, 0);
+        operator_delete(o, d->name);
     }
 }
 
@@ -453,6 +452,14 @@ void operator_step(struct queue_operator *o)
     if (d != NULL)
         change_at_random(o, d);
     o->next_ns = verifier_now_ns(o->verifier) + draw(o, GAP_MAX_MS) * NS_PER_MS;
+}
+
+void operator_delete(struct queue_operator *o, const char *queue)
+{
+    if (!is_ready(o))
+        return;
+    begin(o, "queues_deleted", queue, NULL);
+    change_queue(o, "deleteQueue", queue, NULL, 0);
 }
 
 void operator_release(struct queue_operator *o, const char *queue)

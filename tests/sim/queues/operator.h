@@ -36,6 +36,8 @@ struct queue_operator {
 bool operator_set_up(struct queue_operator *o);
 /* Completes the plan, or makes a random change if one is due. */
 void operator_step(struct queue_operator *o);
+/* Deletes a queue, unless a request is in flight. */
+void operator_delete(struct queue_operator *o, const char *queue);
 /* Resumes a queue and removes its rate limit, unless a request is in flight. */
 void operator_release(struct queue_operator *o, const char *queue);
 

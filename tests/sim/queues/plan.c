@@ -1,6 +1,6 @@
 /* Draws the queues of a run and their settings. */
-#include "node/base/assert.h"
 #include "tests/sim/queues/plan.h"
+#include "node/base/assert.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -103,12 +103,25 @@ static void draw_deaths(const struct plan *p, struct slot *s)
         set(s, "dead-letter-queue", "%s", p->slots[0].name);
 }
 
-/* Three rules restrict which message may be next, which excludes the workers' selectors and key affinity, or
- * the limits on progress. */
+static bool has_setting(const struct slot *s, const char *name)
+{
+    for (unsigned i = 0; i < s->setting_count; i++)
+        if (strcmp(s->settings[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* protocols/ordering_client.c checks RULE_LIMITS_UNSETTLED. A sink must drain, so it is never paced. */
 static uint32_t draw_rules(const struct plan *p, const struct slot *s)
 {
-    const uint32_t excluded = RULE_REDELIVERS_IN_ORDER | RULE_LIMITS_UNSETTLED | RULE_KEEPS_ORIGINAL_PACE;
-    return s->kind >= SLOT_SHARED && one_in(p, 2) ? draw(p, RULES_OF_QUEUES + 1) & ~excluded : 0;
+    if (s->kind < SLOT_SHARED || !one_in(p, 2))
+        return 0;
+    uint32_t excluded = RULE_LIMITS_UNSETTLED;
+    if (has_setting(s, "key-affinity"))
+        excluded |= RULE_REDELIVERS_IN_ORDER;
+    if (s->is_sink)
+        excluded |= RULE_KEEPS_ORIGINAL_PACE;
+    return draw(p, RULES_OF_QUEUES + 1) & ~excluded;
 }
 
 void plan_renew(struct plan *p, struct slot *s)

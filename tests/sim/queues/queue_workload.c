@@ -157,6 +157,9 @@ static void release_queue(void *data, const struct queue_meta *meta)
 {
     struct queue_workload *q = data;
     struct workers *workers = any_workers(q);
+    /* Wrong clocks put records days apart, and a rule cannot be removed. */
+    if ((meta->management.rules & RULE_KEEPS_ORIGINAL_PACE) != 0)
+        operator_delete(&q->operator, meta->name);
     if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
         operator_release(&q->operator, meta->name);
     if (workers == NULL || catalog_ignores(meta->name) || has_worker(q, meta->name))
@@ -260,6 +263,10 @@ bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_s
     const struct catalog *c = &q->verifier.catalog;
     for (size_t at = 0; at < catalog_count(c); at++) {
         const struct definition *d = catalog_at(c, at);
+        if (!d->is_deleted && (d->rules & RULE_KEEPS_ORIGINAL_PACE) != 0) {
+            snprintf(why, why_size, "the paced queue %s is not deleted", d->name);
+            return false;
+        }
         if (!d->is_deleted && !progress_queue_is_drained(&q->verifier, d, why, why_size))
             return false;
     }

@@ -8,6 +8,7 @@
  *   while another single active consumer has leases.
  * - A holder gets only what its selector matches. With affinity, a key is with one holder at a time, in
  * order, and a sticky one stays until that holder leaves.
+ * - Under their rules, redeliveries follow the order of return, and first deliveries the original pace.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
  * - A relocated message is live exactly once, and keeps its state. An open one also keeps its offset.
  * - A seek skips no more than was requested, and the messages from its offset on are new again.
@@ -29,7 +30,7 @@ struct record_model {
     int color;
     bool is_dead_letter;
     bool is_relocated; /* True for the copy that a relocation has appended. */
-    bool is_hole;    /* A marker, or a record of an aborted transaction. */
+    bool is_hole;      /* A marker, or a record of an aborted transaction. */
     bool has_searched_key;
     uint64_t version; /* See message_version. */
 };
@@ -45,6 +46,7 @@ struct copy {
     int64_t time_ms, relocated_by; /* As in struct range. */
     bool is_being_relocated;       /* Its copy is committed, and the tied entry is next. */
     uint64_t relocated_at;         /* The index at which it was carried out of the backlog, or 0. */
+    uint64_t turn;                 /* Of a ready message: the queue's `returns` after its return, or 0. */
     struct move_facts move;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
@@ -70,6 +72,13 @@ struct queue_model {
     uint64_t bucket_term;           /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;
+    uint64_t returns; /* The number of times that a delivered message has become ready. */
+    struct pace_model {
+        uint64_t term; /* The leader of this term keeps the pace at least for the offsets below `end`. */
+        int64_t end;
+        int64_t timestamp_ms; /* Of the last record that it has leased from the backlog, or 0. */
+        uint64_t leased_ns;   /* The earliest time at which it can have done so. */
+    } pace;
 };
 
 struct log_model {

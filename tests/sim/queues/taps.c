@@ -1,4 +1,5 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue runtime. */
+#include "tests/sim/queues/taps.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
@@ -7,7 +8,6 @@
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/replay.h"
-#include "tests/sim/queues/taps.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -409,6 +409,19 @@ void taps_install(struct queue_verifier *v, struct sim_node *n)
     read_definitions(h);
 }
 
+/* The log does not show at which offset a leader will have caught up. */
+static void note_rest(const struct log_tap *t)
+{
+    const struct sorted_set *all = queue_engine_probe(t->engine).served;
+    t->model->rest_ns = verifier_now_ns(t->runtime->verifier);
+    for (size_t i = 0; all != NULL && i < all->count; i++) {
+        const struct served_queue *served = all->items[i];
+        struct queue_model *q = served->replay.is_active ? replay_queue(t->model, served->id) : NULL;
+        if (q != NULL && q->pace.term != t->term)
+            q->pace = (struct pace_model){.term = t->term, .end = served->replay.end};
+    }
+}
+
 void taps_check_node(const struct sim_node *n)
 {
     for (const struct running_engine *e = n->node->service.queue_runtime->engines; e != NULL;
@@ -419,6 +432,6 @@ void taps_check_node(const struct sim_node *n)
         op_start_offset(t->log);
         op_time_ms(t->log);
         if (is_newest_leader(t) && queue_engine_probe(t->engine).is_at_rest)
-            t->model->rest_ns = verifier_now_ns(t->runtime->verifier);
+            note_rest(t);
     }
 }
