@@ -57,6 +57,7 @@ struct definition {
     bool is_temporary;   /* True for a queue that ends with a connection or a node, and for its bindings. */
     bool is_inexact;     /* True if a document cannot hold it, as with binary text or a repeated condition. */
     bool is_derived;     /* True for a cluster's ACL that exists only as a part of a permission. */
+    bool is_pruned;      /* True for a cluster's definition that the plan deletes. */
     uint64_t queue_id;   /* Of a cluster's queue. */
     uint32_t iterations; /* Of a cluster's user: the most that one of its credentials has. */
     struct {

@@ -411,7 +411,7 @@ static void store_rules(struct apply_task *task, const struct definition *first)
     json_t *rules = json_pack("[o]", acl_to_json(&first->rule));
     for (; job->next < job->plan.count && json_array_size(rules) < RULES_PER_CALL; job->next++) {
         const struct step *step = &job->plan.steps[job->next];
-        if (step->action == STEP_CREATE)
+        if (step->action == STEP_CREATE && step->definition->kind == KIND_ACL)
             json_array_append_new(rules, acl_to_json(&step->definition->rule));
         else if (step->action != STEP_UNCHANGED)
             break;

@@ -3,6 +3,7 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
+#include "node/service/access/imported_users.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdarg.h>
@@ -205,6 +206,7 @@ static void finish(struct apply_job *job)
     definitions_close(&job->wanted);
     definitions_close(&job->current);
     definitions_close(&job->hidden);
+    permission_copies_close(&job->permissions);
     json_decref(job->mistake_list);
     json_decref(job->warnings);
     json_decref(job->vhosts);

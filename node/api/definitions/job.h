@@ -41,6 +41,7 @@ struct apply_job {
 
     struct definitions wanted, current;
     struct definitions hidden; /* For pruning: those that the user may not see. They only protect others. */
+    struct bytes permissions;  /* See admin_copy_permissions. They are read with the ACLs. */
     struct apply_plan plan;
     struct mistakes mistakes;
     json_t *mistake_list, *warnings;
@@ -100,6 +101,8 @@ void apply_job_run(struct apply_job *job, const struct apply_stage *const *stage
 void apply_job_fail(struct apply_job *job, int error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 void apply_job_warn(struct apply_job *job, const char *text);
+/* Adapts the plan's steps for ACLs to the permissions that exist after it. It follows the pruning. */
+void apply_job_plan_shared_rules(struct apply_job *job);
 
 /* Runs an operation as the job's user, and repeats it after a transient error. Takes over `arguments`. */
 void apply_task_call(struct apply_task *task, const char *operation, json_t *arguments, apply_task_cb cb);

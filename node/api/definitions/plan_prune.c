@@ -167,12 +167,15 @@ static void mark(struct pruner *p, const struct definitions *hidden)
 
 enum { RANKS = 3 + SCHEMA_DEPTH_LIMIT };
 
-/* Returns the turn of a deletion. No right may widen meanwhile, so the deny rules and the permissions follow
- * the users and the allow rules. A schema precedes those to which it refers. */
+/* Returns the turn of a deletion. No right may widen meanwhile, so the permissions follow the users and the
+ * allow rules, and the deny rules follow every step that ends a permission. A schema precedes those to which
+ * it refers. */
 static unsigned rank_of(const struct definition *d)
 {
-    if (d->kind == KIND_USER || (d->kind == KIND_ACL && d->rule.permission == ACL_ALLOW))
-        return d->kind == KIND_USER ? 0 : 1;
+    if (d->kind == KIND_USER)
+        return 0;
+    if (d->kind == KIND_ACL)
+        return d->rule.permission == ACL_ALLOW ? 1 : 3;
     return d->kind == KIND_SCHEMA ? RANKS - 1 - d->schema.depth : 2;
 }
 
@@ -185,10 +188,11 @@ void apply_plan_prune(struct apply_plan *plan, const struct definitions *wanted,
     free(p.unvisited);
     for (unsigned rank = 0; rank < RANKS; rank++) {
         for (size_t i = current->count; i-- > 0;) {
-            const struct definition *d = current->items[i];
+            struct definition *d = current->items[i];
             if (rank_of(d) != rank || !is_candidate(&p, d))
                 continue;
-            enum step_action action = d->kept_because != NULL ? STEP_KEEP : STEP_DELETE;
+            d->is_pruned = d->kept_because == NULL;
+            enum step_action action = d->is_pruned ? STEP_DELETE : STEP_KEEP;
             apply_plan_add(plan, action, d);
             plan->totals[action]++;
         }

@@ -125,6 +125,7 @@ static void make_plan(struct apply_job *job)
         warn_of_missing_exchange(job, &job->plan.steps[i]);
     if (job->prunes)
         apply_plan_prune(&job->plan, &job->wanted, &job->current, &job->hidden);
+    apply_job_plan_shared_rules(job);
     policy_steps_order(&job->plan);
     apply_plan_defer_own_password(&job->plan, job->session->user);
 }

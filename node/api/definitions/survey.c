@@ -153,41 +153,18 @@ static void read_rule(void *data, const struct acl *rule)
 
 static void mark_rules_of_permissions(struct apply_job *job)
 {
-    struct acl_table *all = acl_table_create(), *derived = acl_table_create();
+    struct acl_table *derived = acl_table_create();
     const bool omits_permissions = job->is_export && !api_boolean(job->call, "users");
-    (void)admin_collect_permission_rules(job->session, true, all);
-    (void)admin_collect_permission_rules(job->session, false, derived);
+    (void)admin_collect_permission_rules(job->session, derived);
     for (size_t i = 0; i < job->current.count; i++) {
         struct definition *d = job->current.items[i];
-        if (d->kind != KIND_ACL || !acl_table_contains(all, &d->rule))
-            continue;
-        /* Without one of the deny rules, the permission or the user's other ACLs would grant more. */
-        d->kept_because = "it belongs to a permission of the user";
-        d->is_derived =
-            acl_table_contains(derived, &d->rule) && !(omits_permissions && d->rule.permission == ACL_DENY);
+        /* An export without one of the deny rules would let the user's other ACLs grant more. */
+        d->is_derived = d->kind == KIND_ACL && acl_table_contains(derived, &d->rule) &&
+                        !(omits_permissions && d->rule.permission == ACL_DENY);
     }
     if (omits_permissions && acl_table_count(derived) > 0)
         apply_job_warn(job, "the rights that tags and permissions grant are omitted; export the users too");
-    acl_table_destroy(all);
     acl_table_destroy(derived);
-}
-
-/* A document does not take over the existing rule of a permission, so that a change of the permission still
- * revokes it. */
-static void warn_of_rules_of_permissions(struct apply_job *job)
-{
-    struct acl_table *rules = acl_table_create();
-    char title[DEFINITION_TEXT_SIZE];
-    (void)admin_collect_permission_rules(job->session, false, rules);
-    for (size_t i = 0; i < job->wanted.count; i++) {
-        const struct definition *d = job->wanted.items[i];
-        if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
-            apply_job_warn(job, definitions_format(&job->current,
-                                                   "%s belongs to a permission of the user, and ends with "
-                                                   "it; to keep it, create it with flotilla acl",
-                                                   definition_title(d, title)));
-    }
-    acl_table_destroy(rules);
 }
 
 /* A permission that has lost a rule differs from every document's, so it is set again. */
@@ -222,8 +199,9 @@ static void read_omitted_permission(void *data, const Flotilla__PermissionRecord
     if (definition_get(definitions_find_name(&job->wanted, KIND_USER, DEFAULT_VHOST, record->user), name) !=
         NULL)
         return;
-    struct definition *d = definitions_add(set, KIND_PERMISSION, DEFAULT_VHOST,
-                                           definitions_format(set, "%s: %s", record->user, name), 0);
+    struct definition *d =
+        definitions_add(set, KIND_PERMISSION, DEFAULT_VHOST,
+                        definitions_format(set, PERMISSION_TITLE_FORMAT, record->user, name), 0);
     add_text(set, d, "user", record->user);
     if (record->kind != PERMISSION_TAGS)
         add_text(set, d, "vhost", record->vhost);
@@ -265,8 +243,8 @@ static int read_access(struct apply_job *job)
         api_boolean(job->call, "users") || definitions_cover(&job->wanted, KIND_USER, job->prunes);
     int rc = has_rules ? admin_describe_acls(job->session, &all, read_rule, job) : 0;
     if (has_rules && rc == 0 && !job->is_export)
-        warn_of_rules_of_permissions(job);
-    if (has_rules && rc == 0 && (job->prunes || job->is_export))
+        rc = admin_copy_permissions(job->session, &job->permissions);
+    if (has_rules && rc == 0)
         mark_rules_of_permissions(job);
     if (job->is_export && rc == ERR_CLUSTER_DENIED)
         apply_job_warn(job, "the ACLs are omitted, because they need the right to describe the cluster");

@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/metadata/record.h"
 #include "node/cluster/secrets.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/imported_users.h"
@@ -602,15 +603,44 @@ int admin_describe_permissions(const struct session *session, const char *user,
     return status;
 }
 
-int admin_collect_permission_rules(const struct session *session, bool includes_explicit,
-                                   struct acl_table *rules)
+int admin_collect_permission_rules(const struct session *session, struct acl_table *rules)
 {
     const struct metadata *m = view_metadata(session->service);
     const Flotilla__PermissionRecord *p;
     int status = check_call(session, ACL_DESCRIBE);
     for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, NULL, i)) != NULL; i++)
-        permission_add_rules(p, includes_explicit, rules);
+        permission_add_rules(p, false, rules);
     return status;
+}
+
+int admin_copy_permissions(const struct session *session, struct bytes *copies)
+{
+    const struct metadata *m = view_metadata(session->service);
+    const Flotilla__PermissionRecord *p;
+    int status = check_call(session, ACL_DESCRIBE);
+    for (size_t i = 0; status == 0 && (p = metadata_permission_at(m, NULL, i)) != NULL; i++) {
+        void *copy = definition_copy(&p->base);
+        bytes_append(copies, &copy, sizeof(copy));
+    }
+    return status;
+}
+
+void permission_copies_add_rules(const struct bytes *copies,
+                                 bool (*selects)(const void *data, const Flotilla__PermissionRecord *p),
+                                 const void *data, struct acl_table *rules)
+{
+    void **records = (void **)copies->data;
+    for (size_t i = 0; i < copies->size / sizeof(*records); i++)
+        if (selects(data, records[i]))
+            permission_add_rules(records[i], true, rules);
+}
+
+void permission_copies_close(struct bytes *copies)
+{
+    void **records = (void **)copies->data;
+    for (size_t i = 0; i < copies->size / sizeof(*records); i++)
+        definition_free(records[i]);
+    bytes_close(copies);
 }
 
 /* ---- quotas ---- */

@@ -34,8 +34,16 @@ int admin_describe_permissions(const struct session *session, const char *user,
                                void (*each)(void *data, const Flotilla__PermissionRecord *permission,
                                             bool is_modified),
                                void *data);
-/* Works like permission_add_rules for all permissions. It needs the right to describe ACLs. */
-int admin_collect_permission_rules(const struct session *session, bool includes_explicit,
-                                   struct acl_table *rules);
+/* Adds the rules that permissions own to `rules`. It needs the right to describe ACLs. */
+int admin_collect_permission_rules(const struct session *session, struct acl_table *rules);
+
+/* Copies all permissions, so that a worker can read them. It needs the right to describe ACLs. The caller
+ * closes the copies with permission_copies_close. */
+int admin_copy_permissions(const struct session *session, struct bytes *copies);
+/* Adds all rules of the selected permissions to `rules`, including those that also exist explicitly. */
+void permission_copies_add_rules(const struct bytes *copies,
+                                 bool (*selects)(const void *data, const Flotilla__PermissionRecord *p),
+                                 const void *data, struct acl_table *rules);
+void permission_copies_close(struct bytes *copies);
 
 #endif

@@ -17,6 +17,9 @@ enum {
     PERMISSION_TAGS_MAX = 32
 };
 
+/* The name of a KIND_PERMISSION definition consists of its user and its permission_name. */
+#define PERMISSION_TITLE_FORMAT "%s: %s"
+
 /* Returns a new permission with only the members of its form, in their order, so that equal permissions have
  * the same text. Tags may also be one string with commas. Returns NULL if a member is missing or invalid. */
 json_t *permission_normalize(const json_t *object);

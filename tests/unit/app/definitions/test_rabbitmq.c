@@ -188,6 +188,65 @@ static void test_permission_leaves_an_identical_rule_that_was_created_after_it(v
     assert_false(app_may(ACL_READ, ACL_EXCHANGE, "q") || app_may(ACL_READ, ACL_QUEUE, "r"));
 }
 
+#define APP_WITH(write)                                                                                      \
+    "vhosts: {v: {}}\nusers: {bob: , app: {password-hash: none, permissions: [{vhost: v, exchange: e, "      \
+    "write: '" write "', read: '.*'}]}}\n"
+#define DENY_RULE "acls: [{user: app, exchange: '@v/e', deny: [write]}]\n"
+
+/* Each of these documents ends the permission of APP_WITH("^a"), whose only rule is DENY_RULE. */
+static const char *const endings[] = {"users: {bob: , app: }\n", "users: {bob: }\n", "vhosts: {}\n",
+                                      APP_WITH(".*")};
+
+static void assert_one_run_leaves(const char *sections, const char *acls, size_t rule_count)
+{
+    char text[512];
+    snprintf(text, sizeof(text), "%s%s", sections, acls);
+    apply(&admin, text, true);
+    assert_int_equal(acl_table_count(metadata_acls(metadata())), rule_count);
+    apply(&admin, text, true);
+    assert_int_equal(number("done"), 0);
+}
+
+static void test_listed_rule_outlasts_its_permission(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
+        assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
+        assert_one_run_leaves(endings[i], DENY_RULE, 1);
+        assert_one_run_leaves("", "acls: []", 0);
+    }
+}
+
+static void test_listed_rule_is_taken_over_before_its_permission_changes(void **state)
+{
+    (void)state;
+    assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
+    struct pending p = {0};
+    start(&p, &admin, "applyDefinitions", document(APP_WITH(".*") DENY_RULE, false));
+    while (p.body == NULL) {
+        sim_run_for(cluster->sim, NS_PER_MS / 10);
+        assert_int_equal(acl_table_count(metadata_acls(metadata())), 1);
+    }
+    json_decref(p.body);
+    assert_one_run_leaves("", "acls: []", 0);
+}
+
+static void test_unlisted_identical_rule_is_pruned_with_its_permission(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
+        assert_one_run_leaves(APP_WITH("^a"), DENY_RULE, 1);
+        assert_one_run_leaves(endings[i], "acls: []", 0);
+    }
+}
+
+static void test_unlisted_rule_stays_for_a_new_permission(void **state)
+{
+    (void)state;
+    assert_one_run_leaves("", DENY_RULE, 1);
+    assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
+}
+
 /* The caller frees the result. */
 static char *export_with_users(void)
 {
@@ -439,6 +498,10 @@ int main(void)
         TEST(test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them),
         TEST(test_permission_leaves_an_identical_rule_that_existed_before),
         TEST(test_permission_leaves_an_identical_rule_that_was_created_after_it),
+        TEST(test_listed_rule_outlasts_its_permission),
+        TEST(test_listed_rule_is_taken_over_before_its_permission_changes),
+        TEST(test_unlisted_identical_rule_is_pruned_with_its_permission),
+        TEST(test_unlisted_rule_stays_for_a_new_permission),
         TEST(test_exported_permissions_are_rebuilt_and_can_be_revoked),
         TEST(test_tag_monitoring_shows_only_the_vhosts_with_a_permission),
         TEST(test_tag_policymaker_allows_policies_where_the_user_has_all_rights),
