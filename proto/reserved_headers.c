@@ -1,8 +1,9 @@
 /* Tests read the rows from this file, and docs/reference/messages.md explains each header. */
 #include "proto/reserved_headers.h"
 
-#define STORED(name, setter)   name, sizeof(name) - 1, setter, true
-#define UNSTORED(name, setter) name, sizeof(name) - 1, setter, false
+#define STORED(name, setter)   name, sizeof(name) - 1, setter, true, false
+#define MAPPED(name, setter)   name, sizeof(name) - 1, setter, true, true
+#define UNSTORED(name, setter) name, sizeof(name) - 1, setter, false, false
 
 const struct reserved_header reserved_headers[] = {
     /* The route. A publisher's destination replaces the first two. */
@@ -26,23 +27,23 @@ const struct reserved_header reserved_headers[] = {
     {UNSTORED("flotilla-dead-report", SET_BY_ANYONE)},
 
     /* What the sender's protocol needs to restore its message. */
-    {STORED("flotilla-types", SET_BY_ANYONE)},
-    {STORED("flotilla-created", SET_BY_ANYONE)},
-    {STORED("flotilla-amqp1", SET_BY_ANYONE)},
-    {STORED("flotilla-stomp-body", SET_BY_ANYONE)},
-    {STORED("flotilla-nats-headers", SET_BY_ANYONE)},
-    {STORED("flotilla-sqs-type", SET_BY_ANYONE)},
-    {STORED("flotilla-sqs-trace", SET_BY_ANYONE)},
-    {STORED("flotilla-sns-subject", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-producer", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-sequence", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-event-time", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-schema", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-key", SET_BY_ANYONE)},
-    {STORED("flotilla-pulsar-binary-key", SET_BY_ANYONE)},
+    {MAPPED("flotilla-types", SET_BY_ANYONE)},
+    {MAPPED("flotilla-created", SET_BY_ANYONE)},
+    {MAPPED("flotilla-amqp1", SET_BY_ANYONE)},
+    {MAPPED("flotilla-stomp-body", SET_BY_ANYONE)},
+    {MAPPED("flotilla-nats-headers", SET_BY_ANYONE)},
+    {MAPPED("flotilla-sqs-type", SET_BY_ANYONE)},
+    {MAPPED("flotilla-sqs-trace", SET_BY_ANYONE)},
+    {MAPPED("flotilla-sns-subject", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-producer", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-sequence", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-event-time", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-schema", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-key", SET_BY_ANYONE)},
+    {MAPPED("flotilla-pulsar-binary-key", SET_BY_ANYONE)},
 
     /* What the broker vouches for. */
-    {STORED("flotilla-user", SET_BY_USER)},
+    {MAPPED("flotilla-user", SET_BY_USER)},
     {STORED("flotilla-pulsar-batch", SET_BY_IMPORT)},
     {STORED("flotilla-sns-type", SET_BY_IMPORT)},
     {STORED("flotilla-sns-sequence", SET_BY_IMPORT)},
@@ -80,4 +81,9 @@ const struct reserved_header *reserved_header_find(const struct record_header *h
             return row;
     }
     return NULL;
+}
+
+bool header_is_mapped(const struct record_header *h)
+{
+    return header_may_be_restricted(h) && reserved_header_find(h)->is_mapped;
 }

@@ -24,6 +24,7 @@ struct reserved_header {
     size_t name_size;
     enum header_setter setter;
     bool is_stored;
+    bool is_mapped; /* See header_is_mapped. */
 };
 
 extern const struct reserved_header reserved_headers[];
@@ -39,5 +40,9 @@ static inline bool header_may_be_restricted(const struct record_header *h)
 
 /* Returns the first row that matches, or NULL for a header of the application. */
 const struct reserved_header *reserved_header_find(const struct record_header *h);
+/* Returns true if the header records how or by whom a message was sent, and instructs nothing. A frontend
+ * that converts messages to records derives these from its protocol's fields, and skips a sender's, which
+ * describe an earlier message. It passes every other header on to admission. */
+bool header_is_mapped(const struct record_header *h);
 
 #endif

@@ -1,6 +1,7 @@
 /* Converts an AMQP message to a record; see message.h. */
 #include "proto/amqp/message.h"
 #include "proto/amqp/x_death.h"
+#include "proto/reserved_headers.h"
 #include <stdio.h>
 
 enum { ARENA_LIMIT_BYTES = 4 * 1024 * 1024 };
@@ -123,14 +124,15 @@ static bool import_deaths(struct amqp_import *import, struct amqp_value array)
     return import->headers.size > size_before;
 }
 
-/* The other reserved headers are dropped: properties control some, and the rest belong to the broker. */
+/* The properties are earlier in the record, so they take precedence. */
 static void import_reserved(struct amqp_import *import, struct amqp_text name, struct amqp_value value)
 {
     struct amqp_text text = text_of_value(import, value);
+    const struct record_header header = header_of(name, text);
     if (amqp_text_is(name, HEADER_KEY)) {
         import->record.key = (const unsigned char *)text.data;
         import->record.key_size = text.size;
-    } else if (amqp_text_is(name, HEADER_DUE) || amqp_text_is(name, HEADER_DEDUP_ID)) {
+    } else if (!header_is_mapped(&header)) {
         add_header(import, name, text);
     }
 }

@@ -13,7 +13,7 @@ sys.dont_write_bytecode = True
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "style"))
 from test_http_api import Client, cluster, eventually
 from test_one_answer import load_clients
-from test_reserved_headers import ROWS, TREE
+from test_reserved_headers import INSTRUCTIONS, ROWS, TREE
 
 load_clients()
 import pika
@@ -38,9 +38,9 @@ def create(c, kind, settings=()):
 
 
 def stored(c, kind, name):
-    """Returns the headers of each body, as pairs."""
+    """Returns the headers of each body, as pairs. The key counts as the header that can set it."""
     path, member = ("queues", "messages") if kind == "queue" else ("topics", "records")
-    return {m["value"]: [(h["name"], h.get("value")) for h in m["headers"]]
+    return {m["value"]: [(h["name"], h.get("value")) for h in m["headers"]] + [("flotilla-key", m.get("key"))] * bool(m.get("key"))
             for m in c.admin("GET", f"/{path}/{name}/{member}?limit=500")[member]}
 
 
@@ -69,8 +69,21 @@ def check_table(c, way, send):
             assert name in accepted or is_accepted(send, target, name, {name: "1"}), f"a copy with {name} is rejected"
         if way.is_verbatim and row.is_stored:
             assert {("first", "1"), ("last", "2")} <= set(headers), f"a copy with {name} fails"
-            is_consumed = way.kind == "queue" and name in ("flotilla-key", "flotilla-routing-key")
-            assert not may_stay or is_consumed or (name, FORGED) in headers, f"{name} is lost"
+        is_replaced = name == "flotilla-routing-key" and (way.kind == "queue" or not way.is_verbatim)
+        if may_stay and name in accepted and not is_replaced and (way.is_verbatim or not row.is_mapped):
+            assert any(n == name and FORGED in value for n, value in headers), f"{name} is silently dropped"
+    assert way.kind != "queue" or "flotilla-import" not in accepted, "an import without the right is silently an ordinary message"
+
+
+def check_instructions(c, way, send):
+    """The broker obeys the first header of a name, so a frontend's default must not precede the sender's."""
+    target = create(c, way.kind)
+    given = {row.name: "1" if row.name in ("flotilla-due", "flotilla-priority") else "9" * 13
+             for row in INSTRUCTIONS if row.is_stored and row.name.startswith("flotilla-")}
+    send(target, "all", {"message-id": "id", **given})
+    eventually(lambda: "all" in stored(c, way.kind, target))
+    first = dict(reversed(stored(c, way.kind, target)["all"]))
+    assert given.items() <= first.items(), first
 
 
 def check_malformed_values_are_not_delivered(c):
@@ -117,13 +130,16 @@ def check_claims(c, way, send):
     """A redrive would send a dead letter to its origin with the operator's rights."""
     target = create(c, way.kind)
     for origin in "allowed", "payments":
-        report = {"flotilla-user": USER, "flotilla-dead-report": "", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"}
+        report = {"flotilla-user": USER, "flotilla-dead-report": "1", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"}
         if (origin, way.kind) == ("payments", "queue"):
             assert not is_accepted(send, target, origin, report) and origin not in stored(c, way.kind, target)
             continue
         send(target, origin, report)
         named = [("flotilla-dead-queue", origin)] if way.kind == "queue" else []
-        assert stored(c, way.kind, target)[origin] == [("flotilla-user", USER), *named, ("flotilla-dead-error", "e")]
+        headers = stored(c, way.kind, target)[origin]
+        claims = [h for h in headers if h[0].startswith("flotilla-dead-")]
+        assert claims == [*named, ("flotilla-dead-error", "e")], headers
+        assert not way.is_verbatim or headers == [("flotilla-user", USER), *claims], headers
 
 
 def check_copy_is_traced_as_published(c, way, send):
@@ -252,8 +268,10 @@ def main():
             print(way.name, flush=True)
             with way.open(c) as send:
                 check_table(c, way, send)
-                if way.is_verbatim:
+                if not way.name.startswith("edit"):
+                    check_instructions(c, way, send)
                     check_claims(c, way, send)
+                if way.is_verbatim:
                     check_copy_is_traced_as_published(c, way, send)
                 if way.kind == "stream" or (way.frontend, way.kind) == ("http", "topic"):
                     check_rollups(c, send)

@@ -45,7 +45,8 @@ static void export(const struct record *record, uint32_t frame_max, struct bytes
     bytes_close(&scratch);
 }
 
-/* The first conversion may drop or normalize headers, but no property. A second one must change nothing. */
+/* The first conversion may drop or normalize headers, but no property. A second one must change nothing.
+ * A reserved header is an exception, because it can become a property or other headers. */
 static void try_content(struct amqp_text payload)
 {
     struct amqp_content content, first, second;
@@ -55,10 +56,13 @@ static void try_content(struct amqp_text payload)
     if (amqp_content_decode(payload, &content) &&
         amqp_import_message(&import, &content, (struct amqp_text){0})) {
         export(&import.record, LARGE_FRAME, &first_frame, &first);
+        bool is_plain = memmem(payload.data, payload.size, HEADER_RESERVED_PREFIX,
+                               strlen(HEADER_RESERVED_PREFIX)) == NULL;
         for (enum amqp_property p = 0; p < AMQP_PROPERTIES; p++)
-            ASSERT((first.properties[p].data == NULL) == (content.properties[p].data == NULL) &&
-                   (p == AMQP_HEADERS || amqp_text_equals(first.properties[p], content.properties[p])));
-        if (amqp_import_message(&import, &first, (struct amqp_text){0})) {
+            if (is_plain || content.properties[p].data != NULL)
+                ASSERT((first.properties[p].data == NULL) == (content.properties[p].data == NULL) &&
+                       (p == AMQP_HEADERS || amqp_text_equals(first.properties[p], content.properties[p])));
+        if (amqp_import_message(&import, &first, (struct amqp_text){0}) && is_plain) {
             export(&import.record, LARGE_FRAME, &second_frame, &second);
             ASSERT(amqp_text_equals(payload_of(&first_frame), payload_of(&second_frame)));
         }

@@ -7,10 +7,12 @@ import re
 import sys
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-Row = collections.namedtuple("Row", "name setter is_stored")
+Row = collections.namedtuple("Row", "name setter is_stored is_mapped")
 TABLE = (TREE / "proto/reserved_headers.c").read_text()
-ROWS = [Row(name, setter, not un) for un, name, setter in re.findall(r'{(UN)?STORED\("(.*?)", SET_[A-Z]+_(\w+)\)}', TABLE)]
-assert len(ROWS) == TABLE.count('STORED("') > 0
+ROWS = [Row(name, setter, form != "UNSTORED", form == "MAPPED") for form, name, setter in re.findall(r'{(\w+)\("(.*?)", SET_[A-Z]+_(\w+)\)}', TABLE)]
+assert len(ROWS) == TABLE.count('ED("') > 0
+INSTRUCTIONS = [row for row in ROWS if f'"{row.name}"' in TABLE.split("/* Instructions. */")[1].split("\n\n")[0]]
+assert INSTRUCTIONS and not any(row.is_mapped for row in INSTRUCTIONS), "every protocol must pass an instruction on"
 
 WEBHOOK_HEADERS = {"flotilla-attempt", "flotilla-cluster", "flotilla-header-", "flotilla-queue"}  # They are HTTP's.
 OTHER_NAMES = {"flotilla-admin", "flotilla-data"}  # A client id and a directory.

@@ -4,6 +4,7 @@
 #include "proto/amqp/message.h"
 #include "proto/error.h"
 #include "proto/record.h"
+#include "proto/reserved_headers.h"
 #include <stdio.h>
 
 enum { ARENA_LIMIT_BYTES = 4 * 1024 * 1024, APPLICATION_PROPERTIES_MAX = RECORD_HEADERS_MAX / 2 };
@@ -247,6 +248,18 @@ static int letter_of(const struct amqp1_value *value)
     return strchr("Ugy", value->type) != NULL ? AMQP_STRING : AMQP_BYTES;
 }
 
+/* The message's fields are earlier in the record, so they take precedence. import_instruction has already
+ * added the headers that other brokers know by other names. */
+static void import_reserved(struct amqp1_import *import, struct amqp_text name, struct amqp_text text)
+{
+    const struct record_header h = {name.data, name.size, (const unsigned char *)text.data, text.size};
+    bool is_added = amqp_text_is(name, HEADER_DUE) || amqp_text_is(name, HEADER_DEDUP_ID);
+    if (amqp_text_is(name, HEADER_KEY) && import->record.key == NULL)
+        set_key(import, text);
+    else if (!is_added && !header_is_mapped(&h))
+        amqp1_import_add_header(import, &h);
+}
+
 static int import_application_properties(struct amqp1_import *import, const struct amqp1_value *map)
 {
     struct reader r = amqp_iterate(map->bytes);
@@ -256,10 +269,10 @@ static int import_application_properties(struct amqp1_import *import, const stru
     while (status == 0 && amqp1_value_next(&r, &key) && amqp1_value_next(&r, &value)) {
         const struct amqp_text text = text_of(import, &value);
         status = import_instruction(import, key.bytes, text);
-        if (amqp_text_is(key.bytes, HEADER_KEY) && import->record.key == NULL)
-            set_key(import, text);
-        if (is_reserved(key.bytes))
+        if (is_reserved(key.bytes)) {
+            import_reserved(import, key.bytes, text);
             continue;
+        }
         int letter = letter_of(&value);
         add_header(import, key.bytes, text, letter);
         if (letter != value.type) {

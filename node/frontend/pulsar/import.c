@@ -1,6 +1,7 @@
 #include "node/frontend/pulsar/message.h"
 #include "proto/codec.h"
 #include "proto/queue/message.h"
+#include "proto/reserved_headers.h"
 #include "proto/security/base64.h"
 #include <inttypes.h>
 #include <lz4.h>
@@ -148,7 +149,8 @@ static const char *import_message(struct importer *im, const Pulsar__BatchItem *
         const Pulsar__Property *p = item->properties[i];
         const struct record_header h = {(const char *)data_of(p->key), p->key.len, data_of(p->value),
                                         p->value.len};
-        if (!message_header_is_reserved(&h)) /* A copied one would hide the metadata below. */
+        bool is_overridden = m->deliver_at_ms > 0 && message_header_has_name(&h, HEADER_DUE);
+        if (!is_overridden && !header_is_mapped(&h))
             im->headers[im->record.header_count++] = h;
     }
     const size_t property_count = im->record.header_count;

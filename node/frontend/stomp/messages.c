@@ -4,6 +4,7 @@
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/table.h"
 #include "proto/queue/expiry.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
 #include "proto/util/utf8.h"
 #include <inttypes.h>
@@ -143,8 +144,6 @@ static const struct known_header {
     {"JMSXGroupID", .treatment = IS_DROPPED},
     {"JMSXUserID", .treatment = IS_DROPPED},
     {HEADER_MESSAGE_ID, IS_RENAMED, HEADER_MESSAGE_ID},
-    {HEADER_KEY, IS_RENAMED, HEADER_KEY},
-    {HEADER_DEDUP_ID, IS_RENAMED, HEADER_DEDUP_ID},
     {"_AMQ_DUPL_ID", IS_RENAMED, HEADER_DEDUP_ID},
     {"priority", IS_NUMBER, HEADER_PRIORITY},
     {"expiration", IS_NUMBER, HEADER_TTL},
@@ -224,6 +223,16 @@ static bool import_header(struct stomp_connection *c, const struct stomp_header 
     return true;
 }
 
+/* These headers are the last of the record, so that STOMP's own take precedence. */
+static void import_reserved(struct stomp_connection *c, const struct stomp_frame *f, struct record *record)
+{
+    for (size_t i = 0; i < f->header_count; i++) {
+        const struct record_header h = header_of(f->headers[i].name, f->headers[i].value);
+        if (message_header_is_reserved(&h) && find_known(&h) == NULL && !header_is_mapped(&h))
+            add_header(c, record, h);
+    }
+}
+
 static void import_body(struct stomp_connection *c, const struct stomp_frame *f, struct record *record)
 {
     const char *kind = stomp_header(f, "amq-msg-type");
@@ -284,6 +293,7 @@ bool stomp_handle_send(struct stomp_connection *c, const struct stomp_frame *f)
     if (destination_origin(c->destinations, &d) != NULL)
         add_header(c, &p.record, *destination_origin(c->destinations, &d));
     import_body(c, f, &p.record);
+    import_reserved(c, f, &p.record);
     destination_route(&d, &p);
     int status = t != NULL ? queue_transaction_send(t->queued, &p) : 0;
     if (status != 0) {

@@ -2,6 +2,7 @@
 #include "client/cli/migrate/rabbitmq/convert.h"
 
 #include "proto/queue/import.h"
+#include "proto/reserved_headers.h"
 #include <inttypes.h>
 
 /* RabbitMQ's message interceptor sets this header to the time at which a message arrived. */
@@ -55,6 +56,14 @@ static bool is_added_by_delivery(struct amqp_text name, const struct rabbit_deli
             (!has_older_deaths && (amqp_text_is(name, AMQP_X_DEATH) || has_prefix(name, "x-first-death-"))));
 }
 
+/* Returns true for a header that needs a right. RabbitMQ has not checked it, so the import must not vouch for
+ * it. */
+static bool is_unchecked_claim(struct amqp_text name)
+{
+    const struct record_header h = {.key = name.data, .key_size = name.size};
+    return message_header_is_reserved(&h) && reserved_header_find(&h)->setter != SET_BY_ANYONE;
+}
+
 static void rewrite_table(struct converter *c, struct amqp_text *table, const struct rabbit_delivery *d,
                           enum delivery_origin origin, struct amqp_text older_deaths)
 {
@@ -65,7 +74,7 @@ static void rewrite_table(struct converter *c, struct amqp_text *table, const st
     while (amqp_table_next(&r, &name, &value)) {
         if (origin == FROM_RESCUE && amqp_text_is(name, AMQP_X_DEATH))
             value.bytes = older_deaths;
-        if (!is_added_by_delivery(name, d, origin, older_deaths.size > 0))
+        if (!is_added_by_delivery(name, d, origin, older_deaths.size > 0) && !is_unchecked_claim(name))
             amqp_put_field(&c->table, name, value);
     }
     if (table->size > 0)

@@ -1,6 +1,7 @@
 #include "node/frontend/nats/jetstream/message.h"
 
 #include "proto/queue/stream_record.h"
+#include "proto/reserved_headers.h"
 #include "proto/subject_literal.h"
 #include <strings.h>
 
@@ -227,8 +228,8 @@ static bool is_reproduced(const struct record_header *h, const struct record *re
            is_deliverable(h, record) && !message_header_is_reserved(h);
 }
 
-/* Appends the headers to `out`, an array of struct record_header. The reserved ones would instruct the
- * broker, so they stay in the block, which is appended too unless the headers reproduce it. */
+/* Appends the headers to `out`, an array of struct record_header. The block is appended too unless the
+ * headers reproduce it. */
 static void parse_headers(const unsigned char *text, size_t size, const struct record *record,
                           struct bytes *out)
 {
@@ -238,9 +239,8 @@ static void parse_headers(const unsigned char *text, size_t size, const struct r
         struct record_header h = read_line(&r);
         bool is_plain = is_reproduced(&h, record);
         is_regular &= is_plain;
-        if (is_plain ||
-            (h.value != NULL && h.key_size > 0 && is_line((const unsigned char *)h.key, h.key_size) &&
-             (!message_header_is_reserved(&h) || message_header_has_name(&h, HEADER_KEY))))
+        if (is_plain || (h.value != NULL && h.key_size > 0 &&
+                         is_line((const unsigned char *)h.key, h.key_size) && !header_is_mapped(&h)))
             bytes_append(out, &h, sizeof h);
     }
     struct record_header block = header_of(HEADER_NATS_BLOCK, text, size);
@@ -312,15 +312,20 @@ static void set_headers(struct record *record, const struct bytes *headers)
     record->header_count = headers->size / sizeof *record->headers;
 }
 
-/* Only Nats-Msg-Id identifies a duplicate. An empty id keeps the topic from using HEADER_MESSAGE_ID. */
+/* Nats-Msg-Id identifies a duplicate, or else the sender's HEADER_DEDUP_ID. An empty id keeps the topic from
+ * using HEADER_MESSAGE_ID. */
 static void add_dedup_id(struct record *record, struct bytes *headers)
 {
     const struct record_header *id = message_header(record, "Nats-Msg-Id");
-    if (id == NULL && message_header(record, HEADER_MESSAGE_ID) == NULL)
+    const struct record_header *given = message_header(record, HEADER_DEDUP_ID);
+    if (id == NULL && (given != NULL || message_header(record, HEADER_MESSAGE_ID) == NULL))
         return;
     struct record_header h = id != NULL ? header_of(HEADER_DEDUP_ID, id->value, id->value_size)
                                         : header_of(HEADER_DEDUP_ID, "", 0);
-    bytes_append(headers, &h, sizeof h);
+    if (given != NULL)
+        ((struct record_header *)headers->data)[given - record->headers] = h;
+    else
+        bytes_append(headers, &h, sizeof h);
     set_headers(record, headers);
 }
 

@@ -3,6 +3,7 @@
 #include "node/frontend/common/http/trace_context.h"
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"
+#include "proto/reserved_headers.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 
@@ -80,11 +81,10 @@ static bool store_attribute(struct sqs_message *m, const struct sqs_attribute *a
             error, "InvalidParameterValue",
             "The message attribute '%s' needs the value 'base64' and a body in padded base64.", h->key);
     }
-    /* A copied header would hide the one that the request's parameters become. */
-    if (message_header_is_reserved(h) && !message_header_has_name(h, HEADER_KEY))
+    if (header_is_mapped(h))
         return true;
     bytes_append(&m->headers, h, sizeof *h);
-    if (strcmp(a->type, "String") != 0)
+    if (strcmp(a->type, "String") != 0 && !message_header_is_reserved(h))
         add_header(m, HEADER_DATA_TYPE, h->key, a->type);
     return true;
 }

@@ -240,15 +240,15 @@ static void test_import_delays_of_each_broker_are_obeyed_or_rejected(void **stat
     assert_int_equal(convert(), ERR_UNSUPPORTED);
 }
 
-static void test_import_reserved_properties_are_dropped(void **state)
+static void test_import_skips_only_mapped_properties(void **state)
 {
     (void)state;
     ADD(APPLICATION, "{SSSSSSSS}", HEADER_USER, "admin", "flotilla-import", "1", HEADER_CC, "q", HEADER_KEY,
         "k");
     assert_int_equal(convert(), 0);
     assert_null(message_header(&import.record, HEADER_USER));
-    assert_null(message_header(&import.record, "flotilla-import"));
-    assert_null(message_header(&import.record, HEADER_CC));
+    assert_non_null(message_header(&import.record, "flotilla-import"));
+    assert_non_null(message_header(&import.record, HEADER_CC));
     assert_memory_equal(import.record.key, "k", 1);
 }
 
@@ -337,7 +337,7 @@ int main(void)
         TEST(test_ids_of_every_type_survive_round_trip),
         TEST(test_bodies_of_every_form_survive_round_trip),
         TEST(test_import_delays_of_each_broker_are_obeyed_or_rejected),
-        TEST(test_import_reserved_properties_are_dropped),
+        TEST(test_import_skips_only_mapped_properties),
         TEST(test_import_malformed_message_is_rejected),
         TEST(test_import_oversized_properties_are_rejected),
         TEST(test_export_foreign_body_is_text_only_if_declared_and_valid),

@@ -154,7 +154,7 @@ static void test_x_death_becomes_history_and_returns(void **state)
                   "queue=work&reason=expired&count=3&time=5000&exchange=x&routing-key=k&original-ttl=30");
 }
 
-static void test_reserved_headers_of_client_are_dropped(void **state)
+static void test_mapped_headers_of_client_are_skipped(void **state)
 {
     (void)state;
     amqp_put_string_field(&table, HEADER_USER, "admin");
@@ -209,7 +209,7 @@ int main(void)
         TEST(test_table_returns_byte_for_byte),
         TEST(test_header_frame_of_largest_size_returns_complete),
         TEST(test_x_death_becomes_history_and_returns),
-        TEST(test_reserved_headers_of_client_are_dropped),
+        TEST(test_mapped_headers_of_client_are_skipped),
         TEST(test_wrong_types_of_foreign_record_fall_back_to_strings),
         TEST(test_oversized_headers_of_foreign_record_are_counted_and_left_out),
     };
