@@ -8,7 +8,8 @@ failed=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-tool() { timeout 120 java -Xmx256m -cp "$COMPAT_JARS/*" "$1" "${@:2}" 2>&1 | grep -v 'SLF4J\|StatusLogger\|WARN'; }
+java=(java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$COMPAT_JARS/*")
+tool() { timeout 120 "${java[@]}" "$1" "${@:2}" 2>&1 | grep -v 'SLF4J\|StatusLogger\|WARN'; }
 fail() { echo "$*"; return 1; }
 has() { grep -q -- "$1" <<<"$2" || fail "no \"$1\" in: ${2:0:300}"; }
 topic() { tool org.apache.kafka.tools.TopicCommand "${b[@]}" --create --topic "$1" --partitions "${2:-3}" --replication-factor 3 >/dev/null; }
@@ -130,9 +131,10 @@ kill_() {
 
 # ---- commands ----
 
-acls() { tool org.apache.kafka.tools.AclCommand "${b[@]}" "$@"; }
-alter() { has Completed "$(tool kafka.admin.ConfigCommand "${b[@]}" --alter "$@")"; }
-describe() { tool kafka.admin.ConfigCommand "${b[@]}" --describe "$@"; }
+step() { tool "$@" && echo "finished $*" >&2; }
+acls() { step org.apache.kafka.tools.AclCommand "${b[@]}" "$@"; }
+alter() { has Completed "$(step kafka.admin.ConfigCommand "${b[@]}" --alter "$@")"; }
+describe() { step kafka.admin.ConfigCommand "${b[@]}" --describe "$@"; }
 roles() { # --add|--remove NAME
     acls "$1" --force --allow-principal "User:$2" --producer --consumer --topic "$2" --group "$2" --resource-pattern-type prefixed
 }
@@ -159,7 +161,6 @@ remove() {
 
 if [ $# -gt 0 ]; then
     [ -z "${COMPAT_SECURITY:-}" ] || b+=(--command-config "$COMPAT_SECURITY/java.properties")
-    java=(java -Xmx256m -cp "$COMPAT_JARS/*")
     case $1 in
     produce) seq -f 'v-%g' 0 9 | "${java[@]}" org.apache.kafka.tools.ConsoleProducer "${b[@]}" --topic "$2" --sync ;;
     consume)

@@ -114,7 +114,7 @@ class Process(contextlib.AbstractContextManager):
         return {line.split(" ", 1)[1] for line in self.lines if line.startswith(word + " ")}
 
     def messages(self):
-        return " ".join(line.strip() for line in self.lines if not re.match(r"acked |received |copied$|\s+at |SLF4J|Picked up", line))[-1500:]
+        return " ".join(line.strip() for line in self.lines if not re.match(r"acked |received |finished |copied$|\s+at |SLF4J|Picked up", line))[-1500:]
 
     def wait_until(self, condition, what):
         def describe():
@@ -130,8 +130,12 @@ class Process(contextlib.AbstractContextManager):
 
     def finish(self):
         self.process.stdin.close()
-        self.reader.join(TIMEOUT_S)
-        check(not self.reader.is_alive() and self.process.wait() == 0, "the program failed: " + self.messages())
+        steps = None
+        while steps != self.values("finished"):  # A command that consists of several programs has the timeout for each.
+            steps = self.values("finished")
+            self.reader.join(TIMEOUT_S)
+        check(not self.reader.is_alive(), "the program made no progress for %d s: %s" % (TIMEOUT_S, self.messages()))
+        check(self.process.wait() == 0, "the program failed: " + self.messages())
 
 
 class SecureCluster:
