@@ -121,12 +121,11 @@ static void on_published(void *data, const struct publish_result *result)
 {
     struct send *s = data;
     struct sqs_entry *entry = s->sent[result->sequence - 1];
-    if (result->status == ERR_NO_ROUTE || result->status == ERR_UNKNOWN_QUEUE ||
-        (result->status == 0 && result->offset < 0))
+    if (result->status == ERR_NO_ROUTE || result->status == ERR_UNKNOWN_QUEUE)
         sqs_error_from_status(&entry->error, ERR_UNKNOWN_QUEUE, NULL);
     else if (result->status != 0)
         sqs_error_from_status(&entry->error, result->status, result->message);
-    else if (s->is_fifo)
+    else if (s->is_fifo && result->offset >= 0) /* HEADER_CC can add queues, which leaves no one offset. */
         json_object_set_new(entry->output, "SequenceNumber", sqs_sequence_number(result->offset));
     finish_if_done(s);
 }
