@@ -89,7 +89,7 @@ static void take_property(struct export *e, const struct record_header *h)
     int64_t ttl_ms;
     if (p == AMQP_PROPERTIES || e->sources[p] != NULL || h->value == NULL ||
         h->value_size > AMQP_SHORT_STRING_MAX ||
-        (p == AMQP_EXPIRATION && !message_header_number(h, &ttl_ms)) ||
+        (p == AMQP_EXPIRATION && (!message_header_number(h, &ttl_ms) || ttl_ms > AMQP_DURATION_MAX_MS)) ||
         !amqp_value_from_text((int)amqp_property_type(p), value_of(h), e->numbers[p], &value))
         return;
     e->sources[p] = h;
