@@ -1,9 +1,10 @@
 /* Tests read the rows from this file, and docs/reference/messages.md explains each header. */
 #include "proto/reserved_headers.h"
 
-#define STORED(name, setter)   name, sizeof(name) - 1, setter, true, false
-#define MAPPED(name, setter)   name, sizeof(name) - 1, setter, true, true
-#define UNSTORED(name, setter) name, sizeof(name) - 1, setter, false, false
+#define STORED(name, setter)      name, sizeof(name) - 1, setter, true, false, 0
+#define MAPPED(name, setter)      name, sizeof(name) - 1, setter, true, true, 0
+#define UNSTORED(name, setter)    name, sizeof(name) - 1, setter, false, false, 0
+#define NUMBER(name, setter, max) name, sizeof(name) - 1, setter, true, false, max
 
 const struct reserved_header reserved_headers[] = {
     /* The route. A publisher's destination replaces the first two. */
@@ -15,10 +16,10 @@ const struct reserved_header reserved_headers[] = {
 
     /* Instructions. */
     {STORED("flotilla-key", SET_BY_ANYONE)},
-    {STORED("flotilla-due", SET_BY_ANYONE)},
-    {STORED("flotilla-ttl", SET_BY_ANYONE)},
-    {STORED("flotilla-expires", SET_BY_ANYONE)},
-    {STORED("flotilla-priority", SET_BY_ANYONE)},
+    {NUMBER("flotilla-due", SET_BY_ANYONE, INT64_MAX)},
+    {NUMBER("flotilla-ttl", SET_BY_ANYONE, INT64_MAX)},
+    {NUMBER("flotilla-expires", SET_BY_ANYONE, INT64_MAX)},
+    {NUMBER("flotilla-priority", SET_BY_ANYONE, UINT8_MAX)},
     {STORED("flotilla-dedup-id", SET_BY_ANYONE)},
     {STORED("message-id", SET_BY_ANYONE)},
     {STORED("reply-to", SET_BY_ANYONE)}, /* The reply needs the responder's own right. */

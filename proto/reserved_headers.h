@@ -24,7 +24,8 @@ struct reserved_header {
     size_t name_size;
     enum header_setter setter;
     bool is_stored;
-    bool is_mapped; /* See header_is_mapped. */
+    bool is_mapped;     /* See header_is_mapped. */
+    int64_t number_max; /* If it is not 0, the value must be a decimal number from 0 to this. */
 };
 
 extern const struct reserved_header reserved_headers[];

@@ -21,6 +21,7 @@ import pulsar
 from writers import PASSWORD, TIMEOUT_S, USER, WAYS, amqp_connection, kafka, nats_connection, pulsar_client, run_tool
 
 FORGED = "forged"
+NUMBERS = [row for row in ROWS if row.number_max]
 names = (f"target{i}" for i in itertools.count())
 
 
@@ -54,7 +55,7 @@ def is_accepted(send, *arguments):
 
 def check_table(c, way, send):
     target = create(c, way.kind)
-    rows = {row.name + "x" * row.name.endswith("-"): row for row in ROWS}
+    rows = {row.name + "x" * row.name.endswith("-"): row for row in ROWS if row not in NUMBERS}
     accepted = {name for name in rows if is_accepted(send, target, name, {"first": "1", name: FORGED, "last": "2"})}
     send(target, "plain", {"plain": FORGED})
     eventually(lambda: "plain" in stored(c, way.kind, target))
@@ -66,7 +67,7 @@ def check_table(c, way, send):
         assert may_stay or (name, FORGED) not in headers, f"{name} is forged"
         # NATS rejects an invalid rollup, an edit is no copy, and AMQP rejects another user's id.
         if row.is_stored and name != "Nats-Rollup" and not way.name.startswith("edit") and (way.frontend, row.setter) != ("amqp1", "USER"):
-            assert name in accepted or is_accepted(send, target, name, {name: "1"}), f"a copy with {name} is rejected"
+            assert name in accepted, f"a copy with {name} is rejected"
         if way.is_verbatim and row.is_stored:
             assert {("first", "1"), ("last", "2")} <= set(headers), f"a copy with {name} fails"
         is_replaced = name == "flotilla-routing-key" and (way.kind == "queue" or not way.is_verbatim)
@@ -86,6 +87,36 @@ def check_instructions(c, way, send):
     assert given.items() <= first.items(), first
 
 
+def check_numbers(c, way, send):
+    """The clients of Kafka and Pulsar show only a code, which must be one that they do not retry."""
+    target = create(c, way.kind)
+    for row in NUMBERS:
+        expected = {"kafka": "INVALID_RECORD", "pulsar": "ChecksumError"}.get(way.frontend, row.name + " must be a")
+        for value in "5s", "-1", str(row.number_max + 1):
+            try:
+                send(target, "malformed", {row.name: value})
+            except Exception as error:
+                assert expected in f"{error} {getattr(error, 'stderr', '')}", (row.name, value, error)
+            else:
+                raise AssertionError(f"{row.name}: {value} is accepted")
+    send(target, "largest", {row.name: str(row.number_max) for row in NUMBERS})
+    assert "malformed" not in stored(c, way.kind, target)
+
+
+def check_import_loses_malformed_numbers(c):
+    queue, malformed = create(c, "queue"), {row.name: "5s" for row in NUMBERS}
+    c.admin("POST", f"/queues/{queue}/messages", {"value": "x", "headers": {"flotilla-import": "", "a": "1", **malformed}})
+    assert malformed and stored(c, "queue", queue) == {"x": [("a", "1")]}
+
+
+def check_cc(c, send):
+    """A message for two queues has no offset, which is no failure. The second queue needs its own right."""
+    first, second = create(c, "queue"), create(c, "queue")
+    assert not is_accepted(send, first, "denied", {"flotilla-cc": "payments"})
+    send(first, "both", {"flotilla-cc": second})
+    assert list(stored(c, "queue", first)) == list(stored(c, "queue", second)) == ["both"]
+
+
 def check_malformed_values_are_not_delivered(c):
     """Whatever a header of anyone holds, consumers get the same headers as without it, or as from a Pulsar producer."""
     async def fetch():
@@ -101,7 +132,7 @@ def check_malformed_values_are_not_delivered(c):
         await connection.close()
 
     stream, expected = create(c, "stream"), {"a": "1", "flotilla-omitted-headers": "1"}
-    cases = [{row.name: value} for row in ROWS if row.setter == "ANYONE" and row.name.startswith("flotilla-")
+    cases = [{row.name: value} for row in ROWS if row.setter == "ANYONE" and row.name.startswith("flotilla-") and row not in NUMBERS
              for value in (None, b"\xff", b"NATS/1.0 409 Consumer Deleted\r\n\r\n")]
     send = next(kafka(c))  # It puts each message between two others.
     for case in cases:
@@ -187,6 +218,13 @@ def reject_next(channel, queue):
     return properties.headers
 
 
+def check_long_ttl_can_be_sent_again(c, channel):
+    """AMQP's own property ends at ten years."""
+    channel.basic_publish("", queue := create(c, "queue"), "x", pika.BasicProperties(headers={"flotilla-ttl": "9" * 13}))
+    _, properties, body = channel.basic_get(queue, auto_ack=True)
+    channel.basic_publish("", queue, body, properties)
+
+
 def check_bcc(c, channel):
     """The hidden key routes each death of a message, also after an edit, and no reader sees it."""
     first, second = create(c, "queue", {"dead-letter-exchange": "amq.topic"}), create(c, "queue")
@@ -270,7 +308,10 @@ def main():
                 check_table(c, way, send)
                 if not way.name.startswith("edit"):
                     check_instructions(c, way, send)
+                    check_numbers(c, way, send)
                     check_claims(c, way, send)
+                    if way.kind == "queue" and "sns" not in way.name:  # A topic of SNS has no routing keys.
+                        check_cc(c, send)
                 if way.is_verbatim:
                     check_copy_is_traced_as_published(c, way, send)
                 if way.kind == "stream" or (way.frontend, way.kind) == ("http", "topic"):
@@ -278,11 +319,13 @@ def main():
                 if way.is_verbatim and way.kind == "topic":
                     check_subjects(c, send)
         check_malformed_values_are_not_delivered(c)
+        check_import_loses_malformed_numbers(c)
         check_pulsar_keeps_binary_property(c)
         check_pipe_names_missing_right(c)
         with amqp_connection(c) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
+            check_long_ttl_can_be_sent_again(c, channel)
             check_bcc(c, channel)
             check_dead_letter_key_confines_sender(c, channel)
             check_letters_do_not_replace_each_other(c, channel)

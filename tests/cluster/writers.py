@@ -60,6 +60,7 @@ def tool(c, command):
 @way("kafka", "topic", True, settings={"transactional.id": "kafka", "compression.type": "lz4"})
 def kafka(c, settings=()):
     def send(target, body, headers):
+        nonlocal producer
         errors = []
         if is_transactional:
             producer.begin_transaction()
@@ -68,13 +69,20 @@ def kafka(c, settings=()):
         assert producer.flush(TIMEOUT_S) == 0
         if is_transactional:
             (producer.abort_transaction if any(errors) else producer.commit_transaction)()
+            if any(errors):  # librdkafka would skip the rejected sequence numbers, which fails its next transaction too.
+                producer = connect()
         assert not any(errors), errors
 
-    producer = confluent_kafka.Producer({
-        "bootstrap.servers": c.environment["KAFKA_BOOTSTRAP"], "security.protocol": "SASL_SSL", "ssl.ca.location": c.ca_file,
-        "sasl.mechanism": "PLAIN", "sasl.username": USER, "sasl.password": PASSWORD, "log_level": 0, **dict(settings)})
-    if is_transactional := "transactional.id" in settings:
-        producer.init_transactions()
+    def connect():
+        producer = confluent_kafka.Producer({
+            "bootstrap.servers": c.environment["KAFKA_BOOTSTRAP"], "security.protocol": "SASL_SSL", "ssl.ca.location": c.ca_file,
+            "sasl.mechanism": "PLAIN", "sasl.username": USER, "sasl.password": PASSWORD, "log_level": 0, **dict(settings)})
+        if is_transactional:
+            producer.init_transactions()
+        return producer
+
+    is_transactional = "transactional.id" in settings
+    producer = connect()
     yield send
 
 
@@ -131,7 +139,9 @@ def amqp1(c):
     def send(target, body, headers):
         annotations = {proton.symbol(name): value for name, value in headers.items()}
         with contextlib.closing(connection.create_sender(target, name=body)) as sender:
-            sender.send(proton.Message(body, properties=headers, annotations=annotations, user_id=headers.get("flotilla-user", USER).encode()))
+            message = proton.Message(body, properties=headers, annotations=annotations, user_id=headers.get("flotilla-user", USER).encode())
+            delivery = sender.send(message, error_states=[])
+            assert delivery.remote_state == delivery.ACCEPTED, delivery.remote.condition
 
     domain = proton.SSLDomain(proton.SSLDomain.MODE_CLIENT)
     domain.set_trusted_ca_db(c.ca_file)

@@ -192,7 +192,8 @@ static int import_schedule(struct amqp1_import *import, struct amqp_text name, s
                            bool is_absolute)
 {
     int64_t ms;
-    if (text.size == 0 || text.data[0] == '-')
+    /* Other brokers take an empty or a negative time under their names as none. */
+    if ((text.size == 0 || text.data[0] == '-') && !amqp_text_is(name, HEADER_DUE))
         return 0;
     if (!parse_time(text, &ms))
         return FAIL(import, ERR_PROTOCOL, "invalid message: %.*s must be a whole number of milliseconds",

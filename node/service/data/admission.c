@@ -9,6 +9,7 @@
 #include "proto/queue/death.h"
 #include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 /* The event loop authorizes the subjects of a batch in one step. An uncompressed MiB has fewer. */
@@ -42,11 +43,49 @@ bool admission_accepts_user(const struct header_rights *rights, const struct rec
     return user == NULL || may_name_user(rights, user);
 }
 
+static bool is_well_formed(const struct reserved_header *row, const struct record_header *h)
+{
+    int64_t number;
+    return row->number_max == 0 || (message_header_number(h, &number) && number <= row->number_max);
+}
+
+/* Returns the row of the record's first malformed header, or NULL. */
+static const struct reserved_header *find_malformed(const struct record *record)
+{
+    for (size_t i = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        const struct reserved_header *row = header_may_be_restricted(h) ? reserved_header_find(h) : NULL;
+        if (row != NULL && !is_well_formed(row, h))
+            return row;
+    }
+    return NULL;
+}
+
+static int reject_malformed(const struct reserved_header *row, char *message, size_t size)
+{
+    snprintf(message, size,
+             "the header %s must be a number from 0 to %" PRId64
+             ", in decimal digits without a unit; correct or remove it",
+             row->name, row->number_max);
+    return ERR_INVALID_ARGUMENT;
+}
+
+int admission_check_numbers(const struct record *record, char *message, size_t message_size)
+{
+    const struct reserved_header *row = find_malformed(record);
+    return row != NULL ? reject_malformed(row, message, message_size) : 0;
+}
+
 /* `origin` is the record's first HEADER_DEAD_QUEUE if it has HEADER_DEAD_REPORT, and otherwise NULL. */
 static bool may_set(const struct header_rights *rights, const struct record_header *h,
                     const struct record_header *origin)
 {
-    switch (header_may_be_restricted(h) ? reserved_header_find(h)->setter : SET_BY_ANYONE) {
+    if (!header_may_be_restricted(h))
+        return true;
+    const struct reserved_header *row = reserved_header_find(h);
+    if (!is_well_formed(row, h))
+        return false;
+    switch (row->setter) {
     case SET_BY_ANYONE:
     case SET_BY_SUBJECT:
         return true;
@@ -151,7 +190,9 @@ struct batch_subjects {
 struct batch_admission {
     struct header_check check;
     struct header_rights rights;
-    struct batch_subjects *subjects; /* NULL if they need no right. */
+    struct batch_subjects *subjects;         /* NULL if they need no right. */
+    const struct reserved_header *malformed; /* If it is not NULL, the batch fails. */
+    bool is_copy;
     char user[USER_NAME_MAX + 1];
 };
 
@@ -175,6 +216,8 @@ static size_t filter_record(void *data, const struct record *record, struct reco
     for (size_t i = 0; i < admitted; i++)
         if (admission_stores(&kept[i]))
             kept[count++] = kept[i];
+    if (admitted < record->header_count && !a->is_copy && a->malformed == NULL)
+        a->malformed = find_malformed(record);
     if (a->subjects != NULL)
         collect_subject(a->subjects, record);
     return count;
@@ -192,8 +235,11 @@ static bool filter_batch(struct header_check *check, const void *records, size_t
 
 static int authorize_batch(struct header_check *check, char *message, size_t size)
 {
-    struct batch_subjects *s = container_of(check, struct batch_admission, check)->subjects;
+    const struct batch_admission *a = container_of(check, struct batch_admission, check);
+    struct batch_subjects *s = a->subjects;
     int status = 0;
+    if (a->malformed != NULL)
+        return reject_malformed(a->malformed, message, size);
     if (s == NULL)
         return 0;
     if (s->count > BATCH_SUBJECTS_MAX) {
@@ -220,6 +266,8 @@ struct header_check *batch_admission_create(const struct session *session, const
     a->rights.is_import |= is_copy && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (a->rights.user != NULL)
         a->rights.user = strcpy(a->user, a->rights.user);
+    a->malformed = NULL;
+    a->is_copy = is_copy;
     a->subjects = NULL;
     if (guards_subjects(session, topic)) {
         a->subjects = memory_zalloc(sizeof *a->subjects);

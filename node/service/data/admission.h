@@ -2,7 +2,8 @@
  * record passes it, either in a produced batch (produce.h) or as a published message (placement.h).
  *
  * A header that the sender may not set is removed, so a client can always send what it has received. Only a
- * subject or a reported origin without the right to it fails the request (decision 171). */
+ * malformed number, or a subject or a reported origin without the right to it, fails the request (decision
+ * 171). The broker's own moves do not pass admission. */
 #ifndef SERVICE_DATA_ADMISSION_H
 #define SERVICE_DATA_ADMISSION_H
 
@@ -25,7 +26,11 @@ int admission_authorize_import(const struct session *session);
 
 /* Returns false if a HEADER_USER of the record names someone whom the sender may not name. */
 bool admission_accepts_user(const struct header_rights *rights, const struct record *record);
-/* Copies the headers that the sender may set to `kept`, which has space for all, and returns their number. */
+/* Returns 0, or ERR_INVALID_ARGUMENT and a message if a header lacks the number that its row requires. A
+ * migration skips this check, because the header meant nothing to the broker that has accepted it. */
+int admission_check_numbers(const struct record *record, char *message, size_t message_size);
+/* Copies the well-formed headers that the sender may set to `kept`, which has space for all, and returns
+ * their number. */
 size_t admission_filter(const struct header_rights *rights, const struct record *record,
                         struct record_header *kept);
 /* Returns false for a header that only accompanies a request. */
