@@ -38,7 +38,9 @@ static bool is_replaced(const struct record_header *h, const struct placement_at
 {
     if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
         return !a->is_imported;
-    return !admission_stores(h) || (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
+    if (is_named(h, HEADER_DUE))
+        return a->publication->has_delay || a->publication->delay_ms > 0;
+    return !admission_stores(h);
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message

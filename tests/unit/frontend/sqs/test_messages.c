@@ -148,7 +148,8 @@ static void test_message_delay_replaces_the_queue_delay(void **state)
     create("delayed", "'DelaySeconds':'4'");
     OK("SendMessage", "'MessageBody':'c'");
     OK("SendMessage", "'MessageBody':'b','DelaySeconds':2");
-    OK("SendMessage", "'MessageBody':'a','DelaySeconds':0");
+    OK("SendMessage", "'MessageBody':'a','DelaySeconds':0,'MessageAttributes':{'flotilla-due':{"
+                      "'DataType':'Number','StringValue':'4102444800000'}}");
     assert_string_equal(receive(0, ""), "a");
     assert_string_equal(receive(3, ""), "b");
     assert_string_equal(receive(3, ""), "c");
