@@ -20,6 +20,8 @@ EXAMPLE = ROOT / "client/examples/orders"
 GUIDE = (ROOT / "docs/how-to/pipes.md").read_text()
 WAREHOUSES = ("north", "south")
 TIMEOUT_S = 120
+BACKLOG_LIMIT = 30  # Ready messages in a queue.
+ORDERS_PER_BACKLOG_CHECK = 20
 # The example's aggregate step would hide duplicates, so this pipe shows whether a pipe between topics writes any.
 COPY_PIPE = "{name: copy, from: {topic: orders}, steps: [{split: '.lines[] | {sku}'}], to: {topic: copies}}"
 
@@ -62,14 +64,25 @@ def order_record(number):
                        "headers": [{"name": name, "value": value} for name, value in headers_of(number).items()]}) + "\n"
 
 
+def workers_are_behind(c):
+    """Returns False while a fault hides the counts, so that orders arrive during the fault."""
+    try:
+        return any((queue.get("ready") or 0) > BACKLOG_LIMIT for queue in json.loads(c.tool("queue", "list", "--json"))["items"])
+    except subprocess.CalledProcessError:
+        return False
+
+
 def place_orders(c, stop):
-    """Places orders until `stop` is set, and returns their number."""
+    """Places orders until `stop` is set, and returns their number. The workers start processes for each line, so on a busy machine a
+    fixed rate would build a backlog that outlasts any timeout."""
     count = 0
     with subprocess.Popen(["flotilla", "produce", "orders", "--from-json"], env=c.environment, stdin=subprocess.PIPE, text=True,
                           bufsize=1) as producer:
         while not stop.wait(0.15):
             producer.stdin.write(order_record(count))
             count += 1
+            while count % ORDERS_PER_BACKLOG_CHECK == 0 and not stop.is_set() and workers_are_behind(c):
+                stop.wait(1)
     assert producer.returncode == 0
     return count
 
@@ -166,7 +179,15 @@ class Deployment:
         eventually(check, TIMEOUT_S)
 
     def wait_for_confirmations(self, count):
-        self.wait_until(lambda: {int(record["key"]) for record in read(self.c, "confirmations")} >= set(range(count)))
+        def missing():
+            return set(range(count)) - {int(record["key"]) for record in read(self.c, "confirmations")}
+
+        try:
+            self.wait_until(lambda: not missing())
+        except AssertionError:
+            print(f"unconfirmed among {count} orders: {sorted(missing())}", self.c.tool("queue", "list"), self.c.tool("group", "list"),
+                  sep="\n", flush=True)
+            raise
 
     def wait_for_progress(self):
         """Waits for the confirmation of all orders so far, and of some that are yet to be placed."""
