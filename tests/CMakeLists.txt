@@ -253,7 +253,8 @@ set(LONG_CLUSTER_TESTS
     kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults
     queue_limits reassign remote_commands remote_storage replaced restore revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener testssl trace users_and_acls wal
     text_search wal_cost webhook_faults)
-set(HEAVY_CLUSTER_TESTS amplification demo demo_keep instructions keyed_bench many_partitions memory overload queue_limits remote_storage site_loss wal_cost)
+set(HEAVY_CLUSTER_TESTS amplification demo demo_keep instructions keyed_bench many_partitions memory queue_limits remote_storage site_loss wal_cost)
+set(ALONE_CLUSTER_TESTS overload)
 file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} cluster/test_*.c cluster/test_*.py cluster/test_*.sh)
 foreach(source ${sources})
   string(REGEX REPLACE "^cluster/test_(.*)\\.[a-z]+$" "\\1" name ${source})
@@ -261,7 +262,7 @@ foreach(source ${sources})
   if(name MATCHES "^(instructions|keyed_bench)$")
     list(APPEND options bench_cluster)
   endif()
-  foreach(option LONG HEAVY)
+  foreach(option LONG HEAVY ALONE)
     if(name IN_LIST ${option}_CLUSTER_TESTS)
       list(APPEND options ${option})
     endif()

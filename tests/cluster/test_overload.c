@@ -150,10 +150,8 @@ static void test_idle_connections_use_little_memory(void **state)
     struct fixture *s = current;
     struct crowd crowd;
     measure_baseline(s);
-    crowd_open(&crowd, s->latency_probe.port, cap_connections(10000));
+    assert_true(crowd_open_with_hello(&crowd, s->latency_probe.port, cap_connections(10000)));
     print_message("%zu connections are idle after HELLO\n", crowd.count);
-    assert_true(crowd.count >= cap_connections(10000));
-    assert_true(crowd_hello(&crowd));
     check_under_load(s, "idle connections", crowd.count * 6144 + 8 * MIB);
     assert_int_equal(crowd_count_open(&crowd), crowd.count);
     crowd_close(&crowd);
@@ -207,12 +205,10 @@ static void test_half_open_connections_are_closed(void **state)
      * that limit. */
     frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, 2 * sizeof(beginning));
     measure_baseline(s);
-    crowd_open(&living, s->latency_probe.port, 20);
-    assert_true(crowd_hello(&living));
-    crowd_open(&idle, s->latency_probe.port, each);
-    assert_true(crowd_hello(&idle) && crowd_vanish(&idle));
-    crowd_open(&sending, s->latency_probe.port, each);
-    assert_true(crowd_hello(&sending));
+    assert_true(crowd_open_with_hello(&living, s->latency_probe.port, 20));
+    assert_true(crowd_open_with_hello(&idle, s->latency_probe.port, each));
+    assert_true(crowd_vanish(&idle));
+    assert_true(crowd_open_with_hello(&sending, s->latency_probe.port, each));
     crowd_send(&sending, beginning, sizeof(beginning));
     assert_true(crowd_vanish(&sending));
     uint64_t vanished_ns = cli_now_ns();
@@ -246,8 +242,7 @@ static void test_slow_senders_are_rate_limited(void **state)
     struct crowd crowd;
     pthread_t thread;
     measure_baseline(s);
-    crowd_open(&crowd, s->latency_probe.port, SENDERS);
-    assert_true(crowd_hello(&crowd));
+    assert_true(crowd_open_with_hello(&crowd, s->latency_probe.port, SENDERS));
     uint64_t began_ns = cli_now_ns(), reads_before = process_reads(s->pid);
     assert_int_equal(pthread_create(&thread, NULL, send_slowly, &crowd), 0);
     check_under_load(s, "one byte at a time", 16 * MIB);
@@ -271,9 +266,8 @@ static void test_oversized_frames_close_connections(void **state)
     store_le32(head + 4, 10);
     store_le16(head + 8, FRAME_PRODUCE);
     measure_baseline(s);
-    crowd_open(&clients, s->latency_probe.port, 500);
+    assert_true(crowd_open_with_hello(&clients, s->latency_probe.port, 500));
     crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, 500);
-    assert_true(crowd_hello(&clients));
     crowd_send(&clients, head, sizeof(head));
     crowd_send(&peers, head, sizeof(head));
     check_under_load(s, "lengths of 1 GiB", 16 * MIB);
@@ -294,9 +288,8 @@ static void test_incomplete_frames_use_limited_memory(void **state)
     unsigned char *frame = calloc(1, size);
     frame_head_encode(frame, FRAME_PRODUCE, 0, 1, 40, 60 * MIB);
     measure_baseline(s);
-    crowd_open(&clients, s->latency_probe.port, 100);
+    assert_true(crowd_open_with_hello(&clients, s->latency_probe.port, 100));
     crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, 60);
-    assert_true(crowd_hello(&clients));
     /* The socket buffers accept only part of the data in each round. */
     for (unsigned round = 0; round < 20; round++) {
         crowd_send(&clients, frame, size / 4);
@@ -376,8 +369,7 @@ static void test_slow_readers_use_limited_memory(void **state)
     struct crowd crowd;
     fill_topic(s);
     measure_baseline(s);
-    crowd_open(&crowd, s->latency_probe.port, 300);
-    assert_true(crowd_hello(&crowd));
+    assert_true(crowd_open_with_hello(&crowd, s->latency_probe.port, 300));
     for (size_t i = 0; i < crowd.count; i++) {
         request_large_reads(crowd.sockets[i], s->latency_probe.topic_id, i + 1);
     }
@@ -415,8 +407,7 @@ static void test_many_waiting_fetches_use_limited_memory(void **state)
     fetch.topic_id = (ProtobufCBinaryData){16, topic_id};
     fetch.max_bytes = fetch.min_bytes = 1;
     fetch.max_wait_ms = 60000;
-    crowd_open(&crowd, s->latency_probe.port, 100);
-    assert_true(crowd_hello(&crowd));
+    assert_true(crowd_open_with_hello(&crowd, s->latency_probe.port, 100));
     assert_int_equal(raw_list_end(crowd.sockets[0], topic_id, fetch.partition, &end, 10000), 0);
     fetch.offset = end;
     for (size_t i = 0; i < crowd.count * 1000; i++)

@@ -28,6 +28,18 @@ void crowd_open(struct crowd *c, uint16_t port, size_t wanted)
     }
 }
 
+bool crowd_open_with_hello(struct crowd *c, uint16_t port, size_t wanted)
+{
+    *c = (struct crowd){.sockets = calloc(wanted, sizeof(int)), .port = port};
+    while (c->count < wanted) {
+        int fd = c->sockets[c->count++] = raw_connect(port);
+        if (fd < 0 || !raw_hello(fd)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void crowd_close(struct crowd *c)
 {
     for (size_t i = 0; i < c->count; i++) {
@@ -72,15 +84,6 @@ void crowd_send(struct crowd *c, const void *data, size_t size)
             left -= (size_t)n;
         }
     }
-}
-
-bool crowd_hello(struct crowd *c)
-{
-    bool ok = true;
-    for (size_t i = 0; i < c->count; i++) {
-        ok = raw_hello(c->sockets[i]) && ok;
-    }
-    return ok;
 }
 
 /* Drops all incoming packets on the socket. Pending TCP acknowledgements are completed first, because

@@ -17,13 +17,14 @@ struct crowd {
 
 /* Opens `wanted` connections, or fewer if a connection attempt fails. */
 void crowd_open(struct crowd *c, uint16_t port, size_t wanted);
+/* Opens `wanted` connections and returns true if all complete the HELLO handshake. Each does so before the
+ * next is opened, because the node limits the time until HELLO. */
+bool crowd_open_with_hello(struct crowd *c, uint16_t port, size_t wanted);
 void crowd_close(struct crowd *c);
 /* Returns the number of connections that the node has not closed. */
 size_t crowd_count_open(struct crowd *c);
 /* Sends the same bytes on each connection, as many as its socket accepts without blocking. */
 void crowd_send(struct crowd *c, const void *data, size_t size);
-/* Performs the HELLO handshake on each connection. Returns true if all succeed. */
-bool crowd_hello(struct crowd *c);
 /* Simulates a power loss of the clients' host. After all sent data is acknowledged, the sockets drop every
  * incoming packet and send nothing, not even a reset. Returns true on success. */
 bool crowd_vanish(struct crowd *c);
