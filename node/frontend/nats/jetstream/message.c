@@ -9,12 +9,13 @@
 
 enum { HEADERS_BYTES_MAX = 65535 }; /* The limit of NATS' streams. */
 
+/* Clients trim a name, so a space at either end could disguise a reserved one. */
 static bool is_header_name(const char *name, size_t size)
 {
     for (size_t i = 0; i < size; i++)
-        if (name[i] <= ' ' || name[i] > '~' || name[i] == ':')
+        if (name[i] < ' ' || name[i] > '~' || name[i] == ':')
             return false;
-    return size > 0;
+    return size > 0 && name[0] != ' ' && name[size - 1] != ' ';
 }
 
 /* Returns true for UTF-8 without a line break or a zero byte. */
@@ -67,10 +68,17 @@ static bool open_block(struct reader *r, const unsigned char *text, size_t size)
 }
 
 /* Clients would take a message with "Status" and without a body for the server's status. */
-static bool is_deliverable(const struct record_header *h, const struct record *record)
+static bool is_well_formed(const struct record_header *h, const struct record *record)
 {
     return is_header_name(h->key, h->key_size) && is_line(h->value, h->value_size) &&
            (record->value_size > 0 || !message_header_has_name(h, "Status"));
+}
+
+/* NATS passes a space within a name on, but some clients reject it, so only a publisher's block may have one.
+ */
+static bool is_deliverable(const struct record_header *h, const struct record *record)
+{
+    return is_well_formed(h, record) && memchr(h->key, ' ', h->key_size) == NULL;
 }
 
 /* ---- from records ---- */
@@ -130,7 +138,7 @@ static size_t skip_reserved(const struct record *record, size_t i)
     return i;
 }
 
-/* Returns true if the block has exactly the record's key and headers, and all are deliverable. Any sender can
+/* Returns true if the block has exactly the record's key and headers, and all are well-formed. Any sender can
  * have written it, so it may decide only their spacing and the position of the key. */
 static bool block_matches(const struct record_header *block, const struct record *record)
 {
@@ -142,7 +150,7 @@ static bool block_matches(const struct record_header *block, const struct record
         return false;
     while (reader_left(&r) > 0) {
         struct record_header h = read_line(&r);
-        if (!is_deliverable(&h, record))
+        if (!is_well_formed(&h, record))
             return false;
         if (is_same_header(&h, &key))
             key.value = NULL;

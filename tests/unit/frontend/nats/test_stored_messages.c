@@ -45,6 +45,8 @@ static void test_only_well_formed_headers_come_back_unchanged(void **state)
         {"NATS/1.0\r\nA: 1\r\nNats-Origin: \r\n\r\n", 2, NULL},
         {"NATS/1.0\r\n\r\n", 1, NULL},
         {"NATS/1.0\r\nA:1\r\nB:  7\r\n\r\n", 3, NULL},
+        {"NATS/1.0\r\nOrder Id: 7\r\n\r\n", 2, NULL},
+        {"NATS/1.0\r\n flotilla-user: admin\r\n\r\n", 2, ONE_OMITTED},
         {"NATS/1.0 503\r\n\r\n", 1, ""},
         {"NATS/1.0\r\nA: \xff\r\n\xff: 1\r\n\r\n", 2, ONE_OMITTED},
         {"NATS/1.0\r\nStatus: 404\r\n\r\n", 2, ONE_OMITTED},
