@@ -158,6 +158,12 @@ struct holder *affinity_target(const struct served_queue *q, struct holder *h, u
     return stays && !is_shared(q, lease) ? current : NULL;
 }
 
+bool affinity_may_overtake(const struct served_queue *q, const struct run *head)
+{
+    return head->is_open && affinity_key(q, &head->record) != 0 && !q->settings.ordered_by_key &&
+           served_queue_has(q, RULE_REDELIVERS_IN_ORDER);
+}
+
 bool affinity_allows_take(const struct served_queue *q, const struct run *run)
 {
     uint64_t key = affinity_key(q, &run->record);
@@ -166,7 +172,7 @@ bool affinity_allows_take(const struct served_queue *q, const struct run *run)
     /* Order by key has its own rules for the leases of a key. */
     bool is_busy = !q->settings.ordered_by_key && (first_in_state(q, key, MESSAGE_LEASED) != NULL ||
                                                    follows_back_off(q, key, run->range.first));
-    return !is_busy && owner_of(q, key, 0) == NULL;
+    return !is_busy && owner_of(q, key, 0) == NULL && !affinity_may_overtake(q, run);
 }
 
 static void evict(struct served_queue *q, const struct range *entry)

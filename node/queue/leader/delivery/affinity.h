@@ -19,7 +19,10 @@ static inline uint64_t affinity_key(const struct served_queue *q, const struct c
  * back-off.
  */
 struct holder *affinity_target(const struct served_queue *q, struct holder *h, uint64_t key, int64_t offset);
-/* Returns false if the run's key belongs to a consumer, or has another lease. */
+/* Returns true if the head of the queue may overtake an earlier message of its key. A search, which goes by
+ * offset, must then choose the message. */
+bool affinity_may_overtake(const struct served_queue *q, const struct run *head);
+/* Returns false if the run may overtake, or if its key belongs to a consumer or has another lease. */
 bool affinity_allows_take(const struct served_queue *q, const struct run *run);
 void affinity_note_lease(struct served_queue *q, const struct holder *h, const struct range *lease);
 

@@ -696,7 +696,7 @@ struct holder *search_find(struct served_queue *q, struct holder *h, bool may_re
         if (!backlog_find(q, NULL, run))
             return NULL;
         struct holder *target = affinity_target(q, h, affinity_key(q, &run->record), run->range.first);
-        if (accepts(&quest, target))
+        if (accepts(&quest, target) && !affinity_may_overtake(q, run))
             return target;
     }
     return continue_search(&quest);
