@@ -194,6 +194,11 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} reports that the backup is behind; flotilla backup status shows why"}
+      - alert: FlotillaBackupClaimed
+        expr: flotilla_backup_claimed > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "another cluster claims the archive of {{ $labels.instance }}, so nothing in it expires"}
       - alert: FlotillaBackupConflict
         expr: flotilla_backup_conflict > 0
         for: 2m

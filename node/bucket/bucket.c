@@ -1,7 +1,7 @@
 /* An operation seals its content, calls the store until that succeeds or the patience ends, and opens what it
  * has read. It waits for one thing at a time: a job, a call, a timer or a probe. */
-#include "node/base/assert.h"
 #include "node/bucket/bucket.h"
+#include "node/base/assert.h"
 #include "node/bucket/bucket_keys.h"
 #include "node/bucket/envelope.h"
 #include "node/bucket/probe.h"
@@ -29,6 +29,8 @@ struct bucket {
     struct envelope_keys keys;
     size_t pending;
     bool is_probed;
+    bucket_guard guard;
+    void *guard_data;
     uint64_t requests[STORE_VERBS], failures, sent_bytes, received_bytes;
     bool has_metrics;
     struct metric metrics[METRICS];
@@ -198,9 +200,32 @@ static void select_whole(struct store_request *r)
 
 static void on_called(struct store_call *call, struct store_result *result);
 
+static void on_rejected(struct env_timer *timer)
+{
+    finish(container_of(timer, struct bucket_operation, timer));
+}
+
+void bucket_set_guard(struct bucket *b, bucket_guard guard, void *data)
+{
+    b->guard = guard;
+    b->guard_data = data;
+}
+
+const char *bucket_protection(const struct bucket *b, const char *name)
+{
+    bool is_probe = strncmp(name, PROBE_FOLDER, strlen(PROBE_FOLDER)) == 0;
+    return b->guard != NULL && !is_probe ? b->guard(b->guard_data, name) : NULL;
+}
+
 static void call_store(struct bucket_operation *op)
 {
     struct bucket *b = op->bucket;
+    const char *protection = op->verb == STORE_DELETE ? bucket_protection(b, op->call.request.name) : NULL;
+    if (protection != NULL) {
+        store_fail(&op->result, ERR_UNREACHABLE, "%s", protection);
+        env_timer_start(b->env, &op->timer, 0, on_rejected);
+        return;
+    }
     if (op->attempts++ == 0)
         op->first_attempt_ms = env_now_ms(b->env);
     b->requests[op->call.request.verb]++;
@@ -271,11 +296,6 @@ static void on_sealed(struct env_work *job)
     if (op->verb == STORE_PUT)
         slice_unref(&op->content);
     call_store(op);
-}
-
-static void on_rejected(struct env_timer *timer)
-{
-    finish(container_of(timer, struct bucket_operation, timer));
 }
 
 static void reject(struct bucket_operation *op, int status)

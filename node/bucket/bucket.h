@@ -50,6 +50,14 @@ int bucket_open(const struct bucket_options *options, struct bucket **bucket, ch
 /* No request may be pending. Accepts NULL. */
 void bucket_close(struct bucket *b);
 
+/* Sets the function that decides whether an object may be deleted or replaced now. It returns NULL, or a
+ * static text that explains why not. Without a guard, everything is allowed. */
+typedef const char *(*bucket_guard)(void *data, const char *name);
+void bucket_set_guard(struct bucket *b, bucket_guard guard, void *data);
+/* Returns the guard's result. Each attempt of a deletion checks it, and fails with ERR_UNREACHABLE. A caller
+ * that replaces an intact object must check it first. */
+const char *bucket_protection(const struct bucket *b, const char *name);
+
 /* The caller owns the request, and keeps it in place until the callback or bucket_req_stop. A zeroed request
  * is idle, and so is one whose callback has begun. */
 struct bucket_req {

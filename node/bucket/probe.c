@@ -73,7 +73,7 @@ struct probe *probe_create(struct bucket *b, struct env *env,
     for (struct race *r = p->races; r < p->races + RACES; r++) {
         uint64_t id;
         env_random_bytes(env, &id, sizeof id);
-        snprintf(r->name, sizeof r->name, "probe/%016" PRIx64, id);
+        snprintf(r->name, sizeof r->name, PROBE_FOLDER "%016" PRIx64, id);
         r->probe = p;
         r->pending = WRITERS;
         for (uint8_t i = 0; i < WRITERS; i++) {

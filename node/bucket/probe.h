@@ -5,6 +5,8 @@
 
 #include "node/bucket/bucket.h"
 
+#define PROBE_FOLDER "probe/"
+
 struct probe;
 
 /* `done` runs once unless the probe is destroyed first, and never from inside this call. */

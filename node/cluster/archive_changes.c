@@ -27,6 +27,15 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
 }
 
+void cluster_announce_cut(struct cluster *c, struct cluster_op *op, uint64_t id, uint64_t previous_id,
+                          void (*cb)(struct cluster_op *op))
+{
+    Flotilla__AnnounceCut body = FLOTILLA__ANNOUNCE_CUT__INIT;
+    body.id = id;
+    body.previous_id = previous_id;
+    cluster_submit(c, op, METADATA_COMMAND(ANNOUNCE_CUT, .announce_cut = &body), cb);
+}
+
 void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
                           void (*cb)(struct cluster_op *op))
 {

@@ -74,7 +74,10 @@ enum problem_severity {
     X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
       "Restore the named object in the bucket. See docs/how-to/topics.md.")                                  \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \
-      "This cluster has no backup. Give it its own archive; see docs/how-to/back-up.md.")                    \
+      "This cluster has no backup. Give it its own archive, or take this one over; see "                     \
+      "docs/how-to/back-up.md.")                                                                             \
+    X(BACKUP_CLAIMED, "backup_claimed", WARNING,                                                             \
+      "Remove the other cluster, and run flotilla backup release; see docs/how-to/back-up.md.")              \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(RESTORE_STUCK, "restore_stuck", UNHEALTHY,                                                             \

@@ -175,6 +175,8 @@
     X(STORAGE_QUOTA_IGNORED, "a user over its storage quota may still write")                                \
     X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(CUT_STAGGERED, "a cut takes the positions of the Raft groups at different instants")                   \
+    X(OWNED_BY_TERM, "a copy of a cluster's disks takes the archive once its controller has a later term")   \
+    X(CLAIM_IGNORED, "the backup deletes objects although another cluster claims the archive")               \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \

@@ -1,7 +1,7 @@
 /* Defines the rules of the alerts; see alert.h. */
+#include "node/monitor/alert.h"
 #include "node/base/metrics.h"
 #include "node/cluster/health.h"
-#include "node/monitor/alert.h"
 #include <string.h>
 
 enum { WARNING, ERROR };
@@ -86,6 +86,8 @@ static const struct alert_rule rules[] = {
     {"restore_unfinished", ALERT_ON_NODE, WARNING, 60000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"backup_behind", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#the-backup-is-behind", NULL},
     {"backup_conflict", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#two-clusters-use-one-archive",
+     NULL},
+    {"backup_claimed", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#two-clusters-use-one-archive",
      NULL},
     {"remote_storage_failing", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/topics.md#the-bucket-is-unavailable",
      NULL},

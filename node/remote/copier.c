@@ -4,8 +4,8 @@
  * back
  *
  * If the target has the only copy, a spare is written and read back before it, and deleted afterwards. */
-#include "node/env/work/compute.h"
 #include "node/remote/copier.h"
+#include "node/env/work/compute.h"
 #include "node/remote/spare.h"
 #include "proto/error.h"
 #include "proto/util/backoff.h"
@@ -165,6 +165,15 @@ static void write_object(struct env_timer *timer)
     struct remote_copier *c = k->copier;
     if (k->writes++ == 0 && !remote_store_is_writable(c->store)) {
         set_message(k, "the node may not write to the archive yet; see `flotilla backup status`");
+        finish(k, ERR_UNREACHABLE);
+        return;
+    }
+    /* Another cluster may lack the new key. Once the spare exists, the replacement must be completed. */
+    char name[BUCKET_NAME_SIZE];
+    const char *protection =
+        bucket_protection(c->target, remote_object_name(c->target_group, k->part.object, name));
+    if (needs_spare(k) && protection != NULL) {
+        set_message(k, protection);
         finish(k, ERR_UNREACHABLE);
         return;
     }

@@ -930,6 +930,8 @@ def test_backup():
         api("POST", "/backup/verification", {})
         eventually(lambda: api("GET", "/backup/verification")["state"] == "passed")
         api("DELETE", "/backup/verification")
+        api("POST", "/backup/take-over", status=409)
+        api("POST", "/backup/release")
         api("POST", "/backup/restart")
 
 

@@ -1,11 +1,11 @@
 /* Configures, starts, stops and restarts the nodes of a simulated cluster. */
+#include "tests/sim/cluster.h"
 #include "node/app/join.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
-#include "tests/sim/cluster.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
 #include <string.h>
@@ -366,8 +366,8 @@ static void start_founders(struct sim_cluster *c)
     }
 }
 
-void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
-                  struct counters *counters)
+static void init_without_nodes(struct sim_cluster *c, struct sim *sim,
+                               const struct sim_cluster_options *options, struct counters *counters)
 {
     memset(c, 0, sizeof(*c));
     c->sim = sim;
@@ -377,7 +377,26 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
     c->sabotage = options->sabotage;
     c->small_limits = options->small_limits;
     c->open_segments = options->storage.open_segments;
+}
+
+void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
+                  struct counters *counters)
+{
+    init_without_nodes(c, sim, options, counters);
     start_founders(c);
+}
+
+void cluster_init_copy(struct sim_cluster *c, const struct sim_cluster *original)
+{
+    init_without_nodes(c, sim_create(sim_random(original->sim, UINT64_MAX)), &original->options,
+                       original->counters);
+    for (unsigned i = 0; i < original->count; i++)
+        create_node(c)->config = original->nodes[i].config;
+    for (const struct sim_node *n = original->nodes; n < original->nodes + original->count; n++) {
+        struct sim_host *host = c->nodes[n->disk_of - 1].host;
+        sim_host_kill(host);
+        sim_disk_copy(host, n->host);
+    }
 }
 
 void cluster_bootstrap_again(struct sim_cluster *c, unsigned count)

@@ -161,6 +161,9 @@ static inline uint32_t cluster_outside_port(uint32_t base, uint32_t node_id)
 /* Creates the hosts "n1", "n2", ... and starts a node on each. */
 void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
                   struct counters *counters);
+/* Creates a cluster in a simulation of its own, from a snapshot of the disks and settings of `original`,
+ * which must have only its founders. The nodes start at the first cluster_step. */
+void cluster_init_copy(struct sim_cluster *c, const struct sim_cluster *original);
 /* Creates the next host, whose node joins at the next cluster_step. It must receive the next id, so every
  * earlier node must have started. `replaces` is the id of a lost node, or 0. */
 struct sim_node *cluster_add_node(struct sim_cluster *c, uint32_t replaces);

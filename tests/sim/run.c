@@ -3,6 +3,7 @@
 #include "tests/sim/run.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
+#include "tests/sim/backup/disk_copy.h"
 #include "tests/sim/backup/phases.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
@@ -129,7 +130,9 @@ void run_seed(const struct run_options *options, struct run_result *result)
     run_complete_options(&chosen);
     struct run *r = run_create(&chosen, &result->counters);
     result->nodes = r->cluster.founders;
-    if (run_is_disaster(&chosen))
+    if (run_has_disk_copy(&chosen))
+        disk_copy_run(r);
+    else if (run_is_disaster(&chosen))
         backup_run_disaster(r);
     else
         run_phases(r, phases);

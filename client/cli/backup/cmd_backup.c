@@ -97,6 +97,9 @@ static void print_status(const json_t *r)
         display_field("Stale", "%" PRId64 " partition(s)", cli_member_integer(r, "stale_partitions"));
     if (has(r, "failure"))
         display_field("Last failure", "%s", cli_member_text(r, "failure"));
+    if (has(r, "claimed"))
+        display_field("Claimed", "a copy of this cluster, or its original, may need the archive, so nothing "
+                                 "expires; once it is gone, run `flotilla backup release`");
     if (has(r, "remote_loss"))
         display_field("Missing", "%s", cli_member_text(r, "remote_loss"));
     remote_copy_print(r);
@@ -337,6 +340,29 @@ const struct cli_command backup_commands[] = {
             "  flotilla backup verify\n  flotilla backup verify s3://backups/orders --node 3 --no-wait\n"
             "  flotilla backup verify --node 3 --latest",
         .run = verify,
+    },
+    {
+        .name = "backup take-over",
+        .arguments = "",
+        .summary = "End a conflict: take the archive from a copy or a later state of this cluster",
+        .examples = "  flotilla backup take-over",
+        .run = cli_run_operation,
+        .operation =
+            &(const struct cli_operation){
+                "takeOverBackup", .text = "this cluster takes the archive over, and uploads everything "
+                                          "again; nothing expires until `flotilla backup release`"},
+    },
+    {
+        .name = "backup release",
+        .arguments = "",
+        .summary = "Let the archive's objects expire again, once the cluster that claimed them is gone",
+        .examples = "  flotilla backup release",
+        .run = cli_run_operation,
+        .operation =
+            &(const struct cli_operation){
+                "releaseBackup",
+                .text =
+                    "the claim is deleted with the next restore point; a cluster that still runs renews it"},
     },
     {
         .name = "backup restart",

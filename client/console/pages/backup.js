@@ -73,6 +73,18 @@ const verificationReport = job => html`
   })}
   ${job.damaged_objects > job.damage.length && html`<p class="muted">${fmt.count(job.damaged_objects)} objects are damaged in all.</p>`}`;
 
+const askToTakeOver = () => ask({
+  title: 'Take the archive over?', action: 'Take over', danger: true, retype: 'take over',
+  text: 'Do this only on production. The other cluster loses its backup, and this one uploads everything again. Nothing is deleted until you release the claim.',
+  submit: () => change('POST', 'backup/take-over').then(() => 'Started the takeover.'),
+});
+
+const askToRelease = () => ask({
+  title: 'Release the claim?', action: 'Release', danger: true, retype: 'release',
+  text: 'The restore points and remote records that only the other cluster needs are then deleted. If it still runs, it renews its claim.',
+  submit: () => change('POST', 'backup/release').then(() => 'Released the claim.'),
+});
+
 const askToAcceptLoss = () => ask({
   title: 'Give up the remote records?', action: 'Begin a new archive', danger: true, retype: 'lose',
   text: 'The archive that has disappeared holds the only copy of the old records of topics with remote storage. If it is merely not mounted, mount it instead.',
@@ -230,8 +242,15 @@ const backupReport = (backup, { tone, text, runbook }) => html`
     <b>${text}</b>
     ${backup.failure && backup.state !== 'current' && `Last failure: ${backup.failure}.`}
     ${runbook && html`<a href=${manualLink(runbook)}>Runbook</a>`}
+    ${backup.state === 'conflict' && html`<button class="danger" onclick=${askToTakeOver}>Take over</button>`}
     ${backup.awaits_accepted_loss && html`<button class="danger" onclick=${askToAcceptLoss}>Give up the records</button>`}
   </p>
+  ${backup.claimed && html`
+    <p class="note warn">
+      A copy of this cluster, or its original, may need the archive, so nothing in it is deleted.
+      <a href=${manualLink(STATES.conflict.runbook)}>Runbook</a>
+      <button class="danger" onclick=${askToRelease}>Release the claim</button>
+    </p>`}
   ${backup.remote_loss && html`<p class="note bad">${fmt.sentence(backup.remote_loss)}</p>`}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}

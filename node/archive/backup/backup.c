@@ -42,8 +42,7 @@ uint64_t backup_lag_limit_ms(const struct backup *b)
 bool backup_is_expected(const struct backup *b)
 {
     enum cluster_role role = metadata_archive(cluster_metadata(b->options.cluster))->role;
-    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) &&
-           (role == ROLE_PRIMARY || role == ROLE_DEMOTED || role == ROLE_RESUMING);
+    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) && role_writes_cuts(role);
 }
 
 bool backup_is_current(const struct backup *b)
@@ -56,11 +55,6 @@ bool backup_is_behind(const struct backup *b)
 {
     return backup_is_expected(b) && !backup_is_current(b) &&
            env_now_ms(b->options.env) - b->expected_since_ms > backup_lag_limit_ms(b);
-}
-
-bool backup_has_conflict(const struct backup *b)
-{
-    return backup_is_expected(b) && b->status->has_conflict;
 }
 
 static double read_lag(void *data)
@@ -77,6 +71,11 @@ static double read_behind(void *data)
 static double read_conflict(void *data)
 {
     return backup_has_conflict(data);
+}
+
+static double read_claimed(void *data)
+{
+    return backup_is_claimed(data);
 }
 
 static double read_window(void *data)
@@ -109,6 +108,9 @@ static void add_metrics(struct backup *b)
                         &b->failures);
     metrics_add_gauge(m, &b->metrics[6], "flotilla_backup_conflict",
                       "1 if the archive belongs to another cluster.", "", read_conflict, b);
+    metrics_add_gauge(m, &b->metrics[7], "flotilla_backup_claimed",
+                      "1 if nothing is deleted from the archive, because another cluster may need it.", "",
+                      read_claimed, b);
 }
 
 /* ---- life cycle ---- */
@@ -141,6 +143,7 @@ struct backup *backup_create(const struct backup_options *options)
     backup_set_status(b, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     calls_start(b);
     if (options->bucket != NULL) {
+        bucket_set_guard(options->bucket, backup_guard_object, b);
         add_metrics(b);
         on_role_check(&b->role_timer);
     }
@@ -156,6 +159,8 @@ void backup_destroy(struct backup *b)
     guard_destroy(b->guard);
     agent_destroy(b->agent);
     calls_stop(b);
+    if (b->options.bucket != NULL)
+        bucket_set_guard(b->options.bucket, NULL, NULL);
     for (size_t i = 0; b->options.bucket != NULL && i < sizeof b->metrics / sizeof b->metrics[0]; i++)
         metrics_remove(&b->metrics[i]);
     flotilla__archive__status__free_unpacked(b->status, NULL);

@@ -21,6 +21,13 @@
 #define BACKUP_LOST_RECORDS                                                                                  \
     "the archive has disappeared with the only copy of the remote records; mount or restore it, or give "    \
     "them up with `flotilla backup restart --accept-data-loss`"
+/* These two explain a conflict with a copy to its loser and to its winner. */
+#define BACKUP_OF_COPY                                                                                       \
+    "the archive belongs to another cluster, such as a copy or a later state of this one; if this one is "   \
+    "production, run `flotilla backup take-over`"
+#define BACKUP_CLAIMED                                                                                       \
+    "a copy of this cluster, or its original, may need the archive, so nothing in it is deleted; once that " \
+    "cluster is gone, run `flotilla backup release`"
 
 struct backup;
 struct broker;
@@ -67,6 +74,8 @@ bool backup_is_behind(const struct backup *b);
 bool backup_is_current(const struct backup *b);
 /* Returns true if the cluster should have a backup, but the archive belongs to another cluster. */
 bool backup_has_conflict(const struct backup *b);
+/* Returns true if the archive belongs to this cluster, but nothing is deleted because another may need it. */
+bool backup_is_claimed(const struct backup *b);
 /* Returns true if this node has a bucket, and the cluster's role is one that writes cuts. */
 bool backup_is_expected(const struct backup *b);
 /* Returns true, and the cause, if this node's settings do not fit the cluster's remote objects, or if topics

@@ -1,7 +1,7 @@
 /* The controller's rounds. Each one reads the newest cut, checks that the archive belongs to this cluster,
  * holds and releases the nodes, lets them upload, and writes the next cut. */
-#include "node/archive/backup/adopter.h"
 #include "node/archive/backup/coordinator.h"
+#include "node/archive/backup/adopter.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
@@ -56,6 +56,7 @@ static struct cut_participant *participant(struct backup_coordinator *c, uint32_
 static void clear_round(struct backup_coordinator *c)
 {
     cut_plan_destroy(c->round.plan);
+    slice_unref(&c->round.content);
     for (unsigned i = 0; i < c->round.count; i++) {
         flotilla__archive__response__free_unpacked(c->round.participants[i].report, NULL);
         flotilla__archive__response__free_unpacked(c->round.participants[i].uploaded, NULL);
@@ -68,7 +69,9 @@ void coordinator_publish_status(struct backup_coordinator *c)
     const Flotilla__Archive__Header *h = c->catalog.header;
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     Flotilla__Archive__Status status = *backup_status(c->backup);
-    if (h != NULL && h->owner == c->round.meta.owner && !c->round.has_conflict) {
+    if (backup_has_conflict(c->backup)) {
+        flotilla__archive__status__init(&status);
+    } else if (h != NULL && archive_is_own_cut(&metadata_archive(metadata(c))->ownership, h->id)) {
         status.restore_point = h->restore_point;
         status.restore_point_ms = h->restore_point_ms;
         /* Cuts keep the time of a clock that was ahead, which says nothing about the lag. */
@@ -88,7 +91,8 @@ void coordinator_publish_status(struct backup_coordinator *c)
     status.anchor_cut = c->anchor_cut;
     adopter_describe(c->backup->adopter, &status);
     status.stale_groups = c->stale_groups;
-    status.has_conflict = c->round.has_conflict;
+    status.is_claimed = c->is_claimed;
+    status.rival_restarted_ms = c->round.rival_restarted_ms;
     status.has_other_owner = c->round.has_other_owner;
     status.awaits_accepted_loss = c->round.awaits_accepted_loss;
     status.remote_loss = c->remote_loss;
@@ -160,18 +164,33 @@ void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
                           c->round.has_late_node ? max_u64(pause_ms, PAUSE_PER_HOLD * c->hold_ms) : pause_ms);
 }
 
-static void on_state_changed(struct cluster_op *op)
+struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
+                                            void (*then)(struct backup_coordinator *c))
+{
+    c->change = memory_alloc(sizeof *c->change);
+    *c->change = (struct state_change){.coordinator = c, .then = then};
+    return &c->change->op;
+}
+
+void coordinator_on_changed(struct cluster_op *op)
 {
     struct state_change *change = container_of(op, struct state_change, op);
     struct backup_coordinator *c = change->coordinator;
     if (c != NULL) {
         c->change = NULL;
+        if (op->status != 0 && c->round.content.size > 0)
+            catalog_clear(&c->catalog); /* It has a cut that will not be written. */
         if (op->status != 0)
             coordinator_fail_round(c, op->message);
         else
-            coordinator_end_round(c, 0);
+            change->then(c);
     }
     free(change);
+}
+
+static void on_meta_stored(struct backup_coordinator *c)
+{
+    coordinator_end_round(c, 0);
 }
 
 void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote)
@@ -182,12 +201,12 @@ void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryDa
         return;
     }
     wanted.owner = c->round.meta.owner;
+    wanted.ownership = c->round.meta.ownership;
     wanted.role = c->round.meta.role;
     wanted.location = c->round.meta.location;
     wanted.remote = remote;
-    c->change = memory_zalloc(sizeof *c->change);
-    c->change->coordinator = c;
-    cluster_set_archive(options(c)->cluster, &c->change->op, &wanted, on_state_changed);
+    cluster_set_archive(options(c)->cluster, coordinator_begin_change(c, on_meta_stored), &wanted,
+                        coordinator_on_changed);
 }
 
 void coordinator_store_meta(struct backup_coordinator *c)
@@ -220,6 +239,7 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
 static void start_uploads(struct backup_coordinator *c)
 {
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    cut_plan_omit_announcements(c->round.plan, c->announcements_after, c->announcements_end);
     cut_plan_choose_ranges(c->round.plan, &c->policy, REWRITE_MIN_BYTES + 2 * c->appended_bytes);
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_UPLOAD;
     for (unsigned i = 0; i < c->round.count; i++) {
@@ -368,6 +388,7 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->hold_ms = HOLD_MIN_MS;
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
+    c->is_claimed = backup_status(b)->is_claimed;
     snprintf(c->remote_loss, sizeof c->remote_loss, "%s", backup_status(b)->remote_loss);
     c->policy.final_bytes =
         env_limit(c->env, SCALED_LIMIT_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);

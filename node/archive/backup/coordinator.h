@@ -21,6 +21,7 @@ struct cut_participant {
 struct state_change {
     struct cluster_op op;
     struct backup_coordinator *coordinator; /* NULL after coordinator_destroy. */
+    void (*then)(struct backup_coordinator *c);
 };
 
 struct cut_attempt {
@@ -35,8 +36,11 @@ struct cut_attempt {
     uint64_t copy_id; /* The running copy when the plan was made, or 0. */
     uint64_t settled_group_id;
     char failure[2 * BUCKET_MESSAGE_SIZE];
-    bool has_conflict, has_other_owner, awaits_accepted_loss;
-    uint64_t damaged_cut; /* The newest cut, if it cannot be loaded. */
+    bool has_other_owner, awaits_accepted_loss;
+    int64_t rival_restarted_ms; /* See Status. */
+    struct slice content;       /* The packed cut, while it is being announced. */
+    uint64_t announced_after;   /* The applied index of the metadata log before that. */
+    uint64_t damaged_cut;       /* The newest cut, if it cannot be loaded. */
 };
 
 struct backup_coordinator {
@@ -50,12 +54,22 @@ struct backup_coordinator {
     struct state_change *change;
     struct cut_attempt round;
 
+    /* The newest cut of the last listing if it was this cluster's, and otherwise 0. A successful write proves
+     * less, because another owner's sweep frees old numbers. */
+    uint64_t listed_cut;
+    uint64_t revoking_cut_id;    /* A demotion ends once this cut has been listed. */
+    bool is_claimed;             /* See Status. */
+    uint64_t protected_until_ms; /* After a release, the env_now_ms by which a running claimant has claimed
+                                    again. */
+    /* The entries of the metadata log after the first index, up to the second, only announce cuts. */
+    uint64_t announcements_after, announcements_end;
+
     uint64_t hold_ms;
     unsigned failed_rounds; /* Since the last restore point. */
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
-    uint64_t anchor_cut;                        /* See Status. */
+    uint64_t anchor_cut; /* See Status. */
     uint64_t confirmed_round,
         confirmed_cut_id; /* The last round that gave a restore point, and that restore point. */
     uint64_t appended_bytes;
@@ -94,7 +108,13 @@ void coordinator_stop_remote_sweep(void *data);
 /* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log
  * nothing. */
 void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
-/* Ends the round by storing the owner, the role and the location of `round.meta`, and a packed Location. */
+/* Returns an operation that the caller must submit with coordinator_on_changed. `then` continues the round
+ * after a success, and a failure ends it. */
+struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
+                                            void (*then)(struct backup_coordinator *c));
+void coordinator_on_changed(struct cluster_op *op);
+/* Ends the round by storing the ownership, the role and the location of `round.meta`, and a packed Location.
+ */
 void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote);
 /* Does the same with the current Location. */
 void coordinator_store_meta(struct backup_coordinator *c);
@@ -107,6 +127,14 @@ void coordinator_hold_nodes(struct backup_coordinator *c);
 
 /* Loads and checks the newest cut, and then continues or ends the round. */
 void coordinator_on_probed(struct bucket_req *req, int status);
+
+/* ---- ownership.c ---- */
+
+/* Returns true if this cluster may write the cut after `h`, which the coordinator's `history` has just found.
+ * Otherwise it takes over the rest of the round. */
+bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h);
+/* Ends the round by deleting the claim on the archive. */
+void coordinator_release_claim(struct backup_coordinator *c);
 
 /* ---- coordinator_cut.c ---- */
 

@@ -1,55 +1,12 @@
 /* The first step of a round: checks that the archive is readable and belongs to this cluster, and decides
  * whether to begin it, continue it, or start over. */
 #include "node/archive/backup/coordinator.h"
-#include "node/env/sabotage.h"
-#include "proto/crc32c.h"
 #include <inttypes.h>
 
 enum {
     /* A read can fail by chance. Starting over is expensive. */
     DAMAGED_ROUNDS = 3,
 };
-
-/* Returns the value of archive_meta.location for this node's URL. */
-static uint64_t location(const struct backup_coordinator *c)
-{
-    const char *url = options(c)->config->url;
-    return (uint64_t)1 << 32 | crc32c(0, url, strlen(url));
-}
-
-/* A copy of this cluster's disks has the same owner. No earlier controller had this term or a later one. */
-static bool is_foreign(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
-{
-    if (h->owner != c->round.meta.owner || h->restarted_ms > c->round.meta.restarted_ms)
-        return true;
-    return h->restarted_ms == c->round.meta.restarted_ms && h->writer_term >= c->term &&
-           h->writer_session != rpc_session(options(c)->rpc);
-}
-
-/* Returns true if this cluster may write the cut that follows `h`. Otherwise it ends the round. */
-static bool check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
-{
-    if (archive_has_superseded(h, c->round.meta.owner) && !env_sabotaged(c->env, SABOTAGE_FENCE_IGNORED)) {
-        LOG(options(c)->logger, LOG_ERROR,
-            "a standby has been promoted, so this cluster stops accepting writes", "cut=%" PRIu64, h->number);
-        coordinator_change_role(c, ROLE_SUPERSEDED);
-        return false;
-    }
-    if (!is_foreign(c, h))
-        return true;
-    c->anchor_cut = 0;
-    if (c->round.meta.role == ROLE_RESUMING && h->owner != c->round.meta.owner) {
-        coordinator_change_role(c, ROLE_PRIMARY); /* No standby can have followed this cluster. */
-        return false;
-    }
-    c->round.has_conflict = true;
-    c->round.has_other_owner = h->owner != c->round.meta.owner;
-    coordinator_note_failure(
-        c, "the archive belongs to another cluster (%.100s); give each cluster its own prefix",
-        h->cluster_id);
-    coordinator_fail_round(c, "");
-    return false;
-}
 
 /* An unreadable cut after `readable` may be a promotion, which only the operator may override. */
 static void replace_damaged_cuts(struct backup_coordinator *c, Flotilla__Archive__Header *readable)
@@ -81,7 +38,7 @@ static void on_readable_cut(struct history_req *req, int status)
                      on_readable_cut);
     } else if (status != 0) {
         coordinator_fail_round(c, req->message);
-    } else if (check_owner(c, req->found)) {
+    } else if (coordinator_check_owner(c, req->found)) {
         replace_damaged_cuts(c, req->found);
     }
 }
@@ -89,9 +46,15 @@ static void on_readable_cut(struct history_req *req, int status)
 static void start_archive(struct backup_coordinator *c)
 {
     c->confirmed_ms = 0;
-    c->anchor_cut = 0;
+    c->anchor_cut = c->listed_cut = 0;
+    c->is_claimed = false;
     catalog_clear(&c->catalog);
     backup_set_status(c->backup, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
+    if (backup_has_conflict(c->backup)) {
+        coordinator_fail_round(c, "the archive belonged to another cluster, and has disappeared; if it is "
+                                  "gone for good, run `flotilla backup take-over`");
+        return;
+    }
     /* A new archive would hide the loss of all restore points, or fill the local disk below a missing mount.
      */
     if (coordinator_would_lose_records(c)) {
@@ -100,7 +63,7 @@ static void start_archive(struct backup_coordinator *c)
         coordinator_fail_round(c, BACKUP_LOST_RECORDS);
         return;
     }
-    if (c->round.meta.location == location(c)) {
+    if (c->round.meta.location == backup_location(c->backup)) {
         coordinator_fail_round(
             c, "the archive has disappeared; check its mount or the bucket's lifecycle rules, or run "
                "`flotilla backup restart` to begin a new one");
@@ -114,9 +77,16 @@ static void continue_archive(struct backup_coordinator *c, const Flotilla__Archi
     c->anchor_cut = newest->number;
     if (newest->restarted_ms != c->round.meta.restarted_ms) {
         coordinator_start_over(c, newest);
-    } else if (c->round.meta.location != location(c)) {
-        c->round.meta.location = location(c);
+    } else if (c->round.meta.location != backup_location(c->backup) ||
+               c->round.meta.ownership.conflict != 0) {
+        c->round.meta.ownership.conflict = 0;
+        c->round.meta.ownership.is_taking_over = false;
+        c->round.meta.location = backup_location(c->backup);
         coordinator_store_meta(c);
+    } else if (c->round.meta.ownership.is_releasing) {
+        coordinator_release_claim(c);
+    } else if (c->round.meta.role == ROLE_RESUMING && newest->id == c->revoking_cut_id) {
+        coordinator_change_role(c, ROLE_PRIMARY);
     } else if (c->round.meta.role == ROLE_RESUMING) {
         coordinator_revoke_final_cut(c);
     } else if (!coordinator_extend_location(c)) {
@@ -128,6 +98,7 @@ static void on_newest_cut(struct history_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     c->damaged_rounds = status == ERR_CORRUPT ? c->damaged_rounds + 1 : 0;
+    c->listed_cut = 0;
     if (status == ERR_NOT_FOUND) {
         start_archive(c);
     } else if (c->damaged_rounds > DAMAGED_ROUNDS) {
@@ -138,7 +109,7 @@ static void on_newest_cut(struct history_req *req, int status)
                      on_readable_cut);
     } else if (status != 0) {
         coordinator_fail_round(c, req->message);
-    } else if (check_owner(c, req->found)) {
+    } else if (coordinator_check_owner(c, req->found)) {
         continue_archive(c, req->found);
     }
 }
@@ -146,7 +117,7 @@ static void on_newest_cut(struct history_req *req, int status)
 static void on_cut_of_unwritable_bucket(struct history_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
-    if (status != 0 || check_owner(c, req->found))
+    if (status != 0 || coordinator_check_owner(c, req->found))
         coordinator_fail_round(c, "");
 }
 

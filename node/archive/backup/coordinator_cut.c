@@ -2,6 +2,7 @@
  */
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/remote/sweep.h"
+#include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
 #include "proto/util/minmax.h"
@@ -27,8 +28,8 @@ static uint64_t period_ms(const struct backup_coordinator *c)
 static void sweep_remote_objects(struct backup_coordinator *c)
 {
     uint64_t boundary = c->sweeper.swept_boundary, now_ms = env_now_ms(c->env);
-    if (c->remote_sweep != NULL || boundary == 0 || c->sweeper.is_running ||
-        (boundary == c->remote_boundary && now_ms < c->next_remote_sweep_ms))
+    if (coordinator_protection(c) != NULL || c->remote_sweep != NULL || boundary == 0 ||
+        c->sweeper.is_running || (boundary == c->remote_boundary && now_ms < c->next_remote_sweep_ms))
         return;
     c->remote_boundary = boundary;
     c->next_remote_sweep_ms =
@@ -51,8 +52,11 @@ static void maintain_bucket(struct backup_coordinator *c)
             "wait",
             "ahead_ms=%" PRId64, c->catalog.header->time_ms - now_ms);
     rewrite_select_objects(&c->policy, &c->catalog, now_ms - (int64_t)period_ms(c), window_start_ms);
-    if (!c->sweeper.is_running && c->sweeper.kept_from < c->catalog.header->full_cut)
-        sweeper_start(&c->sweeper, window_start_ms);
+    /* The window ends before the listing, which shows only the claims that existed by then. */
+    if (coordinator_protection(c) == NULL && !c->sweeper.is_running &&
+        c->sweeper.kept_from < c->catalog.header->full_cut)
+        sweeper_start(&c->sweeper, window_start_ms - (int64_t)(env_now_ms(c->env) - c->round.began_ms),
+                      c->listed_cut);
 }
 
 void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause)
@@ -116,15 +120,35 @@ static void on_cut_written(struct bucket_req *req, int status)
     c->anchor_cut = catalog_number(&c->catalog);
     if (c->round.plan != NULL)
         complete_round(c);
-    else if (c->round.meta.role == ROLE_RESUMING)
-        coordinator_change_role(c, ROLE_PRIMARY);
     else
         coordinator_end_round(c, 0);
 }
 
-static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
+/* Returns 0 if the replica has stopped. */
+static uint64_t applied_metadata_index(const struct backup_coordinator *c)
+{
+    const struct raft_group *g = consensus_running_group(options(c)->consensus, METADATA_GROUP_ID);
+    return g != NULL ? raft_group_applied_index(g) : 0;
+}
+
+static void on_cut_announced(struct backup_coordinator *c)
 {
     char name[BUCKET_NAME_SIZE];
+    if (applied_metadata_index(c) == c->round.announced_after + 1 &&
+        archive_is_own_cut(&metadata_archive(metadata(c))->ownership, c->round.id)) {
+        if (c->announcements_end != c->round.announced_after)
+            c->announcements_after = c->round.announced_after;
+        c->announcements_end = c->round.announced_after + 1;
+    }
+    bucket_create(options(c)->bucket, &c->request, archive_cut_name(catalog_number(&c->catalog), name),
+                  c->round.content, on_cut_written);
+    c->round.content = slice_none();
+}
+
+/* The announcement follows the uploads, so a copy of the disks that knows the cut also has all its entries.
+ */
+static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
+{
     struct slice content = is_full ? slice_none() : archive_pack(&cut->base);
     if (catalog_apply(&c->catalog, cut) != 0) {
         slice_unref(&content);
@@ -137,8 +161,10 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
         h->full_cut_ms = h->time_ms;
         content = catalog_pack(&c->catalog, h);
     }
-    bucket_create(options(c)->bucket, &c->request, archive_cut_name(h->number, name), content,
-                  on_cut_written);
+    c->round.content = content;
+    c->round.announced_after = applied_metadata_index(c);
+    cluster_announce_cut(options(c)->cluster, coordinator_begin_change(c, on_cut_announced), h->id,
+                         h->previous_id, coordinator_on_changed);
 }
 
 /* The result points into `previous`. */
@@ -158,8 +184,9 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
     h.cluster_id = (char *)(uintptr_t)cluster_id(options(c)->cluster);
     h.owner = c->round.meta.owner;
     h.restarted_ms = c->round.meta.restarted_ms;
-    h.writer_term = c->term;
-    h.writer_session = rpc_session(options(c)->rpc);
+    h.is_promotion = false;
+    if (c->round.meta.ownership.is_taking_over)
+        h.branch = h.id;
     return h;
 }
 
@@ -182,6 +209,7 @@ void coordinator_revoke_final_cut(struct backup_coordinator *c)
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     Flotilla__Archive__Header h = next_header(c, c->catalog.header);
     cut.header = &h;
+    c->revoking_cut_id = h.id;
     write_cut(c, &cut, false);
 }
 

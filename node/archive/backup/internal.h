@@ -29,15 +29,15 @@ struct backup {
     struct location_access access;
     struct agent *agent;
     struct guard *guard;
-    struct adopter *adopter;           /* It may have to finish a write after the coordinator is gone. */
+    struct adopter *adopter;                /* It may have to finish a write after the coordinator is gone. */
     struct backup_coordinator *coordinator; /* NULL unless this node is the controller. */
-    Flotilla__Archive__Status *status; /* Never NULL. */
-    uint64_t expected_since_ms;        /* The env_now_ms since which the cluster should have a backup. */
-    struct list calls;                 /* Of struct backup_call. */
+    Flotilla__Archive__Status *status;      /* Never NULL. */
+    uint64_t expected_since_ms;             /* The env_now_ms since which the cluster should have a backup. */
+    struct list calls;                      /* Of struct backup_call. */
     struct env_timer role_timer;
     struct backup_probe probe;
     uint64_t cuts, failures;
-    struct metric metrics[7];
+    struct metric metrics[8];
 };
 
 /* Returns the lag above which the backup is behind. */
@@ -98,6 +98,14 @@ uint64_t coordinator_term(const struct backup_coordinator *c);
 void coordinator_hurry(struct backup_coordinator *c);
 void coordinator_destroy(struct backup_coordinator *c);
 
+/* ---- ownership.c ---- */
+
+/* Returns the value of archive_meta.location for this node's URL. */
+uint64_t backup_location(const struct backup *b);
+/* Returns NULL if the coordinator may delete objects, and otherwise the reason. */
+const char *coordinator_protection(const struct backup_coordinator *c);
+const char *backup_guard_object(void *backup, const char *name); /* The bucket_guard. */
+
 /* ---- sweep.c ---- */
 
 struct sweeper {
@@ -119,8 +127,9 @@ struct sweeper {
 };
 
 void sweeper_init(struct sweeper *s, struct backup *b);
-/* Starts to delete what no restore point from `window_start_ms` on needs. The sweeper must not be running. */
-void sweeper_start(struct sweeper *s, int64_t window_start_ms);
+/* Starts to delete what no restore point from `window_start_ms` on needs. The sweeper must not be running.
+ * It ignores the cuts after the number `own_cut`, which may be another cluster's. */
+void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut);
 /* Abandons a sweep, which the next one completes. */
 void sweeper_stop(struct sweeper *s);
 

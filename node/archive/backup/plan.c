@@ -179,6 +179,18 @@ static bool continues(const struct catalog_group *a, const Flotilla__Archive__Im
            rewrite_is_sound(a, a->extent_count, a->extent_count, image);
 }
 
+void cut_plan_omit_announcements(struct cut_plan *p, uint64_t after, uint64_t end)
+{
+    const struct planned_group *g = id_map_find(&p->groups_by_id, METADATA_GROUP_ID);
+    const struct catalog_group *a = catalog_group(p->catalog, METADATA_GROUP_ID);
+    if (g->image == NULL || a == NULL || !continues(a, g->image) || a->last_index < after ||
+        g->image->last_index > end || g->image->last_term != a->last_term ||
+        g->image->snapshot_index > a->last_index)
+        return;
+    g->image->last_index = a->last_index;
+    g->image->end_offset = a->end_offset;
+}
+
 static void want(struct cut_plan *p, struct planned_group *g, enum task_kind kind)
 {
     Flotilla__Archive__Upload *upload = &find_node(p, g->leader)->upload;

@@ -272,7 +272,7 @@ struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Arc
     h.is_final = false;
     h.owner = owner;
     h.restarted_ms = 0;
-    h.writer_term = h.writer_session = 0;
+    h.is_promotion = true;
     return catalog_pack(c, &h);
 }
 

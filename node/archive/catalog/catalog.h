@@ -18,6 +18,9 @@ enum { ARCHIVE_FORMAT = 6 };
 
 #define ARCHIVE_CUTS "cuts/"
 #define ARCHIVE_DATA "data/"
+/* While this object exists, a cluster other than the owner may need the archive. Its name follows those of
+ * all cuts, so the listing that finds the newest cut also finds it. */
+#define ARCHIVE_CLAIM ARCHIVE_CUTS "claim"
 
 /* A copy of the leader's replica. All fields are read-only. */
 struct catalog_group {

@@ -27,6 +27,7 @@ struct history_req {
     Flotilla__Archive__Header *newest; /* Also set after a failure, if it could be read. */
     uint64_t oldest_cut;               /* 0 if the listing began at the catalog's cut. */
     uint64_t newest_cut;               /* 0 if no cut was listed. */
+    bool is_claimed;                   /* The listing had ARCHIVE_CLAIM. */
     uint64_t bad_cut;                  /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
     char message[BUCKET_MESSAGE_SIZE];
     struct history_search *search; /* private */

@@ -313,7 +313,9 @@ static void store_start(struct restore_change *c, const cluster_job *active)
     next.is_standby = c->asked.action == STANDBY_START;
     next.step = active != NULL ? active->step : 0;
     next.former_owner = c->history.newest->owner;
-    if (active != NULL && strcmp(active->url, c->url) == 0 && job_has_archive(active, c->history.newest))
+    next.branch = h->branch;
+    if (active != NULL && strcmp(active->url, c->url) == 0 && active->branch == next.branch &&
+        job_has_archive(active, c->history.newest))
         next.id = active->id; /* The nodes keep their downloads. */
     while (next.id == 0)
         env_random_bytes(c->restore->options.env, &next.id, sizeof next.id);
@@ -539,6 +541,18 @@ void changes_advance(struct restore *r, const cluster_job *next)
     const cluster_job *job = restore_active_job(r);
     if (job != NULL && job->id == next->id && job->step == next->step)
         store_step(create(r), *next, next->sealed_version);
+}
+
+void changes_follow_branch(struct restore *r, uint64_t branch)
+{
+    const cluster_job *job = restore_active_job(r);
+    if (!changes_may_advance(r) ||
+        (job_phase(job) != RESTORE_FOLLOWING && job_phase(job) != RESTORE_CLAIMING) || job->branch == branch)
+        return;
+    cluster_job next = *job;
+    next.branch = branch;
+    next.id = env_random(r->options.env) | 1;
+    store_step(create(r), next, 0);
 }
 
 static void store_failure(struct restore_change *c, const char *failure, int64_t whole_ms)

@@ -62,7 +62,9 @@ static void on_probed(struct bucket_req *req, int status)
 void claim_start(struct claim *c)
 {
     c->request.data = c->history.data = c;
-    if (c->newest->owner == c->job->owner)
+    /* A later cut with this job's owner comes from a copy of this standby that has completed the promotion.
+     */
+    if (c->newest->owner == c->job->owner && c->newest->is_promotion)
         history_load(&c->history, c->bucket,
                      (struct history_query){.target = HISTORY_CUT, .number = c->newest->number - 1}, NULL,
                      on_previous_cut);

@@ -356,6 +356,10 @@ static void on_catalog_loaded(struct history_req *req, int status)
                  "`flotilla restore cancel` and `flotilla standby start`");
     } else if (status != 0) {
         fail_read(f, status, req->bad_cut, req->message);
+    } else if (!seals(f) && req->found->branch != f->job->branch) {
+        changes_follow_branch(f->restore, req->found->branch);
+        retry(f,
+              "a copy of the primary has taken the archive over, so the standby downloads everything again");
     } else if (seals(f) && req->found->id != f->job->cut_id) {
         snprintf(message, sizeof message, "the object %s is not the one that the restore began with",
                  archive_cut_name(f->job->cut, name));

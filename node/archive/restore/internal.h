@@ -65,6 +65,9 @@ bool reports_are_complete(const struct restore *r, const cluster_job *job, uint6
 bool changes_may_advance(const struct restore *r);
 /* Stores `next` as the job's next step, unless the job has changed since `next` was copied from it. */
 void changes_advance(struct restore *r, const cluster_job *next);
+/* Makes a standby discard its downloads, because the logs of another branch may have other entries with the
+ * same indexes and terms. Does nothing unless changes_may_advance holds. */
+void changes_follow_branch(struct restore *r, uint64_t branch);
 /* Stores the phase RESTORE_FAILED, with the newest restore point that cannot need the node's bad object. */
 void changes_fail(struct restore *r, const node_report *report);
 void changes_close(struct restore *r);

@@ -60,8 +60,14 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     /* The step is random, so that two restores of one archive differ. */
     uint64_t recovery_epoch_step =
         job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
+    /* The result continues either the archive of the promotion, or the one that the host has begun. */
+    struct archive_ownership ownership = {0};
+    memcpy(ownership.own_cuts, metadata_archive(p->host)->ownership.own_cuts, sizeof ownership.own_cuts);
+    if (job->is_standby)
+        archive_add_own_cut(&ownership, job->cut_id);
     const struct archive_meta meta = {.revision = metadata_archive(p->host)->revision,
                                       .owner = job->owner,
+                                      .ownership = ownership,
                                       .role = ROLE_PRIMARY,
                                       .is_paused = !job->is_standby,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,

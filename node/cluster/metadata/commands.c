@@ -133,6 +133,8 @@ static const struct command_type command_types[] = {
                            .is_serialized = true, .describe = describe_pause_balancer},
     ROW(ALLOCATE_PRODUCER_IDS) = {COMMAND_PLAIN, command_allocate_producer_ids, .demand = SPACE_EXEMPT,
                                   .in_any_role = true, .is_unlogged = true},
+    ROW(ANNOUNCE_CUT) = {COMMAND_PLAIN, command_announce_cut, .demand = SPACE_EXEMPT, .in_any_role = true,
+                         .keeps_version = true, .is_unlogged = true},
     ROW(SET_ARCHIVE) = {COMMAND_PLAIN, command_set_archive, .demand = SPACE_EXEMPT, .in_any_role = true},
     ROW(RAISE_FEATURE_LEVEL) = {COMMAND_PLANNED, command_raise_feature_level, .demand = SPACE_EXEMPT,
                                 .in_any_role = true},
@@ -358,7 +360,7 @@ int metadata_apply(struct metadata *m, const void *packed, size_t size)
              : !metadata_entry_is_permitted(m, entry) ? ERR_NOT_PRIMARY
              : entry->batch != NULL                   ? apply_batch(m, entry->batch)
                                                       : apply_command(m, entry->command, false);
-    if (rc == 0) {
+    if (rc == 0 && (entry->batch != NULL || !command_type_of(entry->command)->keeps_version)) {
         m->version++;
         if (entry->batch == NULL)
             m->version_without_queues = m->version;

@@ -69,6 +69,9 @@ struct command_type {
     bool in_any_role;
     bool (*in_any_role_if)(const Flotilla__MetadataCommand *command);
 
+    /* The command is frequent, and only the controller reads its effect. It does not raise metadata_version,
+     * which would make every node check all its topics. */
+    bool keeps_version;
     bool is_serialized; /* The controller commits it only while no placement is in flight. */
     bool is_repeatable; /* For COMMAND_ACCESS: its id is not remembered. */
     /* The controller logs the name of a submitted command, unless it is batched or has one of these two. */

@@ -194,7 +194,7 @@ command_apply_fn command_alter_user, command_seed_users, command_log_out, comman
     command_alter_quota, command_assign_owner;
 
 /* archive/archive_tables.c */
-command_apply_fn command_set_archive;
+command_apply_fn command_set_archive, command_announce_cut;
 
 /* archive/clone_job.c */
 command_apply_fn command_change_clone;

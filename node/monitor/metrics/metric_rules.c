@@ -9,6 +9,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"acls", RULE_FIRST},
     {"alerts_firing", RULE_FIRST},
     {"backup_behind", RULE_FIRST},
+    {"backup_claimed", RULE_FIRST},
     {"backup_conflict", RULE_FIRST},
     {"backup_lag_seconds", RULE_FIRST},
     {"backup_live_bytes", RULE_FIRST},

@@ -1,7 +1,6 @@
 /* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
 #include "node/archive/backup/backup.h"
-#include "node/archive/remote/location.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/cluster.h"
@@ -552,36 +551,25 @@ void admin_record_definitions_file(const struct session *session, struct admin_r
                    on_done);
 }
 
-void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
+void admin_command_backup(const struct session *session, struct admin_req *req, enum backup_command command,
                           admin_cb cb)
 {
+    static const char *const names[] = {[BACKUP_RESTART] = "restart-backup",
+                                        [BACKUP_RESTART_WITH_LOSS] = "restart-backup",
+                                        [BACKUP_TAKE_OVER] = "take-over-backup",
+                                        [BACKUP_RELEASE] = "release-backup"};
     struct service *s = session->service;
     if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
         return;
-    audit_change(session, req, "restart-backup", "cluster", "", accepts_loss ? "accept_data_loss=true" : "");
+    audit_change(session, req, names[command], "cluster", "",
+                 command == BACKUP_RESTART_WITH_LOSS ? "accept_data_loss=true" : "");
     if (!view_is_loaded(s)) {
         finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "");
     } else if (s->backup == NULL || !backup_is_expected(s->backup)) {
         finish_locally(s, req, ERR_INVALID_CONFIG,
                        "this cluster writes no archive: it lacks the setting archive, or is not the primary");
-    } else if (backup_status(s->backup)->has_other_owner) {
-        finish_locally(s, req, ERR_CONFLICT,
-                       "the archive belongs to another cluster; give this one its own prefix");
-    } else if (backup_status(s->backup)->awaits_accepted_loss && !accepts_loss &&
-               location_is_wanted(view_metadata(s))) {
-        finish_locally(s, req, ERR_CONFLICT, BACKUP_LOST_RECORDS);
     } else {
-        struct archive_meta wanted = *metadata_archive(view_metadata(s));
-        int64_t now_ms = cluster_time_ms(s->cluster);
-        wanted.restarted_ms = now_ms > wanted.restarted_ms ? now_ms : wanted.restarted_ms + 1;
-        wanted.location = 0;
-        struct slice packed = slice_none();
-        if (accepts_loss && wanted.remote.len > 0) {
-            packed = location_write_off(&wanted);
-            wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
-        }
-        cluster_set_archive(s->cluster, &req->op, &wanted, on_done);
-        slice_unref(&packed);
+        backup_submit(s->backup, &req->op, command, on_done);
     }
 }
 

@@ -11,6 +11,7 @@
 #ifndef SERVICE_ADMIN_ADMIN_H
 #define SERVICE_ADMIN_ADMIN_H
 
+#include "node/archive/backup/commands.h"
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
@@ -159,9 +160,8 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
 /* Records that the definitions-file with this digest has been applied. */
 void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
                                    admin_cb cb);
-/* Makes the backup upload everything again. The earlier moments stay for the rest of the window. If the
- * archive has disappeared with remote records, it fails with ERR_CONFLICT unless `accepts_loss` is set. */
-void admin_restart_backup(const struct session *session, struct admin_req *req, bool accepts_loss,
+/* Runs backup_submit. Fails with ERR_INVALID_CONFIG if the cluster writes no archive. */
+void admin_command_backup(const struct session *session, struct admin_req *req, enum backup_command command,
                           admin_cb cb);
 
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */

@@ -1,9 +1,9 @@
 /* Derives the state of the backup; see backup_state.h. */
+#include "node/service/backup/backup_state.h"
 #include "node/archive/backup/backup.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
 #include "node/remote/store.h"
-#include "node/service/backup/backup_state.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
@@ -95,10 +95,14 @@ void backup_add_problems(const struct service *s, struct problem_list *list)
 {
     add_remote_problems(s, list);
     enum backup_state state = state_of(s);
+    if (state != BACKUP_OFF && backup_is_claimed(s->backup))
+        problem_add(list, PROBLEM_BACKUP_CLAIMED, "%s", BACKUP_CLAIMED);
     if (state != BACKUP_CONFLICT && state != BACKUP_BEHIND)
         return;
     const char *failure = backup_status(s->backup)->failure;
     int64_t lag_ms = backup_lag_ms(s->backup);
+    if (failure[0] == '\0' && state == BACKUP_CONFLICT)
+        failure = "the archive belongs to another cluster";
     if (failure[0] == '\0')
         failure = "an upload is still running, or the controller is missing or lacks the setting archive";
     if (state == BACKUP_CONFLICT)

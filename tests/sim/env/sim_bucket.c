@@ -1,12 +1,12 @@
 /* A transfer is one event that fires twice: at the server, whatever has become of the process, and then in
  * the process. A request that outlasts the client's patience continues as a copy without a callback. */
+#include "tests/sim/env/sim_bucket.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim_internal.h"
-#include "tests/sim/env/sim_bucket.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -354,6 +354,7 @@ static void route(struct http_transfer *t, uint64_t patience_ns)
         HOP_NS + sim_random_between(sim, f->latency_min_ns, max_u64(f->latency_min_ns, f->latency_max_ns));
     uint64_t arrival_ns = sim_random(sim, latency_ns), fate = sim_random(sim, MILLION);
     ++*counters[t->verb];
+    b->counts.archive_deletes += t->verb == DELETE && strncmp(t->name, "probe/", strlen("probe/")) != 0;
     b->counts.put_bytes += t->body.size;
     if (f->is_down) {
         respond_after(t, f->reset_ns > 0 ? min_u64(HOP_NS + sim_random(sim, f->reset_ns), patience_ns)

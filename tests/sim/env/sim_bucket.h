@@ -49,6 +49,7 @@ void sim_bucket_set_faults(struct sim_bucket *b, struct sim_bucket_faults faults
 
 struct sim_bucket_counts {
     uint64_t puts, gets, lists, deletes;
+    uint64_t archive_deletes; /* Without those of the probe. */
     uint64_t put_bytes, get_bytes;
     uint64_t objects, stored_bytes; /* As of now. */
 };

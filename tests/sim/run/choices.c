@@ -353,6 +353,14 @@ static void choose_for_pauses(struct run_options *o)
     o->scenario = NO_SCENARIO;
 }
 
+/* Returns true if the disaster is that a copy of the disks starts beside the cluster. */
+bool run_has_disk_copy(const struct run_options *o)
+{
+    if (o->sabotage != SABOTAGE_NONE)
+        return o->sabotage == SABOTAGE_OWNED_BY_TERM || o->sabotage == SABOTAGE_CLAIM_IGNORED;
+    return run_is_disaster(o) && o->membership != RUN_MEMBERSHIP_ON && o->seed % 5 == 4;
+}
+
 /* Keeps a disaster short and small, so that thousands of seeds are affordable. */
 static void choose_for_disaster(struct run_options *o)
 {
@@ -377,6 +385,8 @@ void run_complete_options(struct run_options *o)
         choose_for_pauses(o);
     if (run_is_disaster(o))
         choose_for_disaster(o);
+    if (run_has_disk_copy(o))
+        o->membership = RUN_MEMBERSHIP_OFF;
     if (o->remote == RUN_REMOTE_ON && o->clients == 0)
         o->clients = one_run_in(o, 3, FIRST_OTHER_CHOICE + 2) ? WORKLOAD_MACHINES : 2;
     if (o->remote == RUN_REMOTE_ON && o->duration_ms == 0)

@@ -246,7 +246,7 @@ static void test_second_cluster_on_prefix_writes_nothing(void **state)
     uint64_t objects = sim_bucket_counts(store).objects;
     open_cluster(unit_seed() + 1);
     run_ms(3 * SETTLE_MS);
-    assert_true(status()->has_conflict);
+    assert_true(backup_has_conflict(service(0)->backup));
     assert_true(backup_is_behind(service(0)->backup));
     assert_int_equal(sim_bucket_counts(store).objects, objects);
 }

@@ -235,6 +235,60 @@ static int tear_down(void **state)
     return 0;
 }
 
+/* ---- copies of the disks ---- */
+
+/* Starts `other` from a snapshot of `c`. */
+static void open_copy(const struct local_nodes *c)
+{
+    local_nodes_start_simulated(&other, ++seed, c->count);
+    for (unsigned i = 0; i < c->count; i++)
+        local_nodes_kill_node(&other, i);
+    sim_run_for(other.sim, sim_now_ns(c->sim));
+    for (unsigned i = 0; i < c->count; i++) {
+        sim_disk_copy(other.hosts[i], c->hosts[i]);
+        sim_bucket_attach(store, other.hosts[i]);
+        other.configs[i] = c->configs[i];
+        start_again(&other, i);
+    }
+}
+
+static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1);
+    succeed(&host, "startStandby", "{}");
+    open_copy(&primary);
+    archive_batch("original", RECORDS);
+    run_ms(&host, SETTLE_MS);
+    run_ms(&other, 3 * SETTLE_MS);
+    assert_int_equal(append(&other, "copy", RECORDS), 0);
+    succeed(&other, "takeOverBackup", "{}");
+    run_ms(&other, SETTLE_MS);
+    run_ms(&primary, SETTLE_MS);
+    assert_true(backup_has_conflict(primary.nodes[0]->service.backup));
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    struct client client;
+    connect_to_leader(&host, 0, &client);
+    assert_int_equal(read_back(&client, topic_id, 0, RECORDS, "copy"), RECORDS);
+    client_close(&client);
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(append(&primary, "late", 0), ERR_NOT_PRIMARY);
+}
+
+static void test_copy_of_standby_does_not_repeat_its_promotion(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{}");
+    assert_int_equal(status_of(&host).phase, RESTORE_CLAIMING);
+    open_copy(&host);
+    await_switch(&host);
+    run_ms(&other, 3 * SETTLE_MS);
+    assert_int_equal(status_of(&other).phase, RESTORE_FOLLOWING);
+}
+
 /* ---- restores ---- */
 
 static void disturb(struct local_nodes *c)
@@ -749,6 +803,8 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser),
+        TEST(test_copy_of_standby_does_not_repeat_its_promotion),
         TEST(test_restore_into_any_size_survives_crashes),
         TEST(test_restore_needs_empty_cluster_with_all_nodes),
         TEST(test_outage_only_delays_and_cancel_deletes_downloads),

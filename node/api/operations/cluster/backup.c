@@ -62,6 +62,8 @@ static const struct field status_fields[] = {
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no restore point."),
+    BOOLEAN("claimed", OPTIONAL,
+            "True if nothing is deleted from the archive, because another cluster may need it."),
     BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
     STRING("remote_loss", OPTIONAL, "Names a remote object that is still missing after such a loss."),
     REMOTE_COPY_FIELD,
@@ -88,6 +90,8 @@ static void get_backup(struct api_call *call)
     if (r.status != NULL) {
         set_text(result, "failure", r.status->failure);
         set_text(result, "remote_loss", r.status->remote_loss);
+        if (r.status->is_claimed)
+            json_object_set_new(result, "claimed", json_true());
         if (r.status->awaits_accepted_loss)
             json_object_set_new(result, "awaits_accepted_loss", json_true());
     }
@@ -112,8 +116,19 @@ static const struct field restart_body[] = {
 
 static void restart_backup(struct api_call *call)
 {
-    admin_restart_backup(call->session, api_admin_req(call), api_boolean(call, "accept_data_loss"),
+    admin_command_backup(call->session, api_admin_req(call),
+                         api_boolean(call, "accept_data_loss") ? BACKUP_RESTART_WITH_LOSS : BACKUP_RESTART,
                          api_finish_admin);
+}
+
+static void take_over_backup(struct api_call *call)
+{
+    admin_command_backup(call->session, api_admin_req(call), BACKUP_TAKE_OVER, api_finish_admin);
+}
+
+static void release_backup(struct api_call *call)
+{
+    admin_command_backup(call->session, api_admin_req(call), BACKUP_RELEASE, api_finish_admin);
 }
 
 /* ---- listing ---- */
@@ -291,6 +306,10 @@ const struct api_operation backup_operations[] = {
      .result = verification_fields, .gate = API_GATE_NONE, .run = get_verification},
     {"cancelVerification", "DELETE", "/v1/backup/verification", "Cancel the verification",
      "alter on the cluster", node_parameter, .gate = API_GATE_NONE, .run = cancel_verification},
+    {"takeOverBackup", "POST", "/v1/backup/take-over", "Take the archive from a copy of this cluster",
+     "alter on the cluster", .run = take_over_backup},
+    {"releaseBackup", "POST", "/v1/backup/release", "Give up the objects that only another cluster needs",
+     "alter on the cluster", .is_idempotent = true, .run = release_backup},
     {"restartBackup", "POST", "/v1/backup/restart", "Upload everything again", "alter on the cluster",
      .body = restart_body, .is_idempotent = true, .run = restart_backup},
     {0},

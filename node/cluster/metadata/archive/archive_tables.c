@@ -3,6 +3,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+#include <string.h>
 
 const struct archive_meta *metadata_archive(const struct metadata *m)
 {
@@ -41,11 +42,37 @@ const char *role_rejection(enum cluster_role role)
     return roles[role].rejection;
 }
 
+/* Returns the last position if the id is missing. */
+static size_t position_of_cut(const struct archive_ownership *o, uint64_t id)
+{
+    size_t i = 0;
+    while (i < ARCHIVE_OWN_CUTS - 1 && o->own_cuts[i] != id)
+        i++;
+    return i;
+}
+
+bool archive_is_own_cut(const struct archive_ownership *o, uint64_t id)
+{
+    return id != 0 && o->own_cuts[position_of_cut(o, id)] == id;
+}
+
+void archive_add_own_cut(struct archive_ownership *o, uint64_t id)
+{
+    memmove(o->own_cuts + 1, o->own_cuts, position_of_cut(o, id) * sizeof *o->own_cuts);
+    o->own_cuts[0] = id;
+}
+
 Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__ArchiveRecord *record)
 {
     flotilla__archive_record__init(record);
     record->revision = a->revision;
     record->owner = a->owner;
+    record->own_cuts = (uint64_t *)(uintptr_t)a->ownership.own_cuts;
+    while (record->n_own_cuts < ARCHIVE_OWN_CUTS && record->own_cuts[record->n_own_cuts] != 0)
+        record->n_own_cuts++;
+    record->conflict = a->ownership.conflict;
+    record->is_taking_over = a->ownership.is_taking_over;
+    record->is_releasing = a->ownership.is_releasing;
     record->role = a->role;
     record->is_paused = a->is_paused;
     record->paused_ms = a->paused_ms;
@@ -63,6 +90,16 @@ static ProtobufCBinaryData copy_bytes(ProtobufCBinaryData from)
     return (ProtobufCBinaryData){from.len, from.len > 0 ? memory_dup(from.data, from.len) : NULL};
 }
 
+static struct archive_ownership decode_ownership(const Flotilla__ArchiveRecord *record)
+{
+    struct archive_ownership o = {.conflict = record->conflict,
+                                  .is_taking_over = record->is_taking_over,
+                                  .is_releasing = record->is_releasing};
+    for (size_t i = 0; i < record->n_own_cuts && i < ARCHIVE_OWN_CUTS; i++)
+        o.own_cuts[i] = record->own_cuts[i];
+    return o;
+}
+
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record)
 {
     if (record->role >= CLUSTER_ROLES || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
@@ -72,6 +109,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
     free(a->remote.data);
     *a = (struct archive_meta){.revision = record->revision,
                                .owner = record->owner,
+                               .ownership = decode_ownership(record),
                                .role = (enum cluster_role)record->role,
                                .is_paused = record->is_paused,
                                .paused_ms = record->paused_ms,
@@ -94,5 +132,27 @@ int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *mes
     if (command->expected_revision != m->archive.revision ||
         (command->expected_version != 0 && command->expected_version != m->version))
         return ERR_CONFLICT;
-    return archive_decode(&m->archive, command->record);
+    const struct archive_ownership before = m->archive.ownership, wanted = decode_ownership(command->record);
+    /* A deposed controller takes the cuts of its successor for those of a copy. */
+    if (wanted.conflict != 0 && wanted.conflict != before.conflict &&
+        memcmp(wanted.own_cuts, before.own_cuts, sizeof before.own_cuts) != 0)
+        return ERR_CONFLICT;
+    int status = archive_decode(&m->archive, command->record);
+    memcpy(m->archive.ownership.own_cuts, before.own_cuts, sizeof before.own_cuts);
+    return status;
+}
+
+int command_announce_cut(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__AnnounceCut *command = message->announce_cut;
+    if (command->id == 0 || m->archive.revision == 0)
+        return ERR_INVALID_ARGUMENT;
+    /* The seal of a restore includes the own cuts, and depends only on the version. */
+    if (!role_writes_cuts(m->archive.role))
+        return ERR_NOT_PRIMARY;
+    /* The newest cut of the bucket must outlast any number of failed writes. */
+    if (archive_is_own_cut(&m->archive.ownership, command->previous_id))
+        archive_add_own_cut(&m->archive.ownership, command->previous_id);
+    archive_add_own_cut(&m->archive.ownership, command->id);
+    return 0;
 }

@@ -17,11 +17,28 @@ enum cluster_role {
 
 enum { ARCHIVE_JOB_MAX_BYTES = 1 << 20 };
 
+enum { ARCHIVE_OWN_CUTS = 32 };
+
+/* Distinguishes the cluster from the copies of its disks, which have the same `owner`. */
+struct archive_ownership {
+    /* The ids of the last cuts that the cluster has announced, newest first, followed by zeros. Only
+     * cluster_announce_cut changes them, and it keeps the revision. */
+    uint64_t own_cuts[ARCHIVE_OWN_CUTS];
+    uint64_t conflict;   /* Identifies the URL at which the cluster has found another one's cut, or 0. */
+    bool is_taking_over; /* The next cut may follow one of a copy, if that has an earlier `restarted_ms`. */
+    bool is_releasing;   /* The operator has asked to delete the claim on the archive. */
+};
+
+bool archive_is_own_cut(const struct archive_ownership *o, uint64_t id);
+/* Makes `id` the first of the own cuts, which may drop the last. */
+void archive_add_own_cut(struct archive_ownership *o, uint64_t id);
+
 struct archive_meta {
     uint64_t revision; /* A random number that changes with any other field. */
     /* A random number that names this cluster in its cuts, or 0 before the first. The cluster id will not
      * do, because it can derive from `peers`, and so repeat. */
     uint64_t owner;
+    struct archive_ownership ownership;
     enum cluster_role role;
     bool is_paused;       /* The cluster was restored, and runs no retention, expiry or webhooks yet. */
     int64_t paused_ms;    /* With is_paused, the time of the restore point. */
@@ -50,6 +67,11 @@ int64_t metadata_restored_producer_id(const struct metadata *m);
 static inline bool archive_is_active(const struct archive_meta *a)
 {
     return a->role == ROLE_PRIMARY && !a->is_paused;
+}
+
+static inline bool role_writes_cuts(enum cluster_role role)
+{
+    return role == ROLE_PRIMARY || role == ROLE_DEMOTED || role == ROLE_RESUMING;
 }
 
 const char *role_name(enum cluster_role role);

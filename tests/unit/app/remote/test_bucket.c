@@ -566,7 +566,7 @@ static void test_conflict_stops_uploads_and_sweep(void **state)
     foreign.number = foreign.full_cut = status()->anchor_cut + 9;
     bucket_put(service(0)->bucket, &req, archive_cut_name(foreign.number, name),
                catalog_pack(&empty, &foreign), on_put);
-    WAIT_UNTIL(status()->has_conflict);
+    WAIT_UNTIL(backup_has_conflict(service(0)->backup));
     run(NOTICED_MS);
     unsigned objects = remote_objects();
     write_batches(40);

@@ -84,6 +84,8 @@ static const struct rule_row native_rows[] = {
     {CALL("startVerification", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("getVerification", "{}"), {CLUSTER(DESCRIBE)}, .result = ERR_NOT_FOUND},
     {CALL("cancelVerification", "{}"), {CLUSTER(ALTER)}},
+    {CALL("takeOverBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
+    {CALL("releaseBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("restartBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("getRestore", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("startRestore", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_ARGUMENT},

@@ -1,0 +1,151 @@
+/* Decides whose the archive is, and whether its objects may be deleted (docs/internals/archive.md#ownership).
+ *
+ * A copy of a cluster's disks has all of its state, so only what has happened since can distinguish the two.
+ * The controller commits the random id of each cut to the metadata log before it writes the cut. A cluster
+ * continues the archive only if it knows the id of the newest cut. */
+#include "node/archive/backup/coordinator.h"
+#include "node/env/sabotage.h"
+#include "proto/crc32c.h"
+#include <inttypes.h>
+
+uint64_t backup_location(const struct backup *b)
+{
+    const char *url = b->options.config->url;
+    return (uint64_t)1 << 32 | crc32c(0, url, strlen(url));
+}
+
+bool backup_has_conflict(const struct backup *b)
+{
+    return backup_is_expected(b) &&
+           metadata_archive(cluster_metadata(b->options.cluster))->ownership.conflict == backup_location(b);
+}
+
+bool backup_is_claimed(const struct backup *b)
+{
+    return backup_is_expected(b) && b->status->is_claimed;
+}
+
+/* ---- deleting ---- */
+
+static const char *protection(const struct backup *b, bool is_own, bool is_claimed)
+{
+    if (!is_own || !backup_is_expected(b) || backup_has_conflict(b))
+        return "the archive is not known to belong to this cluster";
+    return is_claimed && !env_sabotaged(b->options.env, SABOTAGE_CLAIM_IGNORED) ? BACKUP_CLAIMED : NULL;
+}
+
+const char *coordinator_protection(const struct backup_coordinator *c)
+{
+    return protection(c->backup, c->listed_cut != 0,
+                      c->is_claimed || env_now_ms(c->env) < c->protected_until_ms);
+}
+
+const char *backup_guard_object(void *backup, const char *name)
+{
+    const struct backup *b = backup;
+    if (strcmp(name, ARCHIVE_CLAIM) == 0)
+        return NULL;
+    return b->coordinator != NULL ? coordinator_protection(b->coordinator)
+                                  : protection(b, b->status->anchor_cut != 0, b->status->is_claimed);
+}
+
+/* ---- the claim ---- */
+
+static void on_claim_written(struct bucket_req *req, int status)
+{
+    struct backup_coordinator *c = req->data;
+    if (status != 0)
+        coordinator_fail_round(c, req->message);
+    else
+        coordinator_end_round(c, options(c)->config->interval_ms);
+}
+
+static void write_claim(struct backup_coordinator *c)
+{
+    bucket_put(options(c)->bucket, &c->request, ARCHIVE_CLAIM, slice_copy("claim", strlen("claim")),
+               on_claim_written);
+}
+
+static void on_claim_deleted(struct bucket_req *req, int status)
+{
+    struct backup_coordinator *c = req->data;
+    c->protected_until_ms = env_now_ms(c->env) + backup_lag_limit_ms(c->backup);
+    c->round.meta.ownership.is_releasing = false;
+    if (status != 0)
+        coordinator_fail_round(c, req->message);
+    else
+        coordinator_store_meta(c);
+}
+
+void coordinator_release_claim(struct backup_coordinator *c)
+{
+    bucket_delete(options(c)->bucket, &c->request, ARCHIVE_CLAIM, on_claim_deleted);
+}
+
+/* ---- the newest cut ---- */
+
+static bool is_own(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    const struct catalog_group *g = catalog_group(&c->catalog, METADATA_GROUP_ID);
+    if (env_sabotaged(c->env, SABOTAGE_OWNED_BY_TERM) && g != NULL && g->leader_term < c->term)
+        return true;
+    return c->round.meta.ownership.conflict != backup_location(c->backup) &&
+           archive_is_own_cut(&c->round.meta.ownership, h->id);
+}
+
+/* The cut of the takeover has this cluster's `restarted_ms`, so a copy cannot use the same command again. */
+static bool may_take_over(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    return c->round.meta.ownership.is_taking_over && h->restarted_ms < c->round.meta.restarted_ms;
+}
+
+/* A cluster with another owner has nothing in this archive, unless it has remote records there. */
+static void yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    struct archive_ownership *o = &c->round.meta.ownership;
+    c->anchor_cut = 0;
+    c->round.has_other_owner = h->owner != c->round.meta.owner;
+    c->round.rival_restarted_ms = h->restarted_ms;
+    c->round.failure[0] = '\0';
+    if (c->round.has_other_owner)
+        coordinator_note_failure(
+            c, "the archive belongs to another cluster (%.100s); give each cluster its own prefix",
+            h->cluster_id);
+    else
+        coordinator_note_failure(c, "%s", BACKUP_OF_COPY);
+    if (c->round.meta.role == ROLE_RESUMING && c->round.has_other_owner) {
+        coordinator_change_role(c, ROLE_PRIMARY); /* No standby can have followed this cluster. */
+    } else if (o->conflict != backup_location(c->backup)) {
+        o->conflict = backup_location(c->backup);
+        o->is_taking_over = o->is_releasing = false;
+        coordinator_store_meta(c);
+    } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
+        write_claim(c);
+    } else {
+        coordinator_fail_round(c, "");
+    }
+}
+
+bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    bool has_same_owner = h->owner == c->round.meta.owner;
+    c->listed_cut = 0;
+    c->is_claimed = false;
+    if (archive_has_superseded(h, c->round.meta.owner) && !env_sabotaged(c->env, SABOTAGE_FENCE_IGNORED)) {
+        LOG(options(c)->logger, LOG_ERROR,
+            "a standby has been promoted, so this cluster stops accepting writes", "cut=%" PRIu64, h->number);
+        coordinator_change_role(c, ROLE_SUPERSEDED);
+    } else if (has_same_owner && is_own(c, h)) {
+        c->listed_cut = c->round.damaged_cut == 0 ? h->number : 0;
+        c->is_claimed = c->history.is_claimed;
+        return true;
+    } else if (!has_same_owner || !may_take_over(c, h)) {
+        yield(c, h);
+    } else if (!c->history.is_claimed) {
+        write_claim(c); /* The claim protects the displaced cluster, which may be stopped. */
+    } else {
+        c->is_claimed = true;
+        return true;
+    }
+    return false;
+}

@@ -1,0 +1,216 @@
+/* Tests a cluster and a copy of its disks on one archive. They run alternately on the same hosts. */
+#include "node/archive/backup/backup.h"
+#include "node/archive/catalog/catalog.h"
+#include "node/cluster/archive_changes.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/app/remote/fixture.h"
+#include "tests/unit/seed.h"
+
+enum { NOTICED_MS = 8 * ARCHIVE_INTERVAL_MS, SWEPT_MS = 3 * ARCHIVE_WINDOW_MS };
+
+static struct sim_host *shelves[NODES]; /* They have the disks of the cluster that is not running. */
+
+static struct backup *backup(void)
+{
+    return cluster.nodes[0]->service.backup;
+}
+
+static const struct metadata *metadata(void)
+{
+    return cluster_metadata(cluster.nodes[0]->cluster);
+}
+
+static void take_snapshot(void)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        sim_disk_copy(shelves[node], cluster.hosts[node]);
+}
+
+static void restart_all(bool swaps_disks)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        crash(node);
+    for (unsigned node = 0; node < NODES; node++) {
+        if (swaps_disks)
+            sim_disk_swap(shelves[node], cluster.hosts[node]);
+        start_again(node, false);
+    }
+    run(NOTICED_MS);
+}
+
+static void switch_clusters(void)
+{
+    restart_all(true);
+}
+
+static void add_history(void)
+{
+    write_batches(60);
+    settle();
+    run(2 * ARCHIVE_INTERVAL_MS);
+}
+
+static int command(const char *operation)
+{
+    struct client c;
+    local_nodes_connect(&cluster, 0, &c);
+    int error = client_run(&c, NULL, operation, "{%s}", "");
+    client_close(&c);
+    run(NOTICED_MS);
+    return error;
+}
+
+static void assert_is_owner(void)
+{
+    assert_false(backup_has_conflict(backup()));
+    assert_true(backup_is_current(backup()));
+}
+
+static void assert_deletes_nothing(void)
+{
+    uint64_t deletes = sim_bucket_counts(bucket).archive_deletes;
+    CALL("deleteTopic", "{'topic': '%s'}", "t");
+    run(SWEPT_MS);
+    assert_int_equal(sim_bucket_counts(bucket).archive_deletes, deletes);
+}
+
+static int set_up(void **state)
+{
+    static const char *const names[NODES] = {"shelf1", "shelf2", "shelf3"};
+    (void)state;
+    open_topic(unit_seed(), TIERED);
+    add_history();
+    for (unsigned node = 0; node < NODES; node++) {
+        shelves[node] = sim_host_create(cluster.sim, names[node]);
+        sim_host_kill(shelves[node]);
+    }
+    take_snapshot();
+    return 0;
+}
+
+/* Lets the original write, and then runs the copy. */
+static void run_outdated_copy(void)
+{
+    add_history();
+    switch_clusters();
+    assert_true(backup_has_conflict(backup()));
+}
+
+static void test_outdated_copy_stays_in_conflict_however_often_it_restarts(void **state)
+{
+    (void)state;
+    run_outdated_copy();
+    for (unsigned i = 0; i < 3; i++)
+        restart_all(false);
+    assert_int_equal(command("restartBackup"), ERR_CONFLICT);
+    assert_int_equal(command("releaseBackup"), ERR_CONFLICT);
+    assert_deletes_nothing();
+    switch_clusters();
+    assert_is_owner();
+    assert_history(0);
+}
+
+static void test_copy_that_writes_first_keeps_records_of_original(void **state)
+{
+    (void)state;
+    switch_clusters();
+    assert_is_owner();
+    switch_clusters();
+    assert_true(backup_has_conflict(backup()));
+    switch_clusters();
+    assert_true(backup_is_claimed(backup()));
+    assert_deletes_nothing();
+    switch_clusters();
+    assert_history(0);
+    assert_int_equal(command("takeOverBackup"), 0);
+    assert_is_owner();
+    switch_clusters();
+    assert_true(backup_has_conflict(backup()));
+}
+
+static void test_conflict_outlasts_outage_and_loss_of_rivals_cuts(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    uint64_t common = backup_status(backup())->anchor_cut;
+    (void)state;
+    run_outdated_copy();
+    set_bucket_down(true);
+    restart_all(false);
+    assert_true(backup_has_conflict(backup()));
+    for (uint64_t number = common + 1; sim_bucket_lose(bucket, archive_cut_name(number, name));)
+        number++;
+    set_bucket_down(false);
+    restart_all(false);
+    assert_true(backup_has_conflict(backup()));
+    assert_null(sim_bucket_find(bucket, archive_cut_name(common + 1, name)));
+}
+
+static void test_takeover_deletes_nothing_until_release(void **state)
+{
+    (void)state;
+    run_outdated_copy();
+    assert_int_equal(command("takeOverBackup"), 0);
+    assert_is_owner();
+    assert_deletes_nothing();
+    assert_int_equal(command("releaseBackup"), 0);
+    assert_false(backup_is_claimed(backup()));
+    WAIT_UNTIL(remote_objects() == 0);
+}
+
+static void test_running_loser_renews_claim(void **state)
+{
+    (void)state;
+    run_outdated_copy();
+    assert_true(sim_bucket_lose(bucket, ARCHIVE_CLAIM));
+    run(2 * ARCHIVE_INTERVAL_MS);
+    assert_non_null(sim_bucket_find(bucket, ARCHIVE_CLAIM));
+}
+
+static void test_copy_of_pending_takeover_cannot_repeat_it(void **state)
+{
+    (void)state;
+    run_outdated_copy();
+    set_bucket_down(true);
+    assert_int_equal(command("takeOverBackup"), 0);
+    take_snapshot();
+    set_bucket_down(false);
+    WAIT_UNTIL(backup_is_current(backup()));
+    switch_clusters();
+    assert_true(backup_has_conflict(backup()));
+}
+
+static void on_changed(struct cluster_op *op)
+{
+    *(int *)op->data = op->status;
+}
+
+static void test_conflict_judged_by_outdated_metadata_is_rejected(void **state)
+{
+    int status = PENDING;
+    struct cluster_op op = {.data = &status};
+    struct archive_meta outdated = *metadata_archive(metadata());
+    uint64_t version = metadata_version(metadata());
+    (void)state;
+    add_history();
+    assert_int_equal(metadata_version(metadata()), version);
+    outdated.ownership.conflict = 1;
+    cluster_set_archive(cluster.nodes[0]->cluster, &op, &outdated, on_changed);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, ERR_CONFLICT);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_outdated_copy_stays_in_conflict_however_often_it_restarts),
+        TEST(test_copy_that_writes_first_keeps_records_of_original),
+        TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
+        TEST(test_takeover_deletes_nothing_until_release),
+        TEST(test_running_loser_renews_claim),
+        TEST(test_copy_of_pending_takeover_cannot_repeat_it),
+        TEST(test_conflict_judged_by_outdated_metadata_is_rejected),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
