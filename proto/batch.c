@@ -47,6 +47,10 @@ int batch_header_decode(const void *data, size_t available, size_t max_size, str
     header->producer_epoch = (int16_t)load_be16(p + PRODUCER_EPOCH_AT);
     header->base_sequence = (int32_t)load_be32(p + BASE_SEQUENCE_AT);
     header->record_count = (int32_t)load_be32(p + RECORD_COUNT_AT);
+    if (batch_is_skip(header) &&
+        (header->attributes != (BATCH_SKIP | BATCH_SPARSE) || header->record_count != 0 ||
+         header->base_timestamp_ms < 1 || header->base_timestamp_ms > INT64_MAX / 4))
+        return ERR_CORRUPT;
     return 0;
 }
 
@@ -123,7 +127,7 @@ static const char *batch_check_header(const struct batch_header *header, bool is
 {
     if (batch_codec_of(header) > BATCH_ZSTD)
         return "unknown compression codec";
-    if (batch_is_control(header) || batch_is_marker(header))
+    if (!batch_is_served(header) || batch_is_marker(header))
         return "clients may not produce control batches";
     if (is_copy && (header->producer_id != -1 || batch_is_transactional(header)))
         return "a copy must not belong to a producer";
@@ -268,6 +272,35 @@ int32_t batch_find_keyless(const void *records, size_t size)
         if (f.key == NULL)
             return i;
     return -1;
+}
+
+/* ---- batches without records ---- */
+
+static struct batch_header empty_header(int64_t base_offset, int32_t epoch)
+{
+    return (struct batch_header){.base_offset = base_offset,
+                                 .size = BATCH_HEADER_SIZE,
+                                 .leader_epoch = epoch,
+                                 .base_timestamp_ms = BATCH_NO_TIMESTAMP,
+                                 .max_timestamp_ms = BATCH_NO_TIMESTAMP,
+                                 .producer_id = -1,
+                                 .producer_epoch = -1,
+                                 .base_sequence = -1};
+}
+
+void batch_empty_encode(unsigned char out[BATCH_HEADER_SIZE], int64_t first, int64_t end, int32_t epoch)
+{
+    struct batch_header header = empty_header(end - first < INT32_MAX ? first : end - INT32_MAX, epoch);
+    header.last_offset_delta = (int32_t)(end - header.base_offset - 1);
+    batch_seal(out, &header);
+}
+
+void batch_skip_encode(unsigned char out[BATCH_HEADER_SIZE], int64_t first, int64_t end, int32_t epoch)
+{
+    struct batch_header header = empty_header(first, epoch);
+    header.attributes = BATCH_SKIP | BATCH_SPARSE;
+    header.base_timestamp_ms = end - first;
+    batch_seal(out, &header);
 }
 
 /* ---- control batches ---- */

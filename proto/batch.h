@@ -9,7 +9,7 @@
  *        16    1 magic                 2
  *        17    4 crc                   CRC-32C of everything from offset 21 on
  *        21    2 attributes            bits 0-2 codec, 3 log-append time, 4 transactional, 5 control,
- *                                      6 delete horizon, 14 sparse
+ *                                      6 delete horizon, 13 skip, 14 sparse
  *        23    4 lastOffsetDelta       records - 1; -1 in control batches, which use no offset
  *        27    8 baseTimestamp         ms since the epoch
  *        35    8 maxTimestamp
@@ -46,6 +46,9 @@
  * A migration (migration.h) proposes batches that are thinned from the start. They have the sparse bit, which
  * Kafka leaves unused and its clients ignore, until compaction rewrites them.
  *
+ * A skip is a sparse batch without records that uses up the offsets of lost records. Its baseTimestamp is the
+ * number of those offsets, which lastOffsetDelta could not hold. It is never served to a client.
+ *
  * Every term begins with a control batch, the leader's barrier. When a log is read back, the epoch and base
  * offset of the data batches, which their CRC does not cover, are checked against the CRC-protected copy in
  * that control batch. */
@@ -73,6 +76,7 @@ enum batch_attribute {
     BATCH_LOG_APPEND_TIME = 0x08,
     BATCH_TRANSACTIONAL = 0x10,
     BATCH_CONTROL = 0x20,
+    BATCH_SKIP = 0x2000,
     BATCH_SPARSE = 0x4000
 };
 enum batch_codec { BATCH_NONE = 0, BATCH_GZIP = 1, BATCH_SNAPPY = 2, BATCH_LZ4 = 3, BATCH_ZSTD = 4 };
@@ -142,11 +146,24 @@ static inline bool batch_is_transactional(const struct batch_header *h)
 {
     return (h->attributes & BATCH_TRANSACTIONAL) != 0;
 }
+static inline bool batch_is_skip(const struct batch_header *h)
+{
+    return (h->attributes & BATCH_SKIP) != 0;
+}
+/* Returns true for a batch that readers receive. */
+static inline bool batch_is_served(const struct batch_header *h)
+{
+    return !batch_is_control(h) && !batch_is_skip(h);
+}
+static inline int64_t batch_offset_count(const struct batch_header *h)
+{
+    return batch_is_skip(h) ? h->base_timestamp_ms : (int64_t)h->last_offset_delta + 1;
+}
 /* Returns the offset after the batch's last record, which is base_offset for a control batch. */
 static inline int64_t batch_next_offset(const struct batch_header *h)
 {
     /* Use unsigned arithmetic, because a client's arbitrary base offset could overflow a signed sum. */
-    return (int64_t)((uint64_t)h->base_offset + (uint64_t)(int64_t)h->last_offset_delta + 1);
+    return (int64_t)((uint64_t)h->base_offset + (uint64_t)batch_offset_count(h));
 }
 
 /* Compares two sequence numbers of one producer. They wrap from INT32_MAX to 0, so `a` is before `b` if `b`
@@ -187,6 +204,11 @@ int32_t batch_find_keyless(const void *records, size_t size);
 /* Writes `header` before the records, which start at data + BATCH_HEADER_SIZE, and computes the CRC. Ignores
  * the `magic` and `crc` fields of `header`. */
 void batch_seal(void *data, const struct batch_header *header);
+
+/* Both functions write a batch without records for the offsets from `first` to before `end`. The empty one is
+ * for readers, and spans only the last INT32_MAX of them. */
+void batch_empty_encode(unsigned char out[BATCH_HEADER_SIZE], int64_t first, int64_t end, int32_t epoch);
+void batch_skip_encode(unsigned char out[BATCH_HEADER_SIZE], int64_t first, int64_t end, int32_t epoch);
 
 /* These two functions modify a batch in place. batch_stamp changes only fields outside the CRC.
  * batch_set_log_append_time sets the timestamp and the log-append-time bit, and recomputes the CRC. */

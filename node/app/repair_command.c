@@ -1,6 +1,6 @@
 /* The offline repair commands; see repair_command.h. */
-#include "node/app/join.h"
 #include "node/app/repair_command.h"
+#include "node/app/join.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/cores.h"
 #include "node/config/identify.h"
@@ -188,6 +188,12 @@ static int discard_stopped_replicas(struct repair_run *r)
     return r->status;
 }
 
+static void mark_as_rolled_back(void *data, uint64_t group_id)
+{
+    struct repair_run *r = data;
+    r->sequence = journal_put_must_skip(r->journal, group_id, true);
+}
+
 /* Peers compare generations only within a directory id, and the node chooses a new one if it has none. */
 static int accept_restored_copy(struct repair_run *r)
 {
@@ -196,6 +202,7 @@ static int accept_restored_copy(struct repair_run *r)
     int rv = repair_other_cores(r);
     if (rv != 0)
         return rv;
+    journal_each(r->journal, mark_as_rolled_back, r);
     rv = address_book_read(r->env, directory, &book);
     book.generation = (struct generation){0};
     if (rv == 0)
@@ -259,6 +266,7 @@ static int run_on_journal(struct repair_run *r, struct logger *logger)
         return rv;
     rv = r->command == REPAIR_FORCE_BOOTSTRAP ? force_bootstrap(r)
          : r->command == REPAIR_FORCE_RECOVER ? force_recover(r)
+         : r->command == REPAIR_ACCEPT_COPY   ? accept_restored_copy(r)
                                               : discard_stopped_replicas(r);
     if (rv == 0)
         rv = sync_journal(r);
@@ -281,7 +289,7 @@ static int repair_directory(struct repair_run *r)
     if (rv != 0)
         return rv;
     struct logger *logger = logger_create(STDERR_FILENO, c->node_id, c->log_level, wall_ms, r->env);
-    rv = r->command == REPAIR_ACCEPT_COPY ? accept_restored_copy(r) : run_on_journal(r, logger);
+    rv = run_on_journal(r, logger);
     logger_destroy(logger);
     data_dir_close(r->data_dir);
     return rv;

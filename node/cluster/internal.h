@@ -72,6 +72,7 @@ struct replica {
     uint64_t retry_ns;          /* Time of the next start attempt in state REPLICA_FAILED. */
     struct topic_config config; /* The topic configuration that was last passed to the replica. */
     int64_t start_offset;       /* The log start offset that was last passed to the replica. */
+    int64_t offset_floor;       /* Likewise. */
     struct leader_state led;
     struct list node;            /* Link in the reconciler's `waiting` or `leaving` queue. */
     struct list mover_node;      /* Link in one of the mover's lists. */

@@ -4,6 +4,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/removal.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -200,7 +201,7 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
                        const struct partition_meta *partition)
 {
     return topic_config_equal(&replica->config, &topic->config) &&
-           replica->start_offset == partition->start_offset;
+           replica->start_offset == partition->start_offset && replica->offset_floor == topic->offset_floor;
 }
 
 /* Passes the partition's preferred order to a running replica, and lets the mover check it. */
@@ -281,8 +282,8 @@ static void on_forced_recovery_recorded(void *data, int status, const Flotilla__
     cluster_wake(c);
 }
 
-/* Returns true if the replica must wait until the metadata has recorded its forced recovery. It may give
- * known offsets to new records, so the positions that clients keep must become invalid first. */
+/* Returns true if the replica must wait until the metadata has recorded its forced recovery. It may have lost
+ * records, so the positions that clients keep must become invalid first. */
 static bool awaits_recovery_record(struct cluster *c, const struct replica *replica)
 {
     struct reconciler *r = &c->reconciler;
@@ -294,6 +295,7 @@ static bool awaits_recovery_record(struct cluster *c, const struct replica *repl
     if (env_now_ns(c->env) >= r->record_retry_ns) {
         Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
         body.is_forced = true;
+        body.offset_floor = offset_after_loss(cluster_time_ms(c), 0);
         const Flotilla__ControllerRequest request =
             request_for_command(METADATA_COMMAND(RECOVER, .recover = &body));
         r->record_retry_ns = env_now_ns(c->env) + retry_pause_ns;
@@ -320,6 +322,7 @@ static void start(struct cluster *c, struct replica *replica)
                                     .joins = joins(c, partition)};
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
+    replica->offset_floor = topic->offset_floor;
     c->reconciler.starting++;
     /* The callback may call cluster_replica_started synchronously. */
     c->options.replicas->start(c->options.replicas_data, topic, partition, options);
@@ -456,6 +459,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
         replica->start_offset = partition->start_offset;
+        replica->offset_floor = topic->offset_floor;
         c->options.replicas->configure(c->options.replicas_data, topic, partition);
     }
 }
@@ -612,6 +616,7 @@ static void mark_wiped(struct cluster *c, const struct partition_meta *partition
         journal_put_wiped(c->options.journal, partition->raft_group_id);
         return;
     }
+    journal_put_must_skip(c->options.journal, partition->raft_group_id, true);
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_ERROR,
         "the only replica of this partition was on the lost disk: its records are lost, and it restarts "

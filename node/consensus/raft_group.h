@@ -49,6 +49,10 @@ struct raft_group_callbacks {
     /* Returns the offset below which a snapshot's state has the records outside the log, or 0. An only
      * replica that has lost its log up to that offset continues there. May be NULL. */
     int64_t (*remote_end)(const void *state, size_t size);
+    /* Returns the offset at which a log that ends at `end_offset` continues. A new leader commits a skip
+     * (batch.h) to a higher one before it is ready, and `apply` receives that. `may_have_lost` is true if
+     * this replica has continued without entries that may have been committed. May be NULL. */
+    int64_t (*next_offset)(void *data, int64_t end_offset, bool may_have_lost);
     /* Reports that a wiped replica has applied everything that was committed before its disk was replaced.
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */
@@ -223,6 +227,9 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
 int raft_group_check_proposal(const struct raft_group *g, size_t size);
 /* Returns the base offset that the next proposal would get. */
 int64_t raft_group_next_offset(const struct raft_group *g);
+/* Reports that the result of the callback `next_offset` may have risen. A ready leader whose log ends below
+ * it ends its term, so that the next leader skips. */
+void raft_group_check_next_offset(struct raft_group *g);
 /* Proposes a START, EXPIRE_*, RECLAIM or EVICT command for the state machines of all replicas. A command is
  * an entry that consumes no offset. `offset` is its argument, and must not exceed the committed end offset.
  * The errors and the callback are those of raft_group_propose. */

@@ -288,6 +288,7 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *o, str
         return RAFT_GROUP_CONTRADICTED;
     struct raft_group *g = group_create(c, o, &voters);
     g->survey.mark = state.mark;
+    g->leader.must_skip = state.must_skip || state.mark == JOURNAL_MARK_RECOVER;
     g->life.opened = cb;
     int rv = open_log(g);
     if (rv != 0)

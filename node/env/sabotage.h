@@ -178,6 +178,7 @@
     X(OWNED_BY_TERM, "a copy of a cluster's disks takes the archive once its controller has a later term")   \
     X(CLAIM_IGNORED, "the backup deletes objects although another cluster claims the archive")               \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
+    X(OFFSETS_REUSED, "a log gives the offsets of lost records to new ones")                                 \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \

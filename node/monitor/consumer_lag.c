@@ -1,7 +1,8 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
-#include "node/coordinator/coordinator.h"
 #include "node/monitor/consumer_lag.h"
+#include "node/coordinator/coordinator.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/skips.h"
 #include "node/queue/runtime_figures.h"
 #include "node/rpc/rpc.h"
 #include "node/service/data/fetch_origins.h"
@@ -25,6 +26,7 @@
 enum {
     QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
     REQUEST_BYTES_MAX = 16 + 30 * CONSUMER_LAG_SERIES_MAX, /* Three varints per series, plus overhead. */
+    RESPONSE_BYTES_MAX = 16 * REQUEST_BYTES_MAX,           /* It allows for 25 skips per series. */
     GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* Groups with longer names are omitted. */
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
@@ -38,7 +40,8 @@ struct lag_range_key {
 /* The range of a partition for which a series exists. */
 struct lag_watermark {
     struct lag_range_key key;
-    int64_t start, end;         /* See measure_range. `end` is -1 if they are unknown. */
+    int64_t start, end; /* See measure_range. `end` is -1 if they are unknown. */
+    struct offset_set skips;
     struct fetch_origin origin; /* That of the client, on the leader. */
     uint32_t source;            /* The partition's live leader, or 0. */
     uint64_t generation;        /* Last refresh that needed this watermark. */
@@ -100,6 +103,13 @@ static bool measure_range(const struct service *s, struct lag_range_key key, int
     return true;
 }
 
+/* Returns the skipped offsets that count for a range that measure_range has found. */
+static const struct offset_set *skips_of(const struct service *s, struct lag_range_key key)
+{
+    static const struct offset_set none;
+    return key.queue_id == 0 ? partition_skips(find_led_replica(s, key.raft_group_id)) : &none;
+}
+
 static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
                                                   const struct group_position *position)
 {
@@ -119,9 +129,13 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
     w->generation = lag->generation;
     w->source = view_live_leader(s, partition);
     bool is_remote = w->source != 0 && w->source != cluster_self(s->cluster);
-    if (!is_remote)
-        w->origin = fetch_origins_find(lag->service->fetch_origins, key.client, key.raft_group_id);
-    if (!is_remote && !measure_range(s, key, &w->start, &w->end))
+    if (is_remote)
+        return w;
+    w->origin = fetch_origins_find(lag->service->fetch_origins, key.client, key.raft_group_id);
+    offset_set_clear(&w->skips);
+    if (measure_range(s, key, &w->start, &w->end))
+        offset_set_copy(&w->skips, skips_of(s, key));
+    else
         w->end = -1;
     return w;
 }
@@ -152,18 +166,20 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     }
     invalidate(lag, node_id);
     Flotilla__WatermarksResponse *m =
-        status == 0 && response->header_size <= 2 * REQUEST_BYTES_MAX
+        status == 0 && response->header_size <= RESPONSE_BYTES_MAX
             ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
             : NULL;
     if (m == NULL)
         return;
     size_t count = m->n_group_ids;
     bool is_valid = m->n_queue_ids == count && m->n_high_watermarks == count && m->n_start_offsets == count &&
-                    m->n_clients == count && m->n_origins == count && m->n_are_initial == count;
+                    m->n_clients == count && m->n_origins == count && m->n_are_initial == count &&
+                    m->n_skips == count;
     for (size_t i = 0; is_valid && i < count; i++) {
         struct lag_watermark *w =
             find_watermark(lag, (struct lag_range_key){m->group_ids[i], m->queue_ids[i], m->clients[i]});
-        if (w == NULL || w->source != node_id)
+        if (w == NULL || w->source != node_id ||
+            skips_decode(&w->skips, m->skips[i].data, m->skips[i].len) != 0)
             continue;
         w->start = m->start_offsets[i];
         w->end = m->high_watermarks[i];
@@ -219,6 +235,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     response.group_ids = m->group_ids; /* The request's arrays are filtered in place. */
     response.queue_ids = m->queue_ids;
     response.clients = m->clients;
+    response.skips = memory_alloc((m->n_group_ids + 1) * sizeof(*response.skips));
     response.origins = memory_alloc((m->n_group_ids + 1) * sizeof(*response.origins));
     response.are_initial = memory_alloc((m->n_group_ids + 1) * sizeof(*response.are_initial));
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
@@ -237,10 +254,16 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         response.clients[response.n_clients++] = key.client;
         response.origins[response.n_origins++] = origin.offset;
         response.are_initial[response.n_are_initial++] = origin.is_initial;
+        struct bytes skips = {0};
+        skips_encode(skips_of(lag->service, key), &skips);
+        response.skips[response.n_skips++] = (ProtobufCBinaryData){skips.size, skips.data};
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
     free(response.start_offsets);
+    while (response.n_skips > 0)
+        free(response.skips[--response.n_skips].data);
+    free(response.skips);
     free(response.origins);
     free(response.are_initial);
     flotilla__watermarks_request__free_unpacked(m, NULL);
@@ -284,7 +307,7 @@ static size_t format_labels(char labels[LABELS_SIZE], const char *encoded_group,
 static int64_t lag_of(const struct lag_series *series)
 {
     int64_t next = series->committed >= 0 ? series->committed : initial_offset_of(series);
-    return lag_offsets(next, series->watermark->start, series->watermark->end);
+    return lag_offsets(&series->watermark->skips, next, series->watermark->start, series->watermark->end);
 }
 
 static double read_lag(void *series)
@@ -407,6 +430,7 @@ static void sweep(struct consumer_lag *lag)
         if (w->generation == lag->generation)
             continue;
         HASH_DEL(lag->watermarks, w);
+        offset_set_clear(&w->skips);
         free(w);
     }
 }
@@ -485,6 +509,7 @@ void consumer_lag_each_partition(const struct consumer_lag *lag,
 {
     for (const struct lag_series *s = lag->series; s != NULL; s = s->hh.next) {
         int64_t committed = s->watermark->key.queue_id != 0 ? s->watermark->start : s->committed;
+        committed -= (int64_t)offset_set_count(&s->watermark->skips, 0, committed);
         each(data, &(struct partition_lag){s->group, s->topic_id, committed, s->is_partial ? -1 : lag_of(s)});
     }
 }

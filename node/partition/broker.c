@@ -192,6 +192,9 @@ static void replica_configure(void *data, const struct topic_meta *topic, const 
         return;
     partition_configure(p, &topic->config);
     partition_delete_below(p, meta->start_offset);
+    p->offset_floor = topic->offset_floor;
+    if (partition_is_running(p))
+        raft_group_check_next_offset(p->group);
 }
 
 static struct raft_group *replica_group(void *data, uint64_t raft_group_id)

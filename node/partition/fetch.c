@@ -62,10 +62,11 @@ static void count_result(struct partition *p, const struct fetch_req *req)
         error_counters_add(&m->fetch_errors, req->status);
     if (req->status != 0 || req->read.n == 0 || req->is_probe)
         return;
-    p->metrics.records_out += (uint64_t)(req->read.next_offset - req->offset);
+    uint64_t records = (uint64_t)partition_count_offsets(p, req->offset, req->read.next_offset);
+    p->metrics.records_out += records;
     p->metrics.bytes_out += req->read.size;
     if (!p->is_internal)
-        traffic_add(&m->fetched, (uint64_t)(req->read.next_offset - req->offset), req->read.size);
+        traffic_add(&m->fetched, records, req->read.size);
 }
 
 /* Stores the result and defers the callback. The request does not access the partition after this call. */
@@ -274,6 +275,20 @@ static void read_disk(struct fetch_req *req)
         on_admitted(&req->permit);
 }
 
+/* A Kafka consumer advances only by the batches that it receives. */
+static void finish_at_limit(struct fetch_req *req)
+{
+    unsigned char batch[BATCH_HEADER_SIZE];
+    batch_empty_encode(batch, req->offset, req->limit_offset,
+                       (int32_t)log_last_term(raft_group_log(req->partition->group)));
+    if (!req->isolation.is_filtered) {
+        req->read.slices[req->read.n++] = slice_copy(batch, sizeof batch);
+        req->read.size = sizeof batch;
+    }
+    req->read.next_offset = req->limit_offset;
+    finish(req, 0);
+}
+
 static void read_more(struct fetch_req *req)
 {
     struct partition *p = req->partition;
@@ -289,13 +304,20 @@ static void read_more(struct fetch_req *req)
         confirm(req);
         return;
     }
-    if (beyond || partition_is_deleted(p, req->offset)) {
+    if (beyond || partition_has_overtaken(p, req->offset)) {
         finish(req, ERR_OFFSET_OUT_OF_RANGE);
         return;
     }
     if (req->offset >= req->limit_offset) {
         finish(req, 0);
         return;
+    }
+    if (partition_is_deleted(p, req->offset)) { /* Only skipped offsets lie before the log start offset. */
+        if (partition_start_offset(p) >= req->limit_offset) {
+            finish_at_limit(req);
+            return;
+        }
+        req->offset = partition_start_offset(p);
     }
     req->offset = thinning_first_offset(req);
     start_read(req, log_is_cached(log, req->offset) ? req->max_bytes : file_read_bytes(req));

@@ -13,6 +13,7 @@
 #include "node/partition/producers/producer_state.h"
 #include "node/partition/removal/replica.h"
 #include "node/partition/scrub.h"
+#include "node/partition/skips.h"
 #include "node/partition/tiering/replica.h"
 #include "node/partition/transactions/verification.h"
 #include "node/partition/validation.h"
@@ -88,6 +89,8 @@ struct partition {
     uint64_t trim_delayed_until_ms; /* For an internal topic; see trim_delay.h. */
     struct cleaner_replica cleaner;
     struct removals removals;
+    struct offset_set skips;
+    int64_t offset_floor; /* As in struct topic_meta. */
     struct tiering tiering;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */

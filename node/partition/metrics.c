@@ -167,7 +167,8 @@ static double open_transactions(void *data)
 
 static double stable_offset_lag(void *data)
 {
-    return (double)(partition_high_watermark(data) - partition_last_stable_offset(data));
+    return (double)partition_count_offsets(data, partition_last_stable_offset(data),
+                                           partition_high_watermark(data));
 }
 
 static double oldest_transaction_seconds(void *data)

@@ -3,6 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "node/cluster/role.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
@@ -101,7 +102,9 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
 {
     struct partition *p = data;
     apply_to_producers(p, header, bytes);
-    if (p->machine != NULL)
+    if (batch_is_skip(header))
+        offset_set_add(&p->skips, header->base_offset, batch_next_offset(header));
+    else if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
     removals_apply_batch(p, header, bytes);
@@ -196,6 +199,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         return status;
     }
     p->high_watermark = next_offset;
+    offset_set_remove(&p->skips, next_offset, INT64_MAX);
     producer_table_truncate(p->producers, next_offset);
     if (p->start_offset > next_offset)
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset
@@ -207,6 +211,16 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     tiering_note_restore(p);
     wake_later(p);
     return 0;
+}
+
+/* A migration copies the lost records again, to the same offsets. */
+static int64_t on_next_offset(void *data, int64_t end_offset, bool may_have_lost)
+{
+    const struct partition *p = data;
+    if (p->config.is_migrating || env_sabotaged(p->broker->env, SABOTAGE_OFFSETS_REUSED))
+        return end_offset;
+    int64_t offset = MAX(end_offset, p->offset_floor);
+    return may_have_lost ? offset_after_loss(partition_time_ms(p), offset) : offset;
 }
 
 static void on_failed(void *data, int status, const char *message)
@@ -247,6 +261,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .remote_end = partition_state_remote_end,
+    .next_offset = on_next_offset,
     .members_changed = on_members_changed,
     .failed = on_failed,
 };
@@ -266,6 +281,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->topic = memory_strdup(topic->name);
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
+    p->offset_floor = topic->offset_floor;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
     p->keys = producer_table_create(0, &b->key_count);
     produce_queue_init(&p->produce_queue);
@@ -310,6 +326,7 @@ void partition_destroy(struct partition *p)
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
     removals_close(p);
+    offset_set_clear(&p->skips);
     tiering_close(p);
     producer_table_destroy(p->producers);
     producer_table_destroy(p->keys);
@@ -506,6 +523,11 @@ void *partition_state(const struct partition *p)
 int64_t partition_high_watermark(const struct partition *p)
 {
     return p->high_watermark;
+}
+
+const struct offset_set *partition_skips(const struct partition *p)
+{
+    return &p->skips;
 }
 
 int64_t partition_committed_start_offset(const struct partition *p)

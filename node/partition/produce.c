@@ -490,7 +490,8 @@ static bool overtakes_at_failover(const struct partition *p, const struct unacke
     if (!earlier->first_attempt)
         return false;
     return verdict == ERR_OUT_OF_ORDER_SEQUENCE && sequence_is_before(found->expected_sequence, sequence) &&
-           p->leader_start_offset > 0 && found->last_offset < p->leader_start_offset;
+           partition_count_offsets(p, 0, p->leader_start_offset) > 0 &&
+           found->last_offset < p->leader_start_offset;
 }
 
 struct gap_check {

@@ -116,10 +116,13 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
         removal_state_encode(&p->removals.state, &removals);
     struct bytes remote = {0};
     remote_log_encode(&p->tiering.log, &remote);
+    struct bytes skips = {0};
+    skips_encode(&p->skips, &skips);
 
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
+    state.skips = (ProtobufCBinaryData){skips.size, skips.data};
     state.has_had_markers = p->has_had_markers;
     state.evicted_offset = p->tiering.evicted_offset;
     state.producers = e.producer_pointers;
@@ -135,6 +138,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     size_t size = flotilla__partition_state__get_packed_size(&state);
     flotilla__partition_state__pack(&state, bytes_extend(out, size));
 
+    bytes_close(&skips);
     bytes_close(&remote);
     bytes_close(&removals);
     bytes_close(&queues);
@@ -193,6 +197,8 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
         status = compaction_decode(&p->cleaner.state, state->compaction);
     if (status == 0)
         status = removal_state_decode(&p->removals.state, state->removals.data, state->removals.len);
+    if (status == 0)
+        status = skips_decode(&p->skips, state->skips.data, state->skips.len);
     p->has_had_markers = state->has_had_markers;
     p->tiering.evicted_offset = state->evicted_offset;
     if (status == 0)

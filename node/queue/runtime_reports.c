@@ -85,8 +85,9 @@ static const struct queue_meta *slowest_queue(const struct queue_runtime *runtim
 {
     int64_t start = h->log->ops->start_offset(h->log), end = h->log->ops->stable_offset(h->log), offset;
     uint64_t id = queue_engine_slowest_queue(h->engine, &offset);
-    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(runtime_metadata(runtime), id)
-                                                  : NULL;
+    return queue_log_distance(h->log, start, offset) < (queue_log_distance(h->log, start, end) + 3) / 4
+               ? metadata_queue_by_id(runtime_metadata(runtime), id)
+               : NULL;
 }
 
 static void add_partition(const struct queue_runtime *runtime, const struct running_engine *h,

@@ -78,7 +78,7 @@ static uint32_t append_batches(struct chunk_builder *b, struct slice batches, st
         size_t left = batches.size - at;
         int status = batch_header_decode(batches.data + at, left, left, &h);
         ASSERT(status == 0);
-        if (batch_is_control(&h))
+        if (!batch_is_served(&h))
             continue;
         append(b, batches.data + at, h.size);
         crc = crc32c(crc, batches.data + at, BATCH_PREFIX_SIZE);
@@ -146,7 +146,7 @@ static bool has_valid_batches(const struct remote_part *block, const unsigned ch
     struct batch_header h;
     for (; position < block->size; position += h.size) {
         size_t left = block->size - position;
-        if (batch_header_decode(data + position, left, left, &h) != 0 || batch_is_control(&h) ||
+        if (batch_header_decode(data + position, left, left, &h) != 0 || !batch_is_served(&h) ||
             h.base_offset < offset || h.last_offset_delta < 0 ||
             h.last_offset_delta >= block->end_offset - h.base_offset || !batch_crc_ok(data + position, &h))
             return false;

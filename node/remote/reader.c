@@ -206,18 +206,8 @@ static struct slice batches_above(const struct range_content *c, int64_t offset)
 /* Returns a batch without records, over as many of the offsets as a batch can span. */
 static void deliver_hole(struct remote_req *req, int64_t end_offset, int32_t epoch)
 {
-    const int64_t count = min_i64(end_offset - req->offset, INT32_MAX);
-    const struct batch_header header = {.base_offset = end_offset - count,
-                                        .size = BATCH_HEADER_SIZE,
-                                        .leader_epoch = epoch,
-                                        .last_offset_delta = (int32_t)(count - 1),
-                                        .base_timestamp_ms = BATCH_NO_TIMESTAMP,
-                                        .max_timestamp_ms = BATCH_NO_TIMESTAMP,
-                                        .producer_id = -1,
-                                        .producer_epoch = -1,
-                                        .base_sequence = -1};
     unsigned char batch[BATCH_HEADER_SIZE];
-    batch_seal(batch, &header);
+    batch_empty_encode(batch, req->offset, end_offset, epoch);
     req->bytes = slice_copy(batch, sizeof batch);
     req->offset = end_offset;
 }

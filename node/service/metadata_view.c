@@ -1,4 +1,5 @@
 /* Implements the metadata view on top of the cluster module and the local replicas. */
+#include "node/service/metadata_view.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/metadata_members.h"
@@ -9,7 +10,6 @@
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
 #include "node/partition/transactions/transactions.h"
-#include "node/service/metadata_view.h"
 #include "node/service/name_gate.h"
 #include "node/session/authorize.h"
 #include "node/storage/disk_reserve.h"
@@ -224,6 +224,7 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
                                   .last_stable_offset = partition_last_stable_offset(p),
                                   .high_watermark = partition_high_watermark(p),
                                   .end_offset = partition_end_offset(p),
+                                  .skips = partition_skips(p),
                                   .size_bytes = log_size_bytes(raft_group_log(raft_group))};
     view->is_compacted = cleaner_describe(p, &view->cleaner);
     return true;

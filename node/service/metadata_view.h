@@ -17,6 +17,7 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/partition/cleaner/cleaner_view.h"
+#include "node/partition/skips.h"
 #include "node/service/service.h"
 #include "proto/node_id.h"
 
@@ -110,6 +111,7 @@ struct replica_view {
     int64_t last_stable_offset;
     int64_t high_watermark;
     int64_t end_offset;
+    const struct offset_set *skips; /* Valid until the end of the loop iteration. */
     uint64_t size_bytes;
     bool is_compacted;
     struct cleaner_view cleaner; /* Valid if is_compacted. */

@@ -1,8 +1,8 @@
 /* Sums over partitions; see topic_figures.h. */
+#include "node/service/topic_figures.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/tiering.h"
 #include "node/service/router.h"
-#include "node/service/topic_figures.h"
 
 unsigned view_expected_in_sync(const struct partition_meta *partition)
 {
@@ -52,8 +52,8 @@ struct topic_contribution view_topic_contribution(const struct service *s, const
         if (!view_led_replica(s, &topic->partitions[i], &replica))
             continue;
         share.partitions++;
-        share.records += replica.high_watermark - replica.start_offset;
-        share.end_offsets += replica.high_watermark;
+        share.records += skips_distance(replica.skips, replica.start_offset, replica.high_watermark);
+        share.end_offsets += skips_distance(replica.skips, 0, replica.high_watermark);
         share.size_bytes += replica.size_bytes;
         struct remote_view remote;
         share.remote_bytes += view_remote_log(s, topic, i, &remote) ? remote.remote_bytes : 0;

@@ -5,6 +5,7 @@
 #include "node/api/definitions/policies.h"
 #include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/gather.h"
+#include "node/api/operations/offsets.h"
 #include "node/api/operations/queues.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
@@ -59,8 +60,8 @@ static void on_offsets(struct apply_task *task, int error, json_t *page)
         if (row_integer(row, "end_offset") < 0 && apply_task_repeat(task, ELECTION_WAIT_MS))
             return;
     for (size_t i = 0; task->count >= 0 && (row = json_array_get(rows, i)) != NULL; i++) {
-        int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
-        task->count = start < 0 || end < 0 ? -1 : task->count + end - start;
+        int64_t count = offsets_count(row);
+        task->count = count < 0 ? -1 : task->count + count;
     }
     task->position += API_PAGE_MAX;
     if (task->position < row_integer(page, "total"))

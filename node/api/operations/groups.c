@@ -422,14 +422,6 @@ static void on_committed(struct group_req *req, int status)
         finish_or_forward(req, status);
 }
 
-/* Returns the shifted offset, limited to the partition's range. The comparisons cannot overflow. */
-static int64_t shift_target(const struct api_call *call, const json_t *row)
-{
-    int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
-    int64_t before = row_integer(row, "before"), by = api_integer(call, "by", 0);
-    return by < start - before ? start : by > end - before ? end : before + by;
-}
-
 static void on_ranges_found(struct api_call *call, json_t *rows)
 {
     struct resetting *r = call->state;
@@ -440,7 +432,9 @@ static void on_ranges_found(struct api_call *call, json_t *rows)
             commits = false;
             break;
         }
-        r->req.resets[i].after = r->req.needs_offset ? shift_target(call, row) : position_target(call, row);
+        r->req.resets[i].after =
+            r->req.needs_offset ? offsets_shift(row, row_integer(row, "before"), api_integer(call, "by", 0))
+                                : position_target(call, row);
         row_set_integer(row, "after", r->req.resets[i].after);
     }
     if (commits) {

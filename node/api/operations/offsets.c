@@ -3,6 +3,7 @@
 #include "node/service/admin/admin.h"
 #include "node/service/data/positions.h"
 #include "node/service/topic_figures.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -12,6 +13,53 @@ enum { READ_OFFSETS, TRIM_PARTITIONS }; /* Indexes of leader_operations. */
 static json_t *copy_rows(struct api_call *call)
 {
     return api_keep(call, json_deep_copy(json_object_get(call->arguments, "rows")));
+}
+
+/* ---- skipped offsets ---- */
+
+const struct field skipped_fields[] = {
+    INTEGER("start_offset", REQUIRED, "The first skipped offset."),
+    INTEGER("end_offset", REQUIRED, "The offset at which the partition continues."),
+    {0},
+};
+
+static void add_skips(json_t *row, const struct replica_view *replica)
+{
+    json_t *list = json_array();
+    OFFSET_SET_FOR_EACH (run, replica->skips, replica->start_offset, replica->high_watermark)
+        json_array_append_new(list, json_pack("{sI sI}", "start_offset", (json_int_t)run.first, "end_offset",
+                                              (json_int_t)run.end));
+    if (json_array_size(list) > 0)
+        json_object_set(row, "skipped", list);
+    json_decref(list);
+}
+
+static void read_skips(const json_t *row, struct offset_set *skips)
+{
+    const json_t *list = json_object_get(row, "skipped"), *run;
+    for (size_t i = 0; (run = json_array_get(list, i)) != NULL; i++)
+        offset_set_add(skips, row_integer(run, "start_offset"), row_integer(run, "end_offset"));
+}
+
+int64_t offsets_count(const json_t *row)
+{
+    int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
+    struct offset_set skips = {0};
+    read_skips(row, &skips);
+    int64_t count = start < 0 || end < 0 ? -1 : skips_distance(&skips, start, end);
+    offset_set_clear(&skips);
+    return count;
+}
+
+int64_t offsets_shift(const json_t *row, int64_t offset, int64_t by)
+{
+    int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
+    struct offset_set skips = {0};
+    read_skips(row, &skips);
+    int64_t to_end = skips_distance(&skips, 0, end) - skips_distance(&skips, 0, offset);
+    int64_t target = skips_move(&skips, offset, min_i64(by, to_end));
+    offset_set_clear(&skips);
+    return max_i64(target, start);
 }
 
 /* ---- reading offsets on a leader ---- */
@@ -55,6 +103,7 @@ static void on_position(struct list_offset_call *position, int status)
         view_local_replica(l->call->service, &topic->partitions[id->index], &replica)) {
         row_set_integer(l->row, "start_offset", replica.start_offset);
         row_set_integer(l->row, "end_offset", replica.high_watermark);
+        add_skips(l->row, &replica);
         row_set_integer(l->row, "size_bytes", (int64_t)replica.size_bytes);
         offsets_add_remote(l->row, l->call->service, topic, id->index);
         if (position->target_ms >= 0)

@@ -6,9 +6,13 @@
 #include "node/api/operations/topics.h"
 #include "node/api/problem.h"
 
+extern const struct field skipped_fields[];
+
 #define OFFSET_ROW_FIELDS                                                                                    \
     ROW_FIELDS, INTEGER("start_offset", OPTIONAL, "The offset at which the partition starts."),              \
         INTEGER("end_offset", OPTIONAL, "The offset after the last replicated record."),                     \
+        OBJECT("skipped", OPTIONAL | LIST, skipped_fields,                                                   \
+               "The offsets in between that were skipped after a loss of records, if any."),                 \
         INTEGER("size_bytes", OPTIONAL, "The size of the leader's replica."),                                \
         OBJECT("error", OPTIONAL, problem_fields, "The reason why the leader's values are absent.")
 
@@ -24,6 +28,11 @@ void offsets_add_remote(json_t *row, const struct service *s, const struct topic
 
 /* Adds the members of OFFSET_ROW_FIELDS to each row. Works like gather_rows. */
 void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
+
+/* Returns the number of a row's offsets that are not skipped, or -1 if the row has an error. */
+int64_t offsets_count(const json_t *row);
+/* Returns the offset that lies `by` such offsets after `offset`, limited to the row's range. */
+int64_t offsets_shift(const json_t *row, int64_t offset, int64_t by);
 
 /* ---- changing a position: a group's offset, or the start of a partition ---- */
 

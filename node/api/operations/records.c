@@ -390,8 +390,7 @@ static void on_position(struct list_offset_call *position, int status)
         return;
     }
     int64_t offset = position->offset >= 0 ? position->offset : position->end_offset;
-    int64_t last = api_integer(call, "last", 0);
-    start_fetch(call, position->partition.id, api_integer(call, "offset", offset > last ? offset - last : 0));
+    start_fetch(call, position->partition.id, api_integer(call, "offset", offset));
 }
 
 /* Even a read at a given offset first asks for the end. That confirms the leadership, so the read sees every
@@ -413,6 +412,7 @@ static void read_records(struct api_call *call)
                         partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0)));
     position->data = call;
     position->target_ms = time_ms >= 0 ? time_ms : choices == 0 ? POSITION_START : POSITION_END;
+    position->rewind = api_integer(call, "last", 0);
     position->isolation = committed_records;
     service_list_offset(call->session, position, on_position);
 }

@@ -1,6 +1,7 @@
 #include "node/archive/clone/replay.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_snapshot.h"
+#include "node/partition/skips.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/error.h"
 #include "proto/marker.h"
@@ -16,6 +17,7 @@ void replay_close(struct replay *r)
     recent_ids_clear(&r->recent_ids);
     bytes_close(&r->tied);
     removal_state_clear(&r->removals);
+    offset_set_clear(&r->skips);
     remote_log_close(&r->remote);
     if (r->chains != NULL)
         producer_table_destroy(r->chains);
@@ -187,6 +189,8 @@ static int restore_state(struct replay *r, const Flotilla__PartitionState *state
         return ERR_CORRUPT;
     if (remote_log_decode(&r->remote, state->remote.data, state->remote.len) != 0)
         return ERR_CORRUPT;
+    if (skips_decode(&r->skips, state->skips.data, state->skips.len) != 0)
+        return ERR_CORRUPT;
     r->has_had_markers = state->has_had_markers;
     r->evicted_offset = state->evicted_offset;
     return compaction_decode(&r->compaction, state->compaction);
@@ -246,6 +250,8 @@ static int apply_entry(struct replay *r, const struct log_entry *entry)
     recent_ids_apply_batch(&r->recent_ids, entry->index, &h, entry->bytes.data);
     if (batch_is_marker(&h))
         free(sorted_set_remove(&r->transactions, &h.producer_id, compare_producer));
+    else if (batch_is_skip(&h))
+        offset_set_add(&r->skips, h.base_offset, batch_next_offset(&h));
     else if (r->is_coordinator)
         return apply_to_coordinator(r, &entry->bytes);
     else if (batch_is_transactional(&h))
@@ -280,7 +286,9 @@ void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uin
 {
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     struct compaction_encoder compaction;
-    struct bytes queues = {0}, removals = {0}, remote = {0};
+    struct bytes queues = {0}, removals = {0}, remote = {0}, skips = {0};
+    skips_encode(&r->skips, &skips);
+    state.skips = (ProtobufCBinaryData){skips.size, skips.data};
     removal_state_encode(&r->removals, &removals);
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     encode_engine(r, queue_id, &queues);
@@ -295,6 +303,7 @@ void replay_encode_clone(const struct replay *r, int64_t local_start_offset, uin
         compaction_encode(&(struct compaction){.target_offset = r->compaction.target_offset}, &compaction);
     state.queues = (ProtobufCBinaryData){queues.size, queues.data};
     producer_snapshot_pack(r->chains, state, out);
+    bytes_close(&skips);
     bytes_close(&remote);
     bytes_close(&removals);
     bytes_close(&queues);

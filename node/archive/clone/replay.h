@@ -34,6 +34,7 @@ struct replay {
     uint64_t snapshot_index;
     struct compaction compaction;
     struct removal_state removals;
+    struct offset_set skips;
     struct queue_table queues;
     struct recent_ids recent_ids;
     struct producer_table *chains; /* The chained producers, or NULL. */

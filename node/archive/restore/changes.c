@@ -326,6 +326,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.at_ms = c->asked.at_ms;
         next.allows_stale = c->asked.allows_stale;
         next.cut = h->number;
+        next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
         next.cut_id = h->id;
         next.restore_point_ms = h->restore_point == h->number ? h->restore_point_ms : h->time_ms;
         next.is_final = h->is_final;

@@ -25,6 +25,7 @@ static void on_previous_cut(struct history_req *req, int status)
     cluster_job next = *c->job;
     next.phase = FLOTILLA__RESTORE__PHASE__FILLING;
     next.cut = c->newest->number;
+    next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
     next.cut_id = c->newest->id;
     next.restore_point_ms = c->newest->restore_point_ms;
     next.is_final = status == 0 && req->found->is_final;

@@ -3,9 +3,11 @@
 #include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,6 +20,7 @@ struct restore_planning {
     const struct metadata *host;
     uint32_t node_id;
     struct node_set voters;
+    int64_t highest_offset; /* The highest end of a partition. */
 };
 
 /* A partition that the cut lacks is empty, and its replicas start as new ones. */
@@ -29,6 +32,7 @@ static void add_topic(void *data, const struct topic_meta *topic)
         struct node_set voters = restored_replicas(p->host, topic, &topic->partitions[i]);
         restored_limit_start(p->archived, topic->partitions[i].raft_group_id,
                              group != NULL ? group->end_offset : 0);
+        p->highest_offset = max_i64(p->highest_offset, group != NULL ? group->end_offset : 0);
         if (group != NULL && node_set_has(&voters, p->node_id))
             p->plan->targets[p->plan->count++] = (struct fill_target){
                 .group = group, .segment_bytes = topic->config.segment_bytes, .voters = voters};
@@ -82,6 +86,9 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                              .voters = p->voters};
     if (job->stale_groups > 0)
         restored_expect_orphans(p->archived);
+    /* Only a promotion proves that no other cluster has continued a final cut. */
+    if (!job->is_final || !job->is_standby)
+        offset_floor_raise_all(p->archived, offset_after_loss(job->chosen_ms, p->highest_offset));
     status = restored_snapshot(p->archived, p->host, &meta, &p->plan->snapshot, message, message_size);
     slice_unref(&packed);
     slice_unref(&location);

@@ -46,6 +46,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
         pack->record.owner = topic->owner;
     }
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
+    pack->record.offset_floor = topic->offset_floor;
     fill_partitions(pack, topic);
     pack->record.management = ((struct topic_entry *)topic)->management;
     pack->record.n_config = topic->settings.count;

@@ -56,6 +56,7 @@ struct recovery_tables {
     int64_t first_producer_id;    /* See metadata_recovered_producer_id. */
     int64_t restored_producer_id; /* See metadata_restored_producer_id. */
     uint64_t forced_count;        /* See metadata_forced_recoveries. */
+    int64_t offset_floor;         /* That of new topics. */
 };
 
 /* Returns a stored level, but at least FEATURE_LEVEL_MIN. The log and the snapshot of a cluster may begin

@@ -1,7 +1,9 @@
 /* The command with which the cluster continues without nodes that are lost for good (decision 81). */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 
 /* The lost end of the metadata log may have assigned ids that clients and surviving logs still carry. It is
  * assumed to have assigned fewer than these. Node and schema ids skip less: they have 32 bits, and operators
@@ -104,6 +106,9 @@ int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message
     if (command->skips_ids || command->n_partitions > 0)
         m->recovery.first_producer_id = m->next_producer_id;
     m->recovery.forced_count += command->is_forced != 0;
+    m->recovery.offset_floor = max_i64(m->recovery.offset_floor, command->offset_floor);
+    if (command->raises_all_floors)
+        offset_floor_raise_all(m, command->offset_floor);
     return 0;
 }
 
@@ -119,7 +124,9 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
     record->first_producer_id = r->first_producer_id;
     record->restored_producer_id = r->restored_producer_id;
     record->forced_count = r->forced_count;
-    return r->count > 0 || r->forced_count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0
+    record->offset_floor = r->offset_floor;
+    return r->count > 0 || r->forced_count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 ||
+                   r->offset_floor > 0
                ? record
                : NULL;
 }
@@ -134,5 +141,6 @@ int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot 
     r->first_producer_id = record->first_producer_id;
     r->restored_producer_id = record->restored_producer_id;
     r->forced_count = record->forced_count;
+    r->offset_floor = record->offset_floor;
     return 0;
 }

@@ -2,10 +2,76 @@
 #include "node/consensus/leader/leader.h"
 #include "node/consensus/raft_group_internal.h"
 
+/* ---- skipping the offsets of lost records ---- */
+
+static void set_must_skip(struct raft_group *g, bool must_skip)
+{
+    g->leader.must_skip = must_skip;
+    journal_put_must_skip(g->consensus->options.journal, g->id, must_skip);
+}
+
+void leader_note_loss(struct raft_group *g)
+{
+    if (g->callbacks->next_offset != NULL)
+        set_must_skip(g, true);
+}
+
+static int64_t wanted_end(const struct raft_group *g)
+{
+    int64_t end = log_end_offset(g->log);
+    bool may_have_lost = g->leader.must_skip && g->leader.skip_index == 0;
+    return g->callbacks->next_offset != NULL ? g->callbacks->next_offset(g->data, end, may_have_lost) : end;
+}
+
+static bool needs_skip(const struct raft_group *g)
+{
+    return wanted_end(g) > log_end_offset(g->log);
+}
+
+static struct slice make_skip(struct raft_group *g)
+{
+    unsigned char batch[BATCH_HEADER_SIZE];
+    int64_t first = log_end_offset(g->log), end = wanted_end(g);
+    LOG(g->consensus->options.logger, LOG_INFO, "the log skips the offsets that lost records may have had",
+        "group=%s end_offset=%lld next_offset=%lld", g->name, (long long)first, (long long)end);
+    batch_skip_encode(batch, first, end, (int32_t)g->leader.term);
+    return slice_copy(batch, sizeof batch);
+}
+
+/* Takes the next step between the barrier and readiness. Returns false if the leader must wait. */
+static bool advance_skip(struct raft_group *g)
+{
+    if (libraft_applied_index(g->libraft) < g->leader.skip_index || raft_group_is_interrupted(g) ||
+        libraft_is_transferring(g->libraft))
+        return false;
+    if (needs_skip(g)) {
+        ticks_expedite(&g->consensus->ticks, g);
+        libraft_append(g->libraft, 1, make_skip);
+        g->leader.skip_index = libraft_last_index(g->libraft);
+    } else {
+        g->leader.is_ready = true;
+    }
+    return true;
+}
+
+/* An only voter cannot step down, so the replica reloads, without discarding an entry. */
+void raft_group_check_next_offset(struct raft_group *g)
+{
+    if (!g->leader.is_ready || g->reload.from_index != 0 || !needs_skip(g))
+        return;
+    quiescence_wake(g);
+    g->reload.from_index = UINT64_MAX;
+    raft_group_advance(g);
+}
+
+/* ---- the term ---- */
+
 static void on_barrier_applied(struct raft_group *g, uint64_t index)
 {
-    if (index == g->leader.barrier_index)
-        g->leader.is_ready = true;
+    if (index != g->leader.barrier_index)
+        return;
+    g->leader.has_applied_barrier = true;
+    g->leader.is_ready = !needs_skip(g);
 }
 
 /* libraft rejects the barrier while a transfer from an earlier term is pending; leader_advance retries. */
@@ -43,8 +109,8 @@ static void begin_term(struct raft_group *g)
 static void clear_term(struct raft_leader *leader)
 {
     leader->term = 0;
-    leader->barrier_index = 0;
-    leader->is_ready = false;
+    leader->barrier_index = leader->skip_index = 0;
+    leader->has_applied_barrier = leader->is_ready = false;
 }
 
 static void step_down(struct raft_group *g)
@@ -80,7 +146,10 @@ bool leader_advance(struct raft_group *g)
         append_barrier(g);
         return g->leader.barrier_index != 0;
     }
-    return false;
+    /* A follower that has caught up has the log of a leader, which has lost nothing or skips by itself. */
+    if (g->leader.must_skip && raft_group_caught_up(g))
+        set_must_skip(g, false);
+    return g->leader.has_applied_barrier && !g->leader.is_ready && advance_skip(g);
 }
 
 /* A leader learns of its successor's term only after its pending writes (guard G3), and its clients would

@@ -2,6 +2,7 @@
  *
  * A new leader appends a barrier, an entry without data. It is ready once the barrier is applied: all entries
  * of earlier terms are then committed and applied too (thesis 3.6.2), and it may serve proposals and reads.
+ * After a loss of records, it first commits a skip too (decision 179).
  *
  * Invariants: `is_ready` implies a nonzero `barrier_index`, which implies a nonzero `term`. These fields
  * follow libraft's state in raft_group_advance, so inside a libraft callback they may still describe the old
@@ -18,6 +19,9 @@ struct raft_leader {
     uint64_t term; /* 0 unless this node leads. */
     uint64_t since_ms;
     uint64_t barrier_index; /* 0 until libraft has accepted the barrier. */
+    bool has_applied_barrier;
+    bool must_skip;      /* As in struct journal_group. It outlasts the term. */
+    uint64_t skip_index; /* 0 unless this term has a skip. */
     bool is_ready;
     bool bootstraps;     /* True if the log had at most the first entry when this node was elected. */
     bool pushes_commits; /* See struct raft_group_options. */
@@ -25,6 +29,8 @@ struct raft_leader {
 
 /* Begins or ends a term of leadership to match libraft's state. Returns true if it changed anything. */
 bool leader_advance(struct raft_group *g);
+/* Records that this replica continues without entries that may have been committed. */
+void leader_note_loss(struct raft_group *g);
 /* Steps down if only this node's disk keeps another replica from taking over. Returns true if it did. */
 bool leader_abdicate(struct raft_group *g);
 /* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */

@@ -14,6 +14,7 @@ static void accept_corruption(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_ERROR,
         "the only replica continues with the intact part of its corrupt log", "group=%s", g->name);
+    leader_note_loss(g);
     g->repair.is_corrupt = g->uninitialized.is_wiped = false;
     journal_put_corrupt(g->consensus->options.journal, g->id, false);
 }
@@ -42,6 +43,7 @@ static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
     } else if (!is_usable) {
         log_reset(g->log, record->index + 1, record->term, record->next_offset);
     } else if (last < record->index) {
+        leader_note_loss(g);
         record->index = last;
         record->term = log_last_term(g->log);
         record->next_offset = log_end_offset(g->log);

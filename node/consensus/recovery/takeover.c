@@ -101,6 +101,7 @@ static void on_appended(struct log_append_req *req, int status)
 /* Declares the remaining entries to be the complete log. */
 static void accept_log(struct raft_group *g, bool is_empty)
 {
+    leader_note_loss(g);
     g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
     g->uninitialized.is_wiped = false;
     catchup_adopt_suffix(g);
@@ -160,7 +161,7 @@ int raft_group_take_over(struct raft_group *g, const struct raft_group_takeover 
     raft_group_stop(g);
     accept_log(g, is_empty);
     LOG(g->consensus->options.logger, LOG_WARN,
-        "this replica continues without its lost majority; offsets from its end on will be reused",
+        "this replica continues without its lost majority; records from its end on are lost",
         "group=%s end_offset=%lld term=%llu", g->name, (long long)log_end_offset(g->log),
         (unsigned long long)t->term);
     append_entries(g, t);

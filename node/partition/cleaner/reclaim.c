@@ -24,8 +24,8 @@ bool reclaim_lacks_snapshot(const struct partition *p)
 /* A pass copies the records that remain, so it waits until at least as many have been removed. */
 static bool is_mostly_removed(const struct partition *p)
 {
-    uint64_t kept =
-        (uint64_t)p->high_watermark - partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
+    uint64_t kept = (uint64_t)partition_count_offsets(p, 0, p->high_watermark) -
+                    partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
     uint64_t size = log_size_bytes(raft_group_log(p->group));
     return p->removals.state.unreclaimed >= kept &&
            (size >= LOG_BYTES_MIN || size >= p->config.segment_bytes);

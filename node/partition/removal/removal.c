@@ -63,7 +63,7 @@ int64_t partition_skip_removed(const struct partition *p, enum removal_view view
     const struct offset_set *ahead = uncommitted(p, view);
     for (;;) {
         int64_t next = offset_set_skip(&p->removals.state.removed, offset);
-        if ((offset = offset_set_skip(ahead, next)) == next)
+        if ((offset = offset_set_skip(&p->skips, offset_set_skip(ahead, next))) == next)
             return next;
     }
 }
@@ -76,15 +76,16 @@ int64_t partition_next_kept(const struct partition *p, enum removal_view view, i
 bool partition_is_removed(const struct partition *p, enum removal_view view, int64_t offset)
 {
     return offset < start_of(p) || offset_set_has(&p->removals.state.removed, offset) ||
-           offset_set_has(uncommitted(p, view), offset);
+           offset_set_has(uncommitted(p, view), offset) || offset_set_has(&p->skips, offset);
 }
 
 int64_t partition_next_removed(const struct partition *p, enum removal_view view, int64_t offset)
 {
     if (offset < start_of(p))
         return offset;
-    return min_i64(offset_set_within(&p->removals.state.removed, offset, INT64_MAX).first,
-                   offset_set_within(uncommitted(p, view), offset, INT64_MAX).first);
+    int64_t next = offset_set_within(&p->skips, offset, INT64_MAX).first;
+    next = offset_set_within(&p->removals.state.removed, offset, next).first;
+    return offset_set_within(uncommitted(p, view), offset, next).first;
 }
 
 /* The margin is for the removals that the last admitted batches cause. */
@@ -99,7 +100,8 @@ uint64_t partition_count_removed(const struct partition *p, enum removal_view vi
                                  int64_t end)
 {
     int64_t start = max_i64(first, min_i64(start_of(p), end));
-    return (uint64_t)(start - first) + offset_set_count(&p->removals.state.removed, start, end) +
+    return (uint64_t)partition_count_offsets(p, first, start) +
+           offset_set_count(&p->removals.state.removed, start, end) +
            offset_set_count(uncommitted(p, view), start, end);
 }
 
@@ -385,7 +387,7 @@ void removals_apply_batch(struct partition *p, const struct batch_header *header
 void removals_note_restore(struct partition *p)
 {
     struct removals *r = &p->removals;
-    /* The only replica of a partition can have lost its last records, whose offsets are then used again. */
+    /* The only replica of a partition can have lost its last records, whose offsets are then skipped. */
     offset_set_remove(&r->state.removed, p->high_watermark, INT64_MAX);
     offset_set_remove(&r->state.silent, p->high_watermark, INT64_MAX);
     r->state.erased_end = min_i64(r->state.erased_end, p->high_watermark);

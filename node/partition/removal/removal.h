@@ -5,6 +5,8 @@
  * Code that calls log_read itself must skip the records for which partition_is_removed is true when the read
  * completes.
  *
+ * Skipped offsets (skips.h) never join the set. The queries treat them as removed, but do not count them.
+ *
  * Internal topics and the private topics of queues have no removals. Everything runs on the event loop. */
 #ifndef PARTITION_REMOVAL_REMOVAL_H
 #define PARTITION_REMOVAL_REMOVAL_H

@@ -37,7 +37,7 @@ void tiering_note_restore(struct partition *p)
     if (p->tiering.work == NULL && p->tiering.evicted_offset == 0)
         return;
     struct tiering_work *w = tiering_work(p);
-    /* An only replica can have lost its last records, whose offsets are then used again. */
+    /* An only replica can have lost its last records, whose offsets are then skipped. */
     p->tiering.evicted_offset = min_i64(p->tiering.evicted_offset, p->high_watermark);
     w->oldest = w->newest = (struct uncovered_eviction){0};
     w->covered_offset = p->tiering.evicted_offset;

@@ -50,6 +50,11 @@ bool partition_is_deleted(const struct partition *p, int64_t offset)
            !env_sabotaged(p->broker->env, SABOTAGE_REMOTE_START_STALE);
 }
 
+bool partition_has_overtaken(const struct partition *p, int64_t offset)
+{
+    return partition_is_deleted(p, offset_set_skip(&p->skips, offset));
+}
+
 bool partition_is_remote(const struct partition *p, int64_t offset)
 {
     const struct remote_log *log = &p->tiering.log;

@@ -16,6 +16,8 @@ enum { BUCKET_WAIT_MS = 5000 };
 
 /* Returns true if the offset is below the log start offset. */
 bool partition_is_deleted(const struct partition *p, int64_t offset);
+/* Returns true if a reader at `offset` has missed deleted records. Skipped offsets (skips.h) have none. */
+bool partition_has_overtaken(const struct partition *p, int64_t offset);
 /* Returns true if the offset is not deleted, and this replica can read it only from the bucket. */
 bool partition_is_remote(const struct partition *p, int64_t offset);
 

@@ -1,6 +1,6 @@
+#include "node/queue/leader/fence.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/unused.h"
@@ -73,8 +73,7 @@ struct output *fence_check_queue(struct served_queue *q, const struct recipient 
         stats.in_flight = 0;
     uint64_t counted = stats.ready + stats.in_flight + stats.delayed + stats.moving;
     /* The counts can trail the log, so only a queue that has taken up every record is empty. */
-    uint64_t uncounted =
-        served_queue_undecided(q) + (counted == 0 ? queue_state_backlog(q->state, served_queue_end(q)) : 0);
+    uint64_t uncounted = served_queue_undecided(q) + (counted == 0 ? served_queue_backlog(q) : 0);
     if (may_wait && counted == 0 && uncounted > 0)
         return NULL;
     /* Without current settings, the findings would refute the rule and let a consumer revive the queue. */
@@ -99,7 +98,7 @@ void fence_check_topic(struct leader *l, const struct recipient *from, const Flo
     int64_t start = log->ops->start_offset(log), end = max_i64(start, leader_log_end(l));
     set_fence(l, 0, l->plan.ahead.topic_fence, &l->fence_overdue_ns, check);
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    o->result.count = (uint64_t)(end - start);
+    o->result.count = (uint64_t)queue_log_distance(log, start, end);
     if (log->has_removals && start < end)
         o->result.count -= log->ops->count_removed(log, start, end);
     if (log->has_holes && o->result.count > 0)

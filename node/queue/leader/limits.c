@@ -93,7 +93,7 @@ void limits_configure(struct served_queue *q)
     /* The sizes of the records that this leader has not screened are unknown, so only their offsets count. */
     int64_t end = leader_log_end(q->leader);
     if (log->is_private && limits->unstable.size == 0 && end > served_queue_end(q))
-        reserve(limits, (struct unstable_batch){end, {end - served_queue_end(q), 0}});
+        reserve(limits, (struct unstable_batch){end, {(int64_t)served_queue_undecided(q), 0}});
 }
 
 /* ---- counting ---- */
@@ -185,7 +185,8 @@ static void count_from_index(struct served_queue *q)
         delayed > 0)
         return;
     q->limits->counted_end = side_index_end(index);
-    q->limits->unpassed = q->limits->backlog.messages = q->limits->counted_end - s->passed;
+    q->limits->unpassed = q->limits->backlog.messages =
+        q->limits->counted_end - s->passed - served_queue_skips_ahead(q, q->limits->counted_end);
 }
 
 static void count_record(struct served_queue *q, int64_t offset, const struct cached_record *record)

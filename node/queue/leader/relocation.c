@@ -1,8 +1,8 @@
+#include "node/queue/leader/relocation.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
-#include "node/queue/leader/relocation.h"
 #include "node/queue/leader/timer.h"
 #include "proto/marker.h"
 #include "proto/util/units.h"
@@ -155,6 +155,8 @@ static bool skip_gap(struct served_queue *q, int64_t end)
     struct relocation *c = &q->relocation;
     if ((q->leader->log->has_gaps || c->phase == RELOCATION_COPYING) && c->offset < end)
         c->offset = min_i64(queue_state_next_needed(q->state, c->offset), end);
+    if (c->offset < end)
+        c->offset = min_i64(offset_set_skip(queue_log_skips(q->leader->log), c->offset), end);
     return c->offset < end;
 }
 
@@ -207,7 +209,7 @@ static int64_t count_freeable(const struct served_queue *q)
     /* A deferred record that is also skipped is open or settled. */
     uint64_t deferred = s->deferred - min_u64(s->deferred, s->skipped.messages_in[MESSAGE_DELAYED]);
     int64_t first = oldest_live_offset(s), waiting = (int64_t)(deferred + s->open.messages);
-    int64_t settled = prefix_end(q) - first - waiting;
+    int64_t settled = queue_log_distance(q->leader->log, first, prefix_end(q)) - waiting;
     if (settled < waiting || settled == q->relocation.futile_settled)
         return 0;
     return range_set_at_record(&s->open, first) != NULL || ends_late(q, s->spans[0].last.due_ms) ? settled

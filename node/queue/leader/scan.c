@@ -1,7 +1,7 @@
+#include "node/queue/leader/scan.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/relocation.h"
-#include "node/queue/leader/scan.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
 #include "proto/util/memory.h"
@@ -123,7 +123,7 @@ static int64_t next_offset(const struct served_queue *q, const struct leader_sca
         return next;
     if (!log->has_gaps)
         next = min_i64(next, max_i64(offset, max_i64(q->state->floor, log->ops->start_offset(log))));
-    o->result.missed += (uint64_t)max_i64(min_i64(next, end) - offset, 0);
+    o->result.missed += (uint64_t)queue_log_distance(log, offset, min_i64(next, end));
     return next;
 }
 
@@ -235,6 +235,9 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
             memory_strdup("delayed messages got new offsets meanwhile and would be missed; start again");
         return o;
     }
+    const struct offset_run skip = offset_set_from(queue_log_skips(log), scan->from_offset);
+    if (skip.first < scan->from_offset)
+        o->result.skipped_before = scan->from_offset - skip.first;
     int64_t first = next_offset(q, scan, scan->from_offset, end, o), offset = first;
     size_t examined_bytes = 0;
     int status = 0;

@@ -158,7 +158,21 @@ static inline int64_t served_queue_end(const struct served_queue *q)
 /* Returns the number of offsets beyond that end. They are in an open transaction or behind one. */
 static inline uint64_t served_queue_undecided(const struct served_queue *q)
 {
-    return (uint64_t)max_i64(0, leader_log_end(q->leader) - served_queue_end(q));
+    return (uint64_t)queue_log_distance(q->leader->log, served_queue_end(q), leader_log_end(q->leader));
+}
+
+/* Returns the number of offsets below `end` that the log has skipped, and that are not in the state's
+ * `passed` yet. The lowest level counts them, like a hole. */
+static inline int64_t served_queue_skips_ahead(const struct served_queue *q, int64_t end)
+{
+    return (int64_t)offset_set_count(queue_log_skips(q->leader->log), q->state->next[0], end);
+}
+
+/* Returns the number of offsets in the backlog. */
+static inline uint64_t served_queue_backlog(const struct served_queue *q)
+{
+    const int64_t end = served_queue_end(q);
+    return queue_state_backlog(q->state, end - served_queue_skips_ahead(q, end));
 }
 
 /* Saturates. The duration must not be negative. */

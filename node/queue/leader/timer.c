@@ -1,7 +1,7 @@
+#include "node/queue/leader/timer.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
-#include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
@@ -217,7 +217,7 @@ uint64_t timer_count_delayed(struct served_queue *q)
 {
     const struct queue_state *s = q->state;
     struct leader *l = q->leader;
-    uint64_t backlog = queue_state_backlog(s, served_queue_end(q));
+    uint64_t backlog = served_queue_backlog(q);
     if (backlog == 0 || q->settings.ordered_by_key)
         return 0;
     struct side_index *index = served_queue_index(q);

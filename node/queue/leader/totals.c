@@ -1,7 +1,7 @@
+#include "node/queue/leader/totals.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
-#include "node/queue/leader/totals.h"
 #include "proto/util/units.h"
 
 enum { REPORT_INTERVAL_MS = 10000 /* Between two reports of one rule. */ };
@@ -74,13 +74,14 @@ struct message_count totals_backlog(const struct served_queue *q, bool is_counte
     const struct queue_state *s = q->state;
     const int64_t end = served_queue_end(q);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_OFFSETS_COUNT_AS_MESSAGES))
-        return (struct message_count){queue_state_backlog(s, end), false};
+        return (struct message_count){served_queue_backlog(q), false};
     if (is_counted) {
         int64_t first = min_i64(limits_counted_end(q), end);
-        uint64_t unread = (uint64_t)(end - first) - count_removed(q, first, end);
-        return (struct message_count){limits_counted_backlog(q) + unread, first < end};
+        uint64_t offsets = (uint64_t)queue_log_distance(q->leader->log, first, end);
+        uint64_t unread = offsets - count_removed(q, first, end);
+        return (struct message_count){limits_counted_backlog(q) + unread, offsets > 0};
     }
-    uint64_t offsets = queue_state_backlog(s, end);
+    uint64_t offsets = served_queue_backlog(q);
     uint64_t removed = min_u64(offsets, count_removed(q, queue_state_highest_cursor(s), end));
     return (struct message_count){offsets - removed,
                                   !totals_has_only_messages(q) && queue_state_lowest_cursor(s) < end};
@@ -96,8 +97,9 @@ struct message_count totals_backlog_below(const struct served_queue *q, int64_t 
     if (offset >= served_queue_end(q))
         return all;
     if (offset < cursor)
-        return (struct message_count){min_u64(all.messages, (uint64_t)(offset - first)), true};
-    uint64_t offsets = (uint64_t)(offset - s->passed) + s->deferred;
+        return (struct message_count){
+            min_u64(all.messages, (uint64_t)queue_log_distance(q->leader->log, first, offset)), true};
+    uint64_t offsets = (uint64_t)(offset - s->passed - served_queue_skips_ahead(q, offset)) + s->deferred;
     uint64_t gone = range_set_count(&s->skipped, 0, offset) + count_removed(q, cursor, offset);
     return (struct message_count){min_u64(all.messages, offsets - min_u64(offsets, gone)),
                                   !totals_has_only_messages(q)};
@@ -129,13 +131,13 @@ uint64_t totals_compacted_in(struct served_queue *q, int64_t first, int64_t end)
 {
     const struct queue_state *s = q->state;
     end = min_i64(end, compacted_end(q));
-    if (first >= end || !totals_is_behind_compaction(q))
+    if (queue_log_distance(q->leader->log, first, end) == 0 || !totals_is_behind_compaction(q))
         return 0;
     /* An earlier offset may have been a hole from the start, or a message that another level has taken up. */
     const int64_t from = max_i64(first, max_i64(s->marks.compacted_end, queue_state_highest_cursor(s)));
     if (from > first || q->filter != NULL || q->leader->log->has_markers)
         totals_note_estimate(q);
-    uint64_t offsets = (uint64_t)max_i64(0, end - from);
+    uint64_t offsets = (uint64_t)queue_log_distance(q->leader->log, from, end);
     return offsets - min_u64(offsets, range_set_count(&s->skipped, from, end) + count_removed(q, from, end));
 }
 

@@ -1,6 +1,7 @@
 #include "node/queue/log/holes.h"
 
 #include "node/queue/log/batch_walk.h"
+#include "proto/util/minmax.h"
 
 bool holes_are_possible(const struct stable_read *read)
 {
@@ -8,7 +9,10 @@ bool holes_are_possible(const struct stable_read *read)
     struct batch_header header;
     int64_t end = read->offset;
     for (struct slice batch; batch_walk_next(&walk, &header, &batch); end = batch_next_offset(&header))
-        if (header.base_offset > end || batch_is_thinned(&header) || batch_is_transactional(&header))
+        if (header.base_offset > offset_set_skip(read->skips, end) ||
+            (batch_is_thinned(&header) &&
+             offset_set_skip(read->skips, header.base_offset) < batch_next_offset(&header)) ||
+            batch_is_transactional(&header))
             return true;
     return false;
 }
@@ -25,17 +29,15 @@ static void add_slice(struct bytes *slices, struct slice slice)
 }
 
 /* A batch spans fewer than 2^31 offsets, so a longer hole takes several. */
-static void add_hole(struct bytes *slices, int64_t first, int64_t end)
+static void add_hole(struct bytes *slices, const struct offset_set *skips, int64_t first, int64_t end)
 {
     while (first < end) {
-        int32_t length = end - first < INT32_MAX ? (int32_t)(end - first) : INT32_MAX;
         unsigned char batch[BATCH_HEADER_SIZE];
-        batch_seal(batch, &(struct batch_header){.base_offset = first,
-                                                 .size = sizeof batch,
-                                                 .last_offset_delta = length - 1,
-                                                 .producer_id = -1});
+        const struct offset_run skip = offset_set_within(skips, first, end);
+        int64_t next = skip.first == first ? skip.end : min_i64(skip.first, first + INT32_MAX);
+        (skip.first == first ? batch_skip_encode : batch_empty_encode)(batch, first, next, 0);
         add_slice(slices, slice_copy(batch, sizeof batch));
-        first += length;
+        first = next;
     }
 }
 
@@ -49,11 +51,11 @@ struct slice *holes_fill(const struct stable_read *read, unsigned *count)
         end = batch_next_offset(&header);
         if (!has_messages(read, &header))
             continue;
-        add_hole(&slices, filled_end, header.base_offset);
+        add_hole(&slices, read->skips, filled_end, header.base_offset);
         add_slice(&slices, slice_ref(batch));
         filled_end = end;
     }
-    add_hole(&slices, filled_end, end);
+    add_hole(&slices, read->skips, filled_end, end);
     *count = (unsigned)(slices.size / sizeof(struct slice));
     return (struct slice *)(void *)slices.data;
 }

@@ -5,6 +5,7 @@
 #define QUEUE_LOG_HOLES_H
 
 #include "node/base/buf.h"
+#include "node/partition/removal/offset_set.h"
 #include "proto/batch.h"
 
 /* A read that ends at or below the last stable offset, unless it counts no batch as aborted. */
@@ -15,10 +16,11 @@ struct stable_read {
     /* Called for transactional data batches only. */
     bool (*is_aborted)(void *data, const struct batch_header *header);
     void *data;
+    const struct offset_set *skips; /* partition_skips. These offsets become a skip instead of a hole. */
 };
 
 /* Returns true if the read has a missing or thinned batch, or a batch of a transaction. Otherwise the engine
- * can use it as it is. */
+ * can use it as it is, unless it has skipped offsets. */
 bool holes_are_possible(const struct stable_read *read);
 /* Returns consecutive batches, of which the first contains the requested offset. The caller releases the
  * `*count` slices and frees the array. */

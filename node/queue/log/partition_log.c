@@ -92,8 +92,9 @@ static bool is_aborted(void *aborts, const struct batch_header *header)
 static int fill_holes(struct pending_read *r)
 {
     struct abort_set aborts = {0};
-    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, &aborts};
-    if (!holes_are_possible(&read))
+    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, &aborts, r->log->skips};
+    const bool has_holes = holes_are_possible(&read);
+    if (!has_holes && offset_set_count(read.skips, r->offset, r->req.next_offset) == 0)
         return 0;
     const struct log *log = partition_storage(r->partition);
     if (log == NULL)
@@ -102,7 +103,7 @@ static int fill_holes(struct pending_read *r)
         return ERR_OFFSET_OUT_OF_RANGE;
     if (log_end_offset(log) < partition_high_watermark(r->partition))
         return ERR_REPLICA_FAILED;
-    r->log->has_holes = true;
+    r->log->has_holes |= has_holes;
     int status = 0;
     enum sabotage sabotage = r->log->is_private ? SABOTAGE_QUEUE_TXN_SENDS_EARLY : SABOTAGE_ABORTED_QUEUED;
     if (!r->is_uncommitted && !env_sabotaged(partition_env(r->partition), sabotage))
@@ -446,7 +447,8 @@ static void on_apply_batch(void *state, uint64_t index, const struct batch_heade
     struct partition_log *l = state;
     report_stop_if_deposed(l);
     l->log.has_markers |= batch_is_marker(header);
-    l->log.has_holes |= batch_is_transactional(header) || batch_is_thinned(header);
+    l->log.has_holes |=
+        batch_is_transactional(header) || (batch_is_thinned(header) && !batch_is_skip(header));
     if (!l->is_corrupt)
         l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
 }
@@ -570,6 +572,7 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .has_holes = topic_config_compacts(&topic->config),
         .is_compacted = topic_config_compacts(&topic->config),
         .silent = partition_silent_removals(p),
+        .skips = partition_skips(p),
         .retention = topic->config.retention_policy,
     };
     l->observer = (struct partition_observer){.removing = on_removing, .configured = on_settings};

@@ -15,12 +15,12 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/env.h"
 #include "node/partition/produce_req.h"
+#include "node/partition/skips.h"
 #include "proto/batch.h"
 
 enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
 
 struct marker;
-struct offset_set;
 struct queue_log;
 struct transaction_join_req;
 
@@ -179,6 +179,7 @@ struct queue_log {
     bool has_removals; /* Becomes true, like `has_holes`, with the first removed record. */
     uint64_t stalled_until_ns;       /* Lies in the future if the bucket has just failed to deliver a read. */
     const struct offset_set *silent; /* partition_silent_removals, if the log can have removals. */
+    const struct offset_set *skips;  /* partition_skips, or NULL. They do not set `has_holes`. */
     enum topic_retention retention;
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */
@@ -188,5 +189,17 @@ struct queue_log {
     const struct queue_log_listener *listener;
     void *listener_data;
 };
+
+static inline const struct offset_set *queue_log_skips(const struct queue_log *log)
+{
+    static const struct offset_set none;
+    return log->skips != NULL ? log->skips : &none;
+}
+
+/* Returns the number of offsets from `first` to before `end`, without those that the log has skipped. */
+static inline int64_t queue_log_distance(const struct queue_log *log, int64_t first, int64_t end)
+{
+    return skips_distance(queue_log_skips(log), first, end);
+}
 
 #endif

@@ -281,6 +281,8 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
     struct cached_batch *first = NULL;
     stream->is_pending = false;
     for (struct slice bytes; batch_walk_next(&walk, &header, &bytes);) {
+        if (batch_is_skip(&header))
+            continue;
         struct cached_batch *batch = insert(cache, &header, &bytes);
         first = first != NULL ? first : batch;
         stream->offset = end_of(batch);
@@ -429,6 +431,8 @@ static int await_decompression(struct record_cache *cache, struct cached_batch *
 
 static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_record *record)
 {
+    if ((record->hole_end = offset_set_skip(queue_log_skips(cache->log), offset)) > offset)
+        return ERR_NOT_FOUND;
     struct cached_batch *batch = find(cache, offset);
     if (batch == NULL)
         return load(cache, offset);

@@ -340,7 +340,7 @@ static void load_files(struct side_job *job)
 }
 
 /* Leaves the job with the runs that are needed and do not overlap. A run above the stable offset is not
- * trusted, because a log that has lost its end may receive other records at those offsets. */
+ * trusted, because the log may have lost those records. */
 static void keep_usable_runs(struct side_index *index, struct side_job *job)
 {
     int64_t stable_offset = index->log->ops->stable_offset(index->log);
@@ -348,6 +348,7 @@ static void keep_usable_runs(struct side_index *index, struct side_job *job)
     for (size_t i = 0; i < job->run_count; i++) {
         struct side_run *run = job->runs[i];
         if (run->end_offset > index->open->end_offset && run->end_offset <= stable_offset &&
+            !skips_invalidate(queue_log_skips(index->log), run->end_offset) &&
             (count == 0 || run->first_offset >= job->runs[count - 1]->end_offset)) {
             job->runs[count++] = run;
         } else {

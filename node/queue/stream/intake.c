@@ -207,7 +207,7 @@ static enum step drop_message(struct stream_index *x, int64_t offset)
 
 static enum step drop_prefix(struct stream_index *x)
 {
-    uint64_t remaining = (uint64_t)max_i64(x->end_offset - x->floor, 0);
+    uint64_t remaining = (uint64_t)queue_log_distance(x->log, x->floor, x->end_offset);
     if (x->catalog.messages <= CLEARING_MESSAGES_MIN + 4 * remaining)
         return drop_message(x, x->catalog.first_offset);
     if (remaining == 0)

@@ -177,7 +177,8 @@ static void unload(struct stream_index *x)
 static void check_against_log(struct stream_index *x)
 {
     if (!x->is_loaded || x->term <= x->intake.loaded_term ||
-        x->intake.loaded_end_offset <= x->term_start_offset)
+        (x->intake.loaded_end_offset <= x->term_start_offset &&
+         !skips_invalidate(partition_skips(x->partition), x->intake.loaded_end_offset)))
         return;
     intake_rebuild(x, PAGE_SIZE_SMALL, "it is ahead of the log");
     if (enforcement_is_active(x)) {

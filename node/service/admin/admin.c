@@ -12,6 +12,7 @@
 #include "node/cluster/recovery/recovery.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "node/service/admin/control.h"
 #include "node/service/metadata_view.h"
 #include "node/service/removal/removal.h"
@@ -311,7 +312,7 @@ static int check_deletion(const struct session *session, const struct topic_meta
     if (offset < 0 || offset > end)
         return ERR_OFFSET_OUT_OF_RANGE;
     d->start_offset = offset > start ? offset : start;
-    *offsets += (uint64_t)(d->start_offset - start);
+    *offsets += (uint64_t)partition_count_offsets(p, start, d->start_offset);
     return 0;
 }
 

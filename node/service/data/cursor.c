@@ -1,8 +1,8 @@
 /* Implements cursors with a partition watcher and one read at a time; see cursor.h. */
+#include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
-#include "node/service/data/cursor.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
@@ -85,7 +85,7 @@ static int start_watching(struct cursor *c)
         return status;
     c->position.readable_end = readable_end(c, partition);
     c->position.log_start_offset = partition_start_offset(partition);
-    if (partition_is_deleted(partition, c->position.next_offset))
+    if (partition_has_overtaken(partition, c->position.next_offset))
         return ERR_OFFSET_OUT_OF_RANGE;
     status = partition_watch(partition, &c->watcher, on_watch);
     if (status != 0) {

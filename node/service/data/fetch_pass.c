@@ -8,6 +8,7 @@
  * A pass never waits for the bucket. It starts the download and skips the partition, and a later pass, or the
  * client's next fetch, finds the records. */
 #include "node/env/sabotage.h"
+#include "node/partition/skips.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
@@ -121,7 +122,7 @@ static int check_on_follower(struct fetch_item *item, struct partition *partitio
     /* This status does not end the wait, and the next pass clears it if the records have arrived. */
     if (offset > p->high_watermark && p->size_bytes == 0)
         p->status = offset <= partition_end_offset(partition) ? ERR_OFFSET_NOT_AVAILABLE : ERR_NOT_LEADER;
-    if (offset < partition_committed_start_offset(partition))
+    if (offset_set_skip(partition_skips(partition), offset) < partition_committed_start_offset(partition))
         return ERR_OFFSET_OUT_OF_RANGE;
     return offset >= p->log_start_offset ? 0 : ERR_NOT_LEADER;
 }
@@ -156,7 +157,7 @@ static int check_item(struct fetch_item *item, int64_t offset, struct partition 
         return check_on_follower(item, *partition, offset);
     if (fetch_translates(item->fetch, *partition))
         fetch_prepare_translation(*partition, offset);
-    return partition_is_deleted(*partition, offset) ? ERR_OFFSET_OUT_OF_RANGE : 0;
+    return partition_has_overtaken(*partition, offset) ? ERR_OFFSET_OUT_OF_RANGE : 0;
 }
 
 static void fail_item(struct fetch_item *item, int status)

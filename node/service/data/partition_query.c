@@ -1,7 +1,7 @@
 /* Takes each query to the partition's leader, where query_execution.h runs it. All queries may be repeated.
  */
-#include "node/base/assert.h"
 #include "node/service/data/partition_query.h"
+#include "node/base/assert.h"
 
 #include "node/env/sabotage.h"
 #include "node/service/data/query_execution.h"
@@ -193,7 +193,8 @@ static void handle_stream_response(struct pending_query *p, int status, const Fl
                                          .first_offset = r->start_offset,
                                          .end_offset = r->end_offset,
                                          .first_timestamp_ms = r->first_timestamp_ms,
-                                         .last_timestamp_ms = r->last_timestamp_ms};
+                                         .last_timestamp_ms = r->last_timestamp_ms,
+                                         r->records};
     query->count = r->stream->count;
     query->items = (struct slice){NULL, r->stream->items.data, r->stream->items.len};
     query->next_offset = r->next_offset;

@@ -22,6 +22,7 @@ struct partition_summary {
     uint64_t size_bytes; /* Of the leader's segments, including deleted records that they still contain. */
     /* The first record's timestamp, and the highest one. Both are -1 if the partition is empty. */
     int64_t first_timestamp_ms, last_timestamp_ms;
+    int64_t records; /* The offsets between the start and the end, without the skipped ones. */
 };
 
 struct partition_query {

@@ -1,7 +1,7 @@
 /* Looks up offsets by timestamp and by leader epoch. */
+#include "node/service/data/positions.h"
 #include "node/partition/partition.h"
 #include "node/partition/tiering/remote_call.h"
-#include "node/service/data/positions.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -22,7 +22,12 @@ _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (i
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list_offset_call *call = req->data;
+    const struct partition *partition = router_replica(&call->partition);
     call->offset = req->offset;
+    if (status == 0 && call->rewind > 0 && partition == NULL)
+        status = ERR_NOT_LEADER;
+    else if (status == 0 && call->rewind > 0)
+        call->offset = skips_move(partition_skips(partition), req->offset, -call->rewind);
     call->timestamp_ms = req->timestamp_ms;
     call->end_offset = req->end_offset;
     call->leader_epoch = req->leader_epoch;

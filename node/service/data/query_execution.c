@@ -79,6 +79,7 @@ static void on_first_found(struct list_offset_call *lookup, int status)
     Flotilla__Query__Response *r = &e->response;
     r->start_offset = MIN(replica.start_offset, r->end_offset);
     r->size_bytes = replica.size_bytes;
+    r->records = skips_distance(replica.skips, r->start_offset, r->end_offset);
     r->first_timestamp_ms = status == 0 ? lookup->timestamp_ms : -1;
     if (r->start_offset == r->end_offset)
         r->first_timestamp_ms = r->last_timestamp_ms = -1;
@@ -159,6 +160,7 @@ static void locate(struct query_execution *e, const struct topic_meta *topic)
     }
     e->response.next_offset = e->response.end_offset = e->lookup.end_offset;
     e->response.start_offset = MIN(replica.start_offset, e->lookup.end_offset);
+    e->response.records = skips_distance(replica.skips, e->response.start_offset, e->response.end_offset);
     if (e->offset >= 0) {
         look_up(e, e->offset, on_time_found);
     } else if (e->offset == LOCATE_LAST) {

@@ -1,11 +1,13 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
+#include "node/service/data/search.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
+#include "node/partition/skips.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/record_copy.h"
-#include "node/service/data/search.h"
+#include "node/service/router.h"
 #include "node/service/schemas/text_search.h"
 #include "node/service/service.h"
 #include "proto/error.h"
@@ -43,6 +45,7 @@ struct search_op {
     struct fetch_partition partition;
     struct fetch_call fetch;
     int64_t start_offset, end_offset; /* The partition's range. */
+    struct offset_set skips;          /* A window does not count them. */
 
     /* While the job runs, it owns the remaining fields and the step. */
     struct decode_job job;
@@ -76,6 +79,7 @@ static void finish(struct search_op *op, int status)
 {
     struct search_step *step = op->step;
     free_matches(op);
+    offset_set_clear(&op->skips);
     text_search_destroy(op->text);
     if (op->step->async.is_canceled)
         status = ERR_CANCELED;
@@ -214,7 +218,8 @@ static int64_t next_window(const struct search_op *op)
 {
     double used =
         MAX((double)op->read_bytes / (double)op->fetch.max_bytes, (double)op->decoded_bytes / DECODED_BYTES);
-    double window = (double)(op->to - op->from) / MAX(used / 0.75, 1.0 / WINDOW_GROWTH);
+    double window =
+        (double)skips_distance(&op->skips, op->from, op->to) / MAX(used / 0.75, 1.0 / WINDOW_GROWTH);
     return (int64_t)MIN(window, (double)op->from) + 1;
 }
 
@@ -252,8 +257,9 @@ static void on_examined(struct decode_job *job)
     free(op->chunks);
     if (op->step->async.is_canceled)
         op->status = ERR_CANCELED;
-    if (op->status == 0 && op->step->is_backward && op->reached < op->to)
-        op->step->window = MIN(op->to - op->reached, (op->reached - op->from) / 2 + 1);
+    const int64_t unread = skips_distance(&op->skips, op->reached, op->to);
+    if (op->status == 0 && op->step->is_backward && unread > 0)
+        op->step->window = MIN(unread, skips_distance(&op->skips, op->from, op->reached) / 2 + 1);
     else if (op->status == 0)
         advance(op, op->step);
     finish(op, op->status);
@@ -289,7 +295,8 @@ static void read_from(struct search_op *op, int64_t position)
     }
     int64_t window = step->window > 0 ? step->window : (int64_t)step->max_records + 1;
     size_t max_bytes = step->max_records > 0 ? FETCH_BYTES : PEEK_BYTES;
-    op->from = step->is_backward ? MAX(step->position - window, op->start_offset) : step->position;
+    op->from = step->is_backward ? MAX(skips_move(&op->skips, step->position, -window), op->start_offset)
+                                 : step->position;
     op->to = step->is_backward ? step->position : op->end_offset;
     op->partition = (struct fetch_partition){
         .id = step->id, .expected_epoch = LEADER_EPOCH_ANY, .offset = op->from, .max_bytes = max_bytes};
@@ -323,6 +330,9 @@ static void on_range_found(struct list_offset_call *lookup, int status)
 {
     struct search_op *op = lookup->data;
     const struct search_step *step = op->step;
+    const struct partition *partition = status == 0 ? router_replica(&lookup->partition) : NULL;
+    if (partition != NULL)
+        offset_set_copy(&op->skips, partition_skips(partition));
     op->start_offset = lookup->offset;
     op->end_offset = lookup->end_offset;
     if (status != 0 || op->step->async.is_canceled)

@@ -1,12 +1,14 @@
 /* Measures the lag in one partition; see lag.h. */
+#include "node/service/groups/lag.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/skips.h"
 #include "node/partition/tiering/known_times.h"
-#include "node/service/groups/lag.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -21,10 +23,14 @@ struct age_lookup {
     unsigned reads;
 };
 
-int64_t lag_offsets(int64_t committed, int64_t start, int64_t end)
+int64_t lag_offsets(const struct offset_set *skips, int64_t committed, int64_t start, int64_t end)
 {
-    int64_t next = committed > start ? committed : start;
-    return end < 0 ? -1 : end > next ? end - next : 0;
+    return end < 0 ? -1 : skips_distance(skips, max_i64(committed, start), end);
+}
+
+static int64_t first_unread(const struct lag_call *call)
+{
+    return max_i64(call->committed_offset, call->start_offset);
 }
 
 static int64_t batch_time_ms(struct slice batch)
@@ -51,7 +57,7 @@ static void on_read(struct fetch_req *fetch, int status)
         int64_t time_ms = batch_time_ms(fetch->read.slices[0]);
         set_age(call, time_ms);
         if (partition != NULL)
-            partition_note_time(partition, call->end_offset - call->lag, time_ms);
+            partition_note_time(partition, first_unread(call), time_ms);
     } else if (status == 0 && fetch->read.next_offset >= fetch->readable_end) {
         call->lag_ms = 0;
     } else if (status == 0 && partition != NULL && ++lookup->reads < READS_MAX) {
@@ -70,10 +76,11 @@ static void run(struct partition_call *base, struct partition *partition)
     call->start_offset = partition_first_offset(partition);
     call->end_offset = partition_high_watermark(partition);
     call->size_bytes = log_size_bytes(raft_group_log(partition_group(partition)));
-    call->lag = lag_offsets(call->committed_offset, call->start_offset, call->end_offset);
+    call->lag =
+        lag_offsets(partition_skips(partition), call->committed_offset, call->start_offset, call->end_offset);
     call->lag_ms = call->lag == 0 ? 0 : -1;
     int64_t time_ms;
-    bool is_known = partition_known_time(partition, call->end_offset - call->lag, &time_ms);
+    bool is_known = partition_known_time(partition, first_unread(call), &time_ms);
     if (is_known)
         set_age(call, time_ms);
     if (call->lag == 0 || is_known || !call->may_read) {
@@ -85,7 +92,7 @@ static void run(struct partition_call *base, struct partition *partition)
     lookup->fetch.is_probe = true;
     lookup->fetch.source.bucket_wait_ms = LAG_BUCKET_WAIT_MS;
     lookup->fetch.isolation = (struct isolation){.read_committed = true, .is_filtered = true};
-    partition_fetch(partition, &lookup->fetch, call->end_offset - call->lag, ONE_BATCH, NULL, on_read);
+    partition_fetch(partition, &lookup->fetch, first_unread(call), ONE_BATCH, NULL, on_read);
 }
 
 static void done(struct partition_call *base, int status)

@@ -8,12 +8,15 @@
 #include "node/env/async.h"
 #include "node/service/partition_call.h"
 
+struct offset_set;
+
 /* Defines the lag for the operations, the metrics, the alerts and the history. A group has a lag in each
  * partition in which it has a committed offset or an owner. `start` and `end` are the log start offset and
  * the high watermark of the partition's leader. Before the first commit, consumer_lag_initial_offset takes
  * the place of `committed`. A group with neither (-1), or whose next records were deleted, reads from
- * `start`. Returns the number of unread offsets, or -1 if `end` is unknown (negative). */
-int64_t lag_offsets(int64_t committed, int64_t start, int64_t end);
+ * `start`. Returns the number of unread offsets that are not in `skips`, or -1 if `end` is unknown
+ * (negative). */
+int64_t lag_offsets(const struct offset_set *skips, int64_t committed, int64_t start, int64_t end);
 
 struct lag_call {
     ASYNC_HEADER;

@@ -47,6 +47,9 @@ static const char *mark_name(uint64_t mark)
                                         [JOURNAL_MARK_WAL_DAMAGED] = "wal_damaged",
                                         [JOURNAL_MARK_WAL_LOSS] = "wal_loss"};
 
+    if (mark == JOURNAL_MUST_SKIP)
+        return "must_skip";
+    mark &= ~(uint64_t)JOURNAL_MUST_SKIP;
     return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
 }
 

@@ -110,6 +110,8 @@ struct journal_group {
     uint64_t commit_index;
     uint64_t commit_term;
     enum journal_mark mark;
+    /* True if the log may lack records that clients have seen, and has not skipped their offsets yet. */
+    bool must_skip;
     struct log_cleaning cleaning;
     struct journal_members members;
     /* The WAL's records of this group are valid if they have this random number. 0 if there are none. */
@@ -157,6 +159,7 @@ uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, u
 uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
+uint64_t journal_put_must_skip(struct journal *j, uint64_t raft_group_id, bool must_skip);
 uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning);
 uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation);
 uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal);

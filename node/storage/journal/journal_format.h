@@ -35,7 +35,7 @@ enum journal_record_type {
     /* Payload: the first fetched index, and the term of the entry before it. */
     JOURNAL_FETCHED = 6,
     JOURNAL_COMMIT = 7, /* Payload: index and term. */
-    JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. */
+    JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64, possibly with JOURNAL_MUST_SKIP. */
     /* Payload: the three offsets of struct log_cleaning. */
     JOURNAL_CLEANING = 9,
     JOURNAL_INCARNATION = 10, /* Payload: journal_group.wal_incarnation. */
@@ -44,6 +44,7 @@ enum journal_record_type {
     JOURNAL_MEMBERS = 12,
 };
 enum {
+    JOURNAL_MUST_SKIP = 0x100,
     JOURNAL_MEMBERS_SIZE = 24,
     JOURNAL_CLEANING_SIZE = 24,
     JOURNAL_WAL_NUMBERS = 7,

@@ -125,9 +125,26 @@ void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t
     (void)journal_put_numbers(j, JOURNAL_COMMIT, raft_group_id, index, term, 16, true);
 }
 
+static uint64_t put_marks(struct journal *j, uint64_t raft_group_id, uint64_t mark, bool must_skip)
+{
+    return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, must_skip ? mark | JOURNAL_MUST_SKIP : mark, 0,
+                               8, false);
+}
+
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark)
 {
-    return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, mark, 0, 8, false);
+    struct journal_group state;
+
+    journal_get(j, raft_group_id, &state);
+    return put_marks(j, raft_group_id, mark, state.must_skip);
+}
+
+uint64_t journal_put_must_skip(struct journal *j, uint64_t raft_group_id, bool must_skip)
+{
+    struct journal_group state;
+
+    journal_get(j, raft_group_id, &state);
+    return put_marks(j, raft_group_id, state.mark, must_skip);
 }
 
 uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning)

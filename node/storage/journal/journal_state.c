@@ -81,7 +81,8 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         e->state.commit_term = record->numbers[1];
         break;
     case JOURNAL_MARK:
-        e->state.mark = (enum journal_mark)record->numbers[0];
+        e->state.mark = (enum journal_mark)(record->numbers[0] & ~(uint64_t)JOURNAL_MUST_SKIP);
+        e->state.must_skip = (record->numbers[0] & JOURNAL_MUST_SKIP) != 0;
         break;
     case JOURNAL_CLEANING:
         e->state.cleaning = (struct log_cleaning){(int64_t)record->numbers[0], (int64_t)record->numbers[1],
@@ -161,8 +162,8 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers + 8, e->state.commit_term);
     if (e->state.commit_index != 0)
         journal_record_encode(out, JOURNAL_COMMIT, e->raft_group_id, numbers, 16);
-    store_be64(numbers, e->state.mark);
-    if (e->state.mark != JOURNAL_MARK_NONE)
+    store_be64(numbers, (uint64_t)e->state.mark | (e->state.must_skip ? JOURNAL_MUST_SKIP : 0));
+    if (e->state.mark != JOURNAL_MARK_NONE || e->state.must_skip)
         journal_record_encode(out, JOURNAL_MARK, e->raft_group_id, numbers, 8);
     journal_cleaning_encode(numbers, e->state.cleaning);
     if (e->state.cleaning.cleaned_offset != 0 || e->state.cleaning.horizon_offset != 0)

@@ -138,7 +138,7 @@ static bool file_read_consume(struct file_read *f, const struct batch_header *he
 {
     const int64_t limit = f->req->limit_offset;
 
-    if (!batch_is_control(header) && (f->size > 0 || has_record_from(f, header, f->buf->data + from))) {
+    if (batch_is_served(header) && (f->size > 0 || has_record_from(f, header, f->buf->data + from))) {
         if (after->offset > limit || !file_read_add(f, header, from))
             return false;
         f->resume = *after;
@@ -317,19 +317,9 @@ static void file_read_finish(struct file_read *f, int status)
 static void file_read_deliver_skipped(struct file_read *f)
 {
     struct log_read_req *req = f->req;
-    int64_t count = f->offset - req->offset < INT32_MAX ? f->offset - req->offset : INT32_MAX;
-    const struct batch_header header = {.base_offset = f->offset - count,
-                                        .size = BATCH_HEADER_SIZE,
-                                        .leader_epoch = (int32_t)f->skipped_term,
-                                        .last_offset_delta = (int32_t)(count - 1),
-                                        .base_timestamp_ms = BATCH_NO_TIMESTAMP,
-                                        .max_timestamp_ms = BATCH_NO_TIMESTAMP,
-                                        .producer_id = -1,
-                                        .producer_epoch = -1,
-                                        .base_sequence = -1};
     unsigned char batch[BATCH_HEADER_SIZE];
 
-    batch_seal(batch, &header);
+    batch_empty_encode(batch, req->offset, f->offset, (int32_t)f->skipped_term);
     req->slices[req->n++] = slice_copy(batch, sizeof(batch));
     req->size = sizeof(batch);
     req->next_offset = f->offset;
@@ -398,8 +388,7 @@ static void file_read_start(struct file_read *f)
     struct segment *s = log_segment_of_offset(log, f->offset);
     struct log_position cursor;
 
-    /* Only a gap or a thinned batch, from a catch-up or a migration, can be neither written nor readable in
-     * the cache. */
+    /* Only a gap, a skip or a thinned batch can be neither written nor readable in the cache. */
     if (f->offset >= log_position_after(log, log->written_index).offset) {
         f->wait.ready = file_read_ready;
         log_wait_written(log, &f->wait, log->written_index + 1);

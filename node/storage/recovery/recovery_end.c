@@ -37,7 +37,7 @@ static bool pass_bad_batch(struct end_search *s)
 
     if (!recovery_read_header(s->recovery, s->file, s->at.position, &bad) || bad.last_offset_delta < -1 ||
         !next_begins_at(s, s->at.position + bad.size, &next) ||
-        next.base_offset != s->at.offset + bad.last_offset_delta + 1)
+        next.base_offset != s->at.offset + batch_offset_count(&bad))
         return false;
     if (bad.size == BATCH_GAP_SIZE && bad.last_offset_delta == -1)
         return false; /* It may be a gap, which stands for any number of entries. */

@@ -14,7 +14,7 @@ enum { FIGURES_TIMEOUT_MS = 1000 };
 #define TOPIC_FIGURE_FIELDS                                                                                  \
     INTEGER("records", OPTIONAL, "The number of retained offsets."),                                         \
         INTEGER("end_offsets", OPTIONAL,                                                                     \
-                "The sum of the end offsets, whose growth is the rate of appends."),                         \
+                "The sum of the end offsets, less the skipped ones. It grows with the appends."),            \
         INTEGER("size_bytes", OPTIONAL, "The size of the leaders' replicas."),                               \
         INTEGER("remote_bytes", OPTIONAL, "The size of its records in the bucket, unless that is 0.")
 /* Adds TOPIC_FIGURE_FIELDS to the page's items, and responds. */

@@ -218,8 +218,8 @@ static void take_window(struct scanning *s)
     for (; left > 0 && s->count < s->limit; s->count++)
         json_array_append(s->messages, json_array_get(s->window_messages, --left));
     s->bytes += s->window_bytes;
-    s->rest.end_offset =
-        left > 0 ? row_integer(json_array_get(s->window_messages, left), "offset") : s->scan.cursor.offset;
+    s->rest.end_offset = left > 0 ? row_integer(json_array_get(s->window_messages, left), "offset")
+                                  : s->scan.cursor.offset - s->req.skipped_before;
     leave_finished_partition(s);
 }
 

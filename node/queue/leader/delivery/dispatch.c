@@ -1,7 +1,7 @@
+#include "node/queue/leader/delivery/dispatch.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/affinity.h"
-#include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/replay.h"
@@ -292,7 +292,9 @@ static uint64_t share_per_turn(const struct served_queue *q)
     size_t holders = q->holders->eligible.count;
     if (holders <= 1)
         return UINT64_MAX;
-    uint64_t available = (uint64_t)(served_queue_end(q) - s->passed) + s->open.messages_in[MESSAGE_READY];
+    const int64_t end = served_queue_end(q);
+    uint64_t available =
+        (uint64_t)(end - s->passed - served_queue_skips_ahead(q, end)) + s->open.messages_in[MESSAGE_READY];
     uint64_t share = (available < allowance(q) ? available : allowance(q)) / holders;
     if (share < RUN_MIN || q->filter != NULL ||
         q->settings.ordered_by_key) /* `available` may be far too high. */

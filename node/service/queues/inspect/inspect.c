@@ -1,6 +1,6 @@
 /* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
-#include "node/service/queues/inspect/events.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/inspect/events.h"
 
 #include "node/cluster/routing_lease.h"
 #include "node/service/data/partition_query.h"
@@ -363,6 +363,7 @@ static void on_scanned(struct inspect_op *op, const Flotilla__QueueResult *resul
     }
     op->req->oldest_offset = first + result->oldest_offset;
     op->req->missed = result->missed;
+    op->req->skipped_before = result->skipped_before;
     if (op->scan.edited != NULL)
         op->router->counters.edits += result->count;
     if (op->is_checked) {
@@ -638,7 +639,7 @@ static void on_stream_measured(struct partition_query *query, int status)
     int64_t start = query->summary.start_offset, end = query->summary.end_offset;
     const struct topic_meta *topic = metadata_topic_by_id(router_metadata(op->router), q->topic_id);
     op->req->leader_id = query->leader_id;
-    op->req->stats = (struct queue_stats){.ready = (uint64_t)(end - start),
+    op->req->stats = (struct queue_stats){.ready = (uint64_t)query->summary.records,
                                           .is_estimate = topic_config_compacts(&topic->config),
                                           .position = {start, end, end}};
     op->partitions = memory_dup(&op->req->stats, sizeof op->req->stats);

@@ -53,7 +53,8 @@ struct inspect_req {
     int64_t oldest_offset; /* After a scan: the step's log has no unsettled message below it. */
     uint64_t
         missed; /* With includes_settled: the offsets that the step has passed because they are deleted. */
-    bool is_complete; /* True if the scan has reached the end. */
+    int64_t skipped_before; /* The number of offsets just before the step's start that the log has skipped. */
+    bool is_complete;       /* True if the scan has reached the end. */
     unsigned
         changes_sent; /* Above 1, `count` may omit what an earlier attempt of a scan's step has changed. */
     /* The counts and the position of each partition, after a successful queue_describe. Those of an inbox

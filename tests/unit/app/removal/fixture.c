@@ -120,7 +120,7 @@ void write_batches(unsigned count)
         for (int64_t offset = base; offset < base + BATCH_RECORDS; offset++) {
             static const char value[LARGE_VALUE];
             const struct record_header header = {"n", 1, (const unsigned char *)"01" + offset % 2, 1};
-            batch_builder_add(&builder, first_ms + offset, NULL, 0, value, value_size, &header, 1);
+            batch_builder_add(&builder, first_ms + offset % OFFSETS, NULL, 0, value, value_size, &header, 1);
         }
         assert_int_equal(batch_builder_finish(&builder, &options, &bytes), 0);
         int status = PENDING;
@@ -257,14 +257,14 @@ int64_t receive(const char *queue)
     if (message == NULL)
         return -1;
     int64_t offset = json_integer_value(json_object_get(message, "offset"));
-    strcpy(receipts[offset], json_string_value(json_object_get(message, "receipt")));
+    strcpy(receipts[offset % OFFSETS], json_string_value(json_object_get(message, "receipt")));
     return offset;
 }
 
 void settle(const char *queue, int64_t offset, const char *outcome)
 {
-    CALL("settleMessage", "{'queue': '%s', 'receipt': '%s', 'outcome': '%s'}", queue, receipts[offset],
-         outcome);
+    CALL("settleMessage", "{'queue': '%s', 'receipt': '%s', 'outcome': '%s'}", queue,
+         receipts[offset % OFFSETS], outcome);
 }
 
 void consume(const char *queue, int64_t offset, const char *outcome)

@@ -1,0 +1,232 @@
+/* Tests the offsets that a log skips after a loss of records: readers pass them, and nothing counts them. */
+#include "node/cluster/internal.h"
+#include "node/cluster/recovery/offset_floor.h"
+#include "node/queue/log/batch_walk.h"
+#include "tests/unit/app/removal/fixture.h"
+
+static void on_raised(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
+{
+    (void)data, (void)uncertain;
+    assert_true(status == 0 && response->error == 0);
+}
+
+/* Makes all logs skip, and returns their new end. */
+static int64_t raise_floor(void)
+{
+    struct cluster *c = cluster.nodes[leader()]->cluster;
+    Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
+    body.offset_floor = offset_after_loss(cluster_time_ms(c), end_offset());
+    body.raises_all_floors = true;
+    const Flotilla__ControllerRequest request =
+        request_for_command(METADATA_COMMAND(RECOVER, .recover = &body));
+    request_send(c, &request, WAIT_MS, on_raised, NULL);
+    WAIT_UNTIL(end_offset() == body.offset_floor);
+    run(3000);
+    return body.offset_floor;
+}
+
+static void on_fetched(struct fetch_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+/* Reads to the end like a Kafka consumer, and returns the number of records. */
+static int count_from(int64_t offset)
+{
+    int count = 0;
+    while (offset < end_offset()) {
+        int status = PENDING;
+        struct fetch_req req = {.data = &status};
+        partition_fetch(replica(leader()), &req, offset, 20000, NULL, on_fetched);
+        WAIT_UNTIL(status != PENDING);
+        assert_true(status == 0 && req.read.n > 0);
+        struct batch_walk walk = {.slices = req.read.slices, .count = req.read.n};
+        struct batch_header header;
+        for (struct slice batch; batch_walk_next(&walk, &header, &batch); count += header.record_count) {
+            assert_false(batch_is_skip(&header));
+            offset = batch_next_offset(&header);
+        }
+        while (req.read.n > 0)
+            slice_unref(&req.read.slices[--req.read.n]);
+    }
+    return count;
+}
+
+/* Returns a member of the first element of a list in the last result. */
+static int64_t first_of(const char *list, const char *name)
+{
+    const json_t *value = json_object_get(json_array_get(json_object_get(result, list), 0), name);
+    assert_non_null(value);
+    return json_integer_value(value);
+}
+
+static void test_offset_after_loss_exceeds_a_lost_skip_with_any_clock(void **state)
+{
+    (void)state;
+    static const int64_t times_ms[] = {0, 1500000000000, 1800000000000, 4000000000000};
+    static const int64_t ends[] = {0, 5000000000, 200000000000000};
+    for (size_t t = 0; t < sizeof times_ms / sizeof *times_ms; t++)
+        for (size_t e = 0; e < sizeof ends / sizeof *ends; e++) {
+            int64_t first = offset_after_loss(times_ms[t], ends[e]);
+            assert_in_range(first, ends[e] + UINT32_MAX, INBOX_FIRST_OFFSET / 2);
+            assert_true(offset_after_loss(times_ms[t] + 1000, ends[e]) >= first + 1000000);
+        }
+}
+
+static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **state)
+{
+    (void)state;
+    open_topic(1, SMALL_SEGMENTS);
+    write_batches(1);
+    const int64_t floor = raise_floor();
+    assert_int_equal(count_from(0), 10);
+    assert_int_equal(count_from(15), 0);
+    write_batches(30);
+    const unsigned wiped = (leader() + 1) % NODES;
+    crash(wiped);
+    restart(wiped, true);
+    fail_over();
+    assert_int_equal(end_offset(), floor + 300);
+    assert_int_equal(count_from(0), 310);
+    assert_int_equal(count_from(15), 300);
+    for (unsigned node = 0; node < NODES; node++)
+        assert_int_equal(partition_skips(replica(node))->offsets, floor - 10);
+    close_cluster();
+}
+
+static void test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip(void **state)
+{
+    (void)state;
+    open_topic(2, SMALL_SEGMENTS);
+    attach("all", ALL);
+    write_batches(1);
+    const int64_t floor = raise_floor();
+    CALL("trimTopic", "{'topic': 't', 'to': 'end'}");
+    run(3000);
+    assert_int_equal(partition_start_offset(replica(leader())), floor);
+    assert_int_equal(count_from(10), 0);
+    write_batches(1);
+    assert_int_equal(count_from(10), 10);
+    assert_true(partition_has_overtaken(replica(leader()), 9));
+    assert_int_equal(figure("all", "lost"), 10);
+    assert_int_equal(figure("all", "published"), 20);
+    close_cluster();
+}
+
+static void test_lag_shift_and_last_records_omit_a_skip(void **state)
+{
+    (void)state;
+    open_topic(3, SMALL_SEGMENTS);
+    write_batches(1);
+    CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 7}");
+    const int64_t floor = raise_floor();
+    write_batches(1);
+    CALL("getGroup", "{'group': 'g'}");
+    assert_int_equal(first_of("partitions", "lag"), 13);
+    CALL("shiftGroup", "{'group': 'g', 'topic': 't', 'by': 5}");
+    assert_int_equal(first_of("partitions", "after"), floor + 2);
+    CALL("readRecords", "{'topic': 't', 'partition': 0, 'last': 12}");
+    assert_int_equal(first_of("records", "offset"), 8);
+    CALL("listTopics", "{'figures': true}");
+    assert_int_equal(first_of("items", "records"), 20);
+    close_cluster();
+}
+
+static void test_attached_queues_count_exactly_across_skips(void **state)
+{
+    (void)state;
+    static const char *const policies[] = {SMALL_SEGMENTS, "'retention.policy': 'interest'",
+                                           "'retention.policy': 'workqueue'", "'retention.messages': '20'"};
+    for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
+        open_topic(4, policies[i]);
+        attach("all", i % 2 == 0 ? ALL : "'count-backlog': 'true'");
+        write_batches(1);
+        const int64_t floor = raise_floor();
+        write_batches(1);
+        (void)raise_floor();
+        for (int64_t n = 0; n < 20; n++) {
+            assert_int_equal(figure("all", "ready"), 20 - n);
+            assert_int_equal(figure("all", "published"), 20);
+            consume("all", n < 10 ? n : floor + n - 10, "done");
+        }
+        assert_int_equal(receive("all"), -1);
+        assert_int_equal(figure("all", "ready") + figure("all", "purged") + figure("all", "lost"), 0);
+        assert_false(json_is_true(json_object_get(result, "totals_estimated")));
+        close_cluster();
+    }
+}
+
+static void test_removal_across_a_skip_counts_only_records(void **state)
+{
+    (void)state;
+    open_topic(5, SMALL_SEGMENTS);
+    attach("all", ALL);
+    write_batches(1);
+    const int64_t floor = raise_floor();
+    write_batches(1);
+    assert_int_equal(partition_erase(replica(leader()), 8, floor + 3), 0);
+    run(3000);
+    fail_over();
+    assert_int_equal(count_from(0), 15);
+    assert_int_equal(figure("all", "ready"), 15);
+    CALL("purgeQueue", "{'queue': 'all'}");
+    assert_int_equal(figure("all", "purged"), 20);
+    assert_int_equal(figure("all", "published"), 20);
+    close_cluster();
+}
+
+static void test_length_limit_of_a_queue_with_one_replica_omits_a_skip(void **state)
+{
+    (void)state;
+    open_topic(6, SMALL_SEGMENTS);
+    CALL("putQueue", "{'queue': 'q', 'settings': {'replicas': '1', 'max-length': '3', 'priorities': '3', "
+                     "'overflow': 'reject-publish'}}");
+    CALL("publishToQueue", "{'queue': 'q', 'value': 'a'}");
+    const int64_t floor = raise_floor();
+    CALL("publishToQueue", "{'queue': 'q', 'value': 'b'}");
+    CALL("publishToQueue", "{'queue': 'q', 'value': 'c', 'priority': 2}");
+    assert_int_equal(figure("q", "ready"), 3);
+    consume("q", floor + 1, "done");
+    consume("q", 0, "done");
+    consume("q", floor, "done");
+    assert_int_equal(figure("q", "published"), 3);
+    close_cluster();
+}
+
+static void test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk(void **state)
+{
+    (void)state;
+    struct client c;
+    open_topic(7, SMALL_SEGMENTS);
+    const int64_t floor = raise_floor();
+    local_nodes_connect(&cluster, 0, &c);
+    create_configured_topic(&c, "later", 1, 1, SMALL_SEGMENTS, topic_id);
+    client_close(&c);
+    group_id =
+        metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "later")->partitions[0].raft_group_id;
+    write_batches(1);
+    const unsigned node = leader();
+    assert_int_equal(partition_first_offset(replica(node)), floor);
+    crash(node);
+    restart(node, true);
+    const int64_t end = end_offset();
+    assert_true(end > floor + 10);
+    fail_over();
+    assert_int_equal(end_offset(), end);
+    close_cluster();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock),
+        cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
+        cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
+        cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
+        cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
+        cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
+        cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
+        cmocka_unit_test(test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
