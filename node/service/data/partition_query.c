@@ -193,8 +193,7 @@ static void handle_stream_response(struct pending_query *p, int status, const Fl
                                          .first_offset = r->start_offset,
                                          .end_offset = r->end_offset,
                                          .first_timestamp_ms = r->first_timestamp_ms,
-                                         .last_timestamp_ms = r->last_timestamp_ms,
-                                         r->records};
+                                         .last_timestamp_ms = r->last_timestamp_ms};
     query->count = r->stream->count;
     query->items = (struct slice){NULL, r->stream->items.data, r->stream->items.len};
     query->next_offset = r->next_offset;
@@ -217,8 +216,9 @@ static void handle_response(struct pending_query *p, int status, const Flotilla_
     } else if (p->request.action == FLOTILLA__QUERY__ACTION__READ) {
         finish_read(p, r->batch, p->request.offset);
     } else {
-        p->query->summary = (struct partition_summary){r->start_offset, r->end_offset, r->size_bytes,
-                                                       r->first_timestamp_ms, r->last_timestamp_ms};
+        p->query->summary =
+            (struct partition_summary){r->start_offset,       r->end_offset,        r->size_bytes,
+                                       r->first_timestamp_ms, r->last_timestamp_ms, r->records};
         p->query->batches = (struct slice){NULL, r->batch.data, r->batch.len};
         p->query->next_offset = r->next_offset;
         finish(p, 0);

@@ -1,6 +1,7 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
 #include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "node/partition/tiering/remote_call.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
