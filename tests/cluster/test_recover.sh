@@ -55,8 +55,7 @@ for node in 2 3; do flotilla local kill $node --dir c >/dev/null; done
 exits 1 'node 2 does not respond' cluster recover --lost 3 --accept-data-loss
 prints '\(metadata\) 1 .* t/0 1 3 1:3 queue jobs/0 .*__transaction_state/0 .*nothing was changed' cluster recover --lost 2,3
 prints '"dry_run":true.*"topic":"t".*"chosen":1,"end_offset":3' cluster recover --lost 2,3 --json
-prints ' t/0 1 3 1:3 .*the lost nodes are retired.* END OFFSET readers solo 0 2 0 Stop their consumers' \
-    cluster recover --lost 2,3 --accept-data-loss
+prints ' t/0 1 3 1:3 .*the lost nodes are retired' cluster recover --lost 2,3 --accept-data-loss
 prints '^no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
 
 # The places of the lost nodes stay in the targets, but no replica is on its way there.
@@ -71,7 +70,6 @@ echo c | flotilla produce t --transactional-id writer
 eventually prints '^a b c $' consume t --from beginning --exit-at-end
 prints '^c $' consume t --group readers --exit-at-end
 printf 'p\nq\nr\n' | flotilla produce solo
-flotilla group reset readers --topic solo --partition 0 --to 0 >/dev/null
 prints '^p q r $' consume solo --group readers --exit-at-end
 echo second | flotilla queue send jobs >/dev/null
 prints 'first second' queue receive jobs --count 2

@@ -196,7 +196,7 @@ static void test_wal_loss_on_all_nodes_waits_for_forced_recovery(void **state)
         scenario_start_node(s, node);
     }
     scenario_wait_settled(s);
-    assert_int_equal(produce_one(s, s->topic), 0);
+    assert_true(produce_one(s, s->topic) > UINT32_MAX);
     scenario_end(s);
 }
 
@@ -254,7 +254,8 @@ static void test_only_replica_with_missing_wal_file_waits_for_forced_recovery(vo
     scenario_kill(s, node);
     corrupt_wal(s, node, corrupt_delete_wal, path);
     expect_stopped_until_forced(s, node);
-    assert_int_equal(produce_one(s, "sole"), 0);
+    assert_true(produce_one(s, "sole") > UINT32_MAX);
+    scenario_wait_log(s, node, 0, "group=sole/0 end_offset=0 next_offset=");
     scenario_end(s);
 }
 
@@ -282,7 +283,8 @@ static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(
     scenario_kill(s, node);
     corrupt_wal(s, node, flip_third_value, path);
     expect_stopped_until_forced(s, node);
-    assert_int_equal(produce_one(s, "sole"), 2);
+    assert_true(produce_one(s, "sole") > UINT32_MAX);
+    scenario_wait_log(s, node, 0, "group=sole/0 end_offset=2 next_offset=");
     scenario_end(s);
 }
 

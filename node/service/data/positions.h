@@ -26,8 +26,8 @@ struct list_offset_call {
     /* Set by the caller. */
     struct partition_call partition;
     int64_t target_ms;
-    int64_t
-        rewind; /* With POSITION_END, the result lies this many offsets earlier, apart from skipped ones. */
+    /* With POSITION_END, the result lies this many offsets earlier. Skipped ones do not count. */
+    int64_t rewind;
     struct isolation isolation;
     uint32_t bucket_wait_ms; /* Limits a search of the bucket. 0 selects the default. */
 

@@ -3,6 +3,8 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/recovery/recovery.h"
+#include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "node/transaction/runtime.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
@@ -93,6 +95,17 @@ static int64_t write_records(uint32_t index, const char *prefix)
     client_close(&c);
     run_for(100);
     return offset;
+}
+
+/* Returns the offset at which the partition continues, having skipped from `end_offset` on. */
+static int64_t skip_end(uint32_t index, int64_t end_offset)
+{
+    unsigned leader = await_partition_leader(cluster, "t", index);
+    const struct partition *p =
+        broker_partition(nodes.nodes[leader]->broker, partition_on(leader + 1, index)->raft_group_id);
+    struct offset_run skip = offset_set_from(partition_skips(p), 0);
+    assert_int_equal(skip.first, end_offset);
+    return skip.end;
 }
 
 static unsigned count_records(uint32_t index, int64_t offset, const char *prefix)
@@ -247,7 +260,7 @@ static void test_recovery_of_one_node_of_three_keeps_records_and_skips_ids(void 
     recover(1, "23");
     assert_int_equal(report.count, 4);
     assert_int_equal(count_records(0, 0, "a"), RECORDS);
-    assert_int_equal(write_records(0, "b"), RECORDS);
+    assert_int_equal(write_records(0, "b"), skip_end(0, RECORDS));
     assert_int_equal(partition_target(partition_on(1, 0)).count, 3);
 
     struct metadata *m = metadata_log_preview(&node(1)->metadata_log); /* It passes through a snapshot. */
@@ -329,7 +342,7 @@ static void assert_both_survivors_serve(void)
     assert_non_null(metadata_topic(cluster_metadata(node(1)), "late"));
     assert_int_equal(count_records(0, 0, "a"), RECORDS);
     AWAIT(partition_voters(partition_on(1, 0)).count == 2);
-    assert_int_equal(write_records(0, "b"), RECORDS);
+    assert_int_equal(write_records(0, "b"), skip_end(0, RECORDS));
     (void)await_partition_leader(cluster, "late", 0);
 }
 
@@ -379,7 +392,7 @@ static void test_partition_without_survivor_restarts_empty_despite_deleted_recor
     recover(2, "345");
     assert_int_equal(reported("t", index)->survivor_count, 0);
     assert_null(reported("t", unaffected));
-    assert_int_equal(write_records(index, "b"), 0);
+    assert_int_equal(write_records(index, "b"), skip_end(index, 0));
     run_for(3000);
     assert_int_equal(count_records(index, 0, "b"), RECORDS);
     cluster_leader(node(1), partition_on(1, index)->raft_group_id, &epoch);
@@ -437,7 +450,7 @@ static void test_corrupt_survivor_continues_with_its_remaining_records(void **st
     recover(1, "23");
     assert_false(reported("t", 0)->survivors[0].is_intact);
     assert_int_equal(count_records(0, 0, "a"), RECORDS);
-    assert_int_equal(write_records(0, "b"), RECORDS);
+    assert_int_equal(write_records(0, "b"), skip_end(0, RECORDS));
 }
 
 static void test_wiped_survivor_is_refilled_by_intact_one(void **state)
@@ -503,7 +516,7 @@ static void test_transaction_without_coordinator_is_aborted_and_producer_gets_ne
     run_for(4 * TRANSACTION_MS);
     assert_int_equal(partition_outcome(cluster, "t", 0).last_stable_offset, 0);
     run_for(60000);
-    assert_int_equal(partition_outcome(cluster, "t", 0).last_stable_offset, 2);
+    assert_int_equal(partition_outcome(cluster, "t", 0).last_stable_offset, skip_end(0, 1) + 1);
     assert_int_equal(partition_outcome(cluster, "t", 0).aborts, 1);
 
     assert_int_equal(test_producer_send(&idle, "t", 0), ERR_FENCED_PRODUCER);
@@ -511,7 +524,7 @@ static void test_transaction_without_coordinator_is_aborted_and_producer_gets_ne
     assert_true(producer.req.producer_id > UINT32_MAX);
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
     assert_int_equal(test_producer_end(&producer, true), 0);
-    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == 4);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset == skip_end(0, 1) + 3);
 }
 
 static void ignore_name(void *data, const char *name)

@@ -3,6 +3,8 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/restore/restore.h"
+#include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -155,12 +157,17 @@ static void await_phase(struct local_nodes *c, enum restore_phase phase)
 
 /* ---- records ---- */
 
-static void connect_to_leader(struct local_nodes *c, uint32_t partition, struct client *client)
+/* Returns the partition's skipped offsets. The other helpers take offsets that do not count them. */
+static const struct offset_set *connect_to_leader(struct local_nodes *c, uint32_t partition,
+                                                  struct client *client)
 {
     local_nodes_connect(c, first_node(c), client);
     uint32_t leader = find_leader(client, "t", partition, 0);
     client_close(client);
     local_nodes_connect(c, leader - 1, client);
+    const struct node *node = c->nodes[leader - 1];
+    uint64_t id = metadata_topic(cluster_metadata(node->cluster), "t")->partitions[partition].raft_group_id;
+    return partition_skips(broker_partition(node->broker, id));
 }
 
 /* Appends a batch to each partition. Returns the first error. */
@@ -170,9 +177,9 @@ static int append(struct local_nodes *c, const char *prefix, int64_t expected_of
     for (uint32_t i = 0; error == 0 && i < PARTITIONS; i++) {
         struct client client;
         int64_t offset;
-        connect_to_leader(c, i, &client);
+        const struct offset_set *skips = connect_to_leader(c, i, &client);
         if ((error = produce(&client, topic_id, i, prefix, RECORDS, -1, &offset)) == 0)
-            assert_int_equal(offset, expected_offset);
+            assert_int_equal(offset, skips_move(skips, 0, expected_offset));
         client_close(&client);
     }
     return error;
@@ -183,8 +190,9 @@ static void expect_last_batch(struct local_nodes *c, const char *prefix, int64_t
 {
     for (uint32_t i = 0; i < PARTITIONS; i++) {
         struct client client;
-        connect_to_leader(c, i, &client);
-        assert_int_equal(read_back(&client, topic_id, i, offset, prefix), RECORDS);
+        const struct offset_set *skips = connect_to_leader(c, i, &client);
+        assert_int_equal(read_back(&client, topic_id, i, skips_move(skips, 0, offset), prefix), RECORDS);
+        assert_int_equal(skips->runs == 0, status_of(c).is_final);
         client_close(&client);
     }
     assert_int_equal(append(c, "next", offset + RECORDS), 0);
@@ -428,9 +436,9 @@ static void test_missing_object_stops_restore_and_earlier_restore_point_reuses_d
     await_switch(&host);
     assert_in_range(sim_bucket_counts(store).get_bytes - downloaded_bytes, 0, downloaded_bytes / 4);
     int64_t offset;
-    connect_to_leader(&host, 0, &client);
+    const struct offset_set *skips = connect_to_leader(&host, 0, &client);
     assert_int_equal(produce(&client, topic_id, 0, "next", 1, -1, &offset), 0);
-    assert_int_equal(offset, RECORDS + 20000);
+    assert_int_equal(skips_distance(skips, 0, offset), RECORDS + 20000);
     client_close(&client);
     assert_int_equal(call(&host, "cancelRestore", "{}"), ERR_CONFLICT);
 }

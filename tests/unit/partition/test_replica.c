@@ -309,8 +309,8 @@ static void test_snapshot_restore_keeps_start_offset(void **state)
     bytes_close(&snapshot);
 }
 
-/* The only replica has lost its log tail, so the log now ends below the start offset. New records that reuse
- * the lost offsets must be readable. */
+/* The only replica has lost its log tail, so the log now ends below the start offset. The start must not lie
+ * beyond the end. */
 static void test_start_offset_is_capped_at_log_end_after_log_tail_is_lost(void **state)
 {
     struct fixture *f = *state;

@@ -198,6 +198,10 @@ static int64_t check_records(struct slice *slices, unsigned count, int64_t offse
     for (struct slice batch; batch_walk_next(&walk, &header, &batch); offset = batch_next_offset(&header)) {
         struct batch_reader reader;
         struct record r;
+        if (header.record_count == 0 &&
+            offset_set_skip(&leading()->skips, offset) == batch_next_offset(&header))
+            continue;
+        offset = offset_set_skip(&leading()->skips, offset);
         assert_in_range(offset, header.base_offset, batch_next_offset(&header) - 1);
         assert_int_equal(batch_reader_init(&reader, batch.data, batch.size, BATCH_MAX_SIZE), 0);
         while (!batch_is_transactional(&header) && batch_reader_next(&reader, &r) == 1)

@@ -531,8 +531,8 @@ static void test_only_replica_that_loses_uploaded_records_continues_after_them(v
     struct log *log = partition_storage(leading());
     assert_int_equal(log_read_range(log, &range, log_first_index(log), log_last_index(log), 4096, on_range),
                      0);
-    WAIT_UNTIL(replica(node) != NULL && replica(node)->high_watermark < 200 * BATCH_RECORDS);
-    assert_int_equal(leading()->high_watermark, end);
+    WAIT_UNTIL(replica(node) != NULL && replica(node)->skips.runs > 0);
+    assert_int_equal(offset_set_from(&leading()->skips, 0).first, end);
     write_batches(100);
     settle();
     assert_history(0);

@@ -123,11 +123,11 @@ static void test_lag_shift_and_last_records_omit_a_skip(void **state)
     write_batches(1);
     CALL("getGroup", "{'group': 'g'}");
     assert_int_equal(first_of("partitions", "lag"), 13);
-    CALL("shiftGroup", "{'group': 'g', 'topic': 't', 'by': 5}");
+    CALL("shiftGroup", "{'group': 'g', 'by': 5}");
     assert_int_equal(first_of("partitions", "after"), floor + 2);
     CALL("readRecords", "{'topic': 't', 'partition': 0, 'last': 12}");
     assert_int_equal(first_of("records", "offset"), 8);
-    CALL("listTopics", "{'figures': true}");
+    CALL("listTopics", "{'hide_internal': true, 'figures': true}");
     assert_int_equal(first_of("items", "records"), 20);
     close_cluster();
 }
@@ -184,11 +184,11 @@ static void test_length_limit_of_a_queue_with_one_replica_omits_a_skip(void **st
     CALL("publishToQueue", "{'queue': 'q', 'value': 'a'}");
     const int64_t floor = raise_floor();
     CALL("publishToQueue", "{'queue': 'q', 'value': 'b'}");
-    CALL("publishToQueue", "{'queue': 'q', 'value': 'c', 'priority': 2}");
+    CALL("publishToQueue", "{'queue': 'q', 'value': 'c'}");
     assert_int_equal(figure("q", "ready"), 3);
-    consume("q", floor + 1, "done");
     consume("q", 0, "done");
     consume("q", floor, "done");
+    consume("q", floor + 1, "done");
     assert_int_equal(figure("q", "published"), 3);
     close_cluster();
 }
