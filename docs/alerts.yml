@@ -204,6 +204,10 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "the archive of {{ $labels.instance }} belongs to another cluster"}
+      - alert: FlotillaBackupDamaged
+        expr: flotilla_backup_damaged_objects > 0
+        labels: {severity: warning}
+        annotations: {summary: "the archive of {{ $labels.instance }} has damaged objects; flotilla backup status names them"}
       - alert: FlotillaRemoteStorageFailing
         expr: flotilla_remote_failing > 0
         for: 2m

@@ -3,21 +3,25 @@
  *
  * The sweep deletes the oldest cuts first, and the data objects last. Damage therefore counts only if the
  * cut's chain is still in the bucket after the damage has been seen. */
+#include "node/archive/verify.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
 #include "node/archive/remote/check.h"
-#include "node/archive/verify.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { CHARGED_MIN_BYTES = 256 << 10 }; /* The rate of bytes thereby limits the requests too. */
 
 struct archive_verify {
     struct env *env;
     struct bucket *bucket;
     void (*done)(void *data);
+    void (*suspected)(void *data, const Flotilla__Archive__Damage *damage); /* May be NULL. */
     void *data;
     struct verify_report report;
     struct history_req history;
@@ -30,8 +34,13 @@ struct archive_verify {
     bool lacks_catalog;
     bool is_outside; /* The cuts until the next full one are being deleted. */
 
+    Flotilla__Archive__Position *position; /* NULL unless the check is paced. */
+    uint64_t bytes_per_s;
+    struct env_timer pause;
+    bool has_resumed;
+
     /* The current cut. */
-    uint64_t number, full_cut;
+    uint64_t number, full_cut, cut_bytes;
     bool is_restore_point, is_whole;
     int64_t restore_point_ms;
     uint64_t suspect_count; /* Its damage, which follows the confirmed one in the report's array. */
@@ -47,6 +56,7 @@ static void stop(struct archive_verify *v)
 {
     while (!list_empty(&v->fetches))
         fetch_destroy(LIST_ITEM(list_first(&v->fetches), struct fetch, node));
+    env_timer_stop(v->env, &v->pause);
     remote_check_destroy(v->remote);
     v->remote = NULL;
     history_close(&v->history);
@@ -64,21 +74,78 @@ static void finish(struct archive_verify *v, int status, const char *message)
     v->done(v->data);
 }
 
-static void suspect(struct archive_verify *v, const char *name, int status, const char *message)
+uint64_t archive_verify_pause_ms(uint64_t size, uint64_t bytes_per_s)
 {
+    return max_u64(size, CHARGED_MIN_BYTES) * 1000 / bytes_per_s;
+}
+
+static uint64_t pause_ms(const struct archive_verify *v, uint64_t size)
+{
+    return v->position != NULL ? archive_verify_pause_ms(size, v->bytes_per_s) : 0;
+}
+
+static void suspect(struct archive_verify *v, const Flotilla__Archive__Damage *object, int status)
+{
+    if (v->suspected != NULL)
+        v->suspected(v->data, object);
     uint64_t at = v->report.damage_count + v->suspect_count++;
     v->may_be_swept |= status != ERR_WRONG_KEY;
     if (at >= VERIFY_DAMAGE_MAX)
         return;
     struct verify_damage *damage = &v->report.damage[at];
     damage->status = status;
-    snprintf(damage->name, sizeof damage->name, "%s", name);
-    snprintf(damage->message, sizeof damage->message, "%s", message);
+    snprintf(damage->name, sizeof damage->name, "%s", object->name);
+    snprintf(damage->message, sizeof damage->message, "%s", object->message);
+}
+
+static void suspect_cut(struct archive_verify *v, uint64_t number, int status, bool is_invalid, char *message)
+{
+    Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    char name[BUCKET_NAME_SIZE];
+    archive_cut_name(number, object.name = name);
+    object.message = message;
+    object.is_invalid = is_invalid;
+    object.witness_cut = number - 1;
+    suspect(v, &object, status);
+}
+
+static void suspect_data(struct archive_verify *v, struct fetch *f)
+{
+    Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    char name[BUCKET_NAME_SIZE];
+    archive_object_name(&f->extents[0].extent, object.name = name);
+    object.message = f->message;
+    object.size = f->end;
+    object.is_invalid = f->is_invalid;
+    object.witness_cut = v->number;
+    suspect(v, &object, f->status);
 }
 
 /* ---- ending a cut ---- */
 
 static void load_cut(struct archive_verify *v, uint64_t number);
+
+static void load_next_cut(struct env_timer *timer)
+{
+    struct archive_verify *v = container_of(timer, struct archive_verify, pause);
+    load_cut(v, v->number + 1);
+}
+
+/* A paced check may be slower than the sweep. It never reads an object twice, and does not follow the newest
+ * cut, or it would never end. */
+static void leave_swept_cut(struct archive_verify *v, const struct history_req *window)
+{
+    uint64_t next = max_u64(v->number + 1, window->oldest_cut);
+    if (v->position == NULL) {
+        remote_check_withdraw(v->remote);
+        if (window->newest == NULL || window->newest->full_cut > v->last)
+            v->last = window->newest_cut;
+    } else if (v->lacks_catalog || v->number < v->last) {
+        v->last = max_u64(v->last, next);
+    }
+    v->lacks_catalog = v->is_outside = true;
+    load_cut(v, next);
+}
 
 static void count_cut(struct archive_verify *v)
 {
@@ -92,7 +159,9 @@ static void count_cut(struct archive_verify *v)
         r->newest_whole_restore_point = v->number;
         r->newest_whole_restore_point_ms = v->restore_point_ms;
     }
-    load_cut(v, v->number + 1);
+    if (v->position != NULL && v->is_restore_point && !v->lacks_catalog)
+        v->position->cut = v->number;
+    env_timer_start(v->env, &v->pause, pause_ms(v, v->cut_bytes) * NS_PER_MS, load_next_cut);
 }
 
 /* Returns true if the listing has succeeded. The newest cut is checked in its turn. */
@@ -109,11 +178,7 @@ static void on_window_checked(struct history_req *req, int status)
         finish(v, status, req->message);
     } else if (v->number < req->oldest_cut || (v->full_cut < req->oldest_cut && req->newest != NULL &&
                                                v->full_cut < req->newest->full_cut)) {
-        v->lacks_catalog = v->is_outside = true;
-        remote_check_withdraw(v->remote);
-        if (req->newest == NULL || req->newest->full_cut > v->last)
-            v->last = req->newest_cut;
-        load_cut(v, max_u64(v->number + 1, req->oldest_cut));
+        leave_swept_cut(v, req);
     } else {
         count_cut(v);
     }
@@ -134,13 +199,20 @@ static void end_cut(struct archive_verify *v)
 
 /* ---- the remote objects of a restore point ---- */
 
-static void on_remote_object(void *data, const char *name, uint64_t size, int status, const char *message)
+static uint64_t on_remote_object(void *data, uint64_t raft_group_id, Flotilla__Archive__Damage *object,
+                                 int status)
 {
     struct archive_verify *v = data;
+    object->witness_cut = v->number;
     if (status != 0)
-        suspect(v, name, status, message);
+        suspect(v, object, status);
     v->report.objects += status == 0;
-    v->report.bytes += status == 0 ? size : 0;
+    v->report.bytes += status == 0 ? object->size : 0;
+    if (v->position != NULL && object->part->level == REMOTE_CHUNK) {
+        v->position->remote_group = raft_group_id;
+        v->position->remote_offset = object->part->end_offset;
+    }
+    return pause_ms(v, status == ERR_NOT_FOUND ? 0 : object->size);
 }
 
 static void on_remote_objects(void *data, int status, const char *message)
@@ -168,9 +240,14 @@ static void each_extent(struct archive_verify *v,
     }
 }
 
+static bool has_passed(const Flotilla__Archive__Position *p, const Flotilla__Archive__Extent *e)
+{
+    return e->object_cut != p->object_cut ? e->object_cut < p->object_cut : e->object_id <= p->object_id;
+}
+
 static void collect_if_new(struct archive_verify *v, const Flotilla__Archive__Extent *e)
 {
-    if (e->object_cut <= v->checked)
+    if (e->object_cut <= v->checked || (v->position != NULL && has_passed(v->position, e)))
         return;
     if ((v->extent_count & (v->extent_count + 1)) == 0)
         v->extents = memory_realloc(v->extents, (2 * v->extent_count + 1) * sizeof *v->extents);
@@ -192,30 +269,39 @@ static int compare_objects(const void *left, const void *right)
 
 static void read_objects(struct archive_verify *v);
 
+static void read_next_objects(struct env_timer *timer)
+{
+    read_objects(container_of(timer, struct archive_verify, pause));
+}
+
 static void on_fetched(struct fetch *f)
 {
     struct archive_verify *v = f->data;
     const Flotilla__Archive__Extent *object = &f->extents[0].extent;
-    char name[BUCKET_NAME_SIZE];
     if (f->status != 0 && !fetch_status_is_damage(f->status)) {
         finish(v, f->status, f->message);
         return;
     }
     if (f->status != 0)
-        suspect(v, archive_object_name(object, name), f->status, f->message);
+        suspect_data(v, f);
     if (f->status != 0 && id_map_find(&v->damaged_objects, object->object_id) == NULL)
         id_map_add(&v->damaged_objects, object->object_id, v);
     v->report.objects += f->status == 0;
     v->report.bytes += f->status == 0 ? f->end : 0;
     v->fetch_count--;
     v->fetch_bytes -= f->end;
+    if (v->position != NULL) {
+        v->position->object_cut = object->object_cut;
+        v->position->object_id = object->object_id;
+    }
+    env_timer_start(v->env, &v->pause, pause_ms(v, f->status == ERR_NOT_FOUND ? 0 : f->end) * NS_PER_MS,
+                    read_next_objects);
     fetch_destroy(f);
-    read_objects(v);
 }
 
 static void read_objects(struct archive_verify *v)
 {
-    while (v->next_extent < v->extent_count && v->fetch_count < FETCHES_MAX) {
+    while (v->next_extent < v->extent_count && v->fetch_count < (v->position != NULL ? 1 : FETCHES_MAX)) {
         const Flotilla__Archive__Extent *object = v->extents[v->next_extent];
         if (v->fetch_count > 0 && v->fetch_bytes + object->object_size > FETCHES_MAX_BYTES)
             break;
@@ -233,6 +319,10 @@ static void read_objects(struct archive_verify *v)
         return;
     if (v->damaged_objects.count > 0)
         each_extent(v, check_intact);
+    if (v->is_restore_point && v->position != NULL && !v->has_resumed) {
+        remote_check_resume(v->remote, &v->catalog, v->position);
+        v->has_resumed = true;
+    }
     if (!v->is_restore_point || !remote_check_restore_point(v->remote, &v->catalog))
         on_remote_objects(v, 0, "");
 }
@@ -254,7 +344,7 @@ static void check_catalog(struct archive_verify *v)
     if (!v->is_whole && v->catalog.header->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE) {
         snprintf(message, sizeof message, "the object %s lacks a part of a Raft group",
                  archive_cut_name(v->number, name));
-        suspect(v, name, ERR_CORRUPT, message);
+        suspect_cut(v, v->number, ERR_CORRUPT, true, message);
     }
     v->extent_count = v->next_extent = 0;
     each_extent(v, collect_if_new);
@@ -266,7 +356,7 @@ static void check_catalog(struct archive_verify *v)
 static void on_cut(struct history_req *req, int status)
 {
     struct archive_verify *v = req->data;
-    char name[BUCKET_NAME_SIZE];
+    v->cut_bytes = req->read_bytes;
     if (req->found != NULL) {
         v->full_cut = req->found->full_cut;
         v->is_restore_point = req->found->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
@@ -274,7 +364,7 @@ static void on_cut(struct history_req *req, int status)
     }
     if (fetch_status_is_damage(status)) {
         v->lacks_catalog = true;
-        suspect(v, archive_cut_name(req->bad_cut, name), status, req->message);
+        suspect_cut(v, req->bad_cut, status, req->is_invalid, req->message);
         end_cut(v);
     } else if (status != 0) {
         finish(v, status, req->message);
@@ -312,6 +402,12 @@ static void on_window(struct history_req *req, int status)
     }
     v->first = req->oldest_cut;
     v->last = req->newest_cut;
+    if (v->position != NULL) {
+        if (v->position->last_cut == 0)
+            v->position->last_cut = v->last;
+        v->first = max_u64(v->first, v->position->cut);
+        v->last = min_u64(v->last, max_u64(v->first, v->position->last_cut));
+    }
     load_cut(v, v->first);
 }
 
@@ -333,6 +429,19 @@ struct archive_verify *archive_verify_start(struct env *env, struct bucket *b, v
 void archive_verify_follow_inheritance(struct archive_verify *v, const struct bucket_options *options)
 {
     remote_check_follow_inheritance(v->remote, options);
+}
+
+void archive_verify_watch(struct archive_verify *v,
+                          void (*suspected)(void *data, const Flotilla__Archive__Damage *damage))
+{
+    v->suspected = suspected;
+}
+
+void archive_verify_pace(struct archive_verify *v, uint64_t bytes_per_s,
+                         Flotilla__Archive__Position *position)
+{
+    v->bytes_per_s = bytes_per_s;
+    v->position = position;
 }
 
 const struct verify_report *archive_verify_report(const struct archive_verify *v)

@@ -5,6 +5,7 @@
 #define ARCHIVE_VERIFY_H
 
 #include "node/bucket/bucket.h"
+#include "proto/schema/archive.pb-c.h"
 
 enum { VERIFY_DAMAGE_MAX = 20 };
 
@@ -39,6 +40,17 @@ struct archive_verify *archive_verify_start(struct env *env, struct bucket *b, v
 /* Makes a check that has just been started look for remote objects also in the archives from which the
  * cluster was restored, while it depends on them. `options` describe its bucket; their pointers are kept. */
 void archive_verify_follow_inheritance(struct archive_verify *v, const struct bucket_options *options);
+/* Makes a check that has just been started pass each object that it cannot use to `suspected`, with the
+ * `data` of the start. That happens immediately, so the sweep may be the cause. */
+void archive_verify_watch(struct archive_verify *v,
+                          void (*suspected)(void *data, const Flotilla__Archive__Damage *damage));
+/* Makes a check that has just been started read one object at a time at this rate. It continues from
+ * `position`, which must outlive it, and updates that. The report then covers only what this check has read.
+ */
+void archive_verify_pace(struct archive_verify *v, uint64_t bytes_per_s,
+                         Flotilla__Archive__Position *position);
+/* Returns the pause, in ms, that follows an object of this size at that rate. */
+uint64_t archive_verify_pause_ms(uint64_t size, uint64_t bytes_per_s);
 /* Returns the results so far. The pointer is valid until the check is destroyed. */
 const struct verify_report *archive_verify_report(const struct archive_verify *v);
 /* Cancels the check if it is running, and frees it. Accepts NULL. */

@@ -71,6 +71,10 @@ enum problem_severity {
       "recent writes.")                                                                                      \
     X(REMOTE_FAILING, "remote_storage_failing", WARNING,                                                     \
       "Repair the access to the bucket. Until then, old records are unreadable and the disks fill.")         \
+    X(BACKUP_DAMAGED, "backup_damaged", WARNING,                                                             \
+      "The cluster repairs what its disks still have. If this lasts, see docs/how-to/back-up.md.")           \
+    X(BACKUP_HISTORY_DAMAGED, "backup_history_damaged", WARNING,                                             \
+      "Find the cause, and put the object back if you can. See docs/how-to/back-up.md.")                     \
     X(REMOTE_DAMAGED, "remote_object_damaged", WARNING,                                                      \
       "Restore the named object in the bucket. See docs/how-to/topics.md.")                                  \
     X(BACKUP_CONFLICT, "backup_conflict", WARNING,                                                           \

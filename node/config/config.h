@@ -99,6 +99,8 @@ struct archive_config {
     bool is_unencrypted; /* The operator has declined encryption. */
     char credentials_file[CONFIG_PATH_SIZE];
     char ca_file[CONFIG_PATH_SIZE];
+    uint64_t verify_interval_ms; /* 0 selects the default, which depends on the window. */
+    uint64_t verify_bytes_per_s;
     uint64_t interval_ms;
     uint64_t window_ms;
     char *const *environment; /* The process's variables, for those that AWS defines. May be NULL. */

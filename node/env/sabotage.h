@@ -180,6 +180,8 @@
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
     X(OFFSETS_REUSED, "a log gives the offsets of lost records to new ones")                                 \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \
+    X(DAMAGE_FORGOTTEN, "damage in the archive is no longer reported although restore points need it")       \
+    X(DAMAGE_UNREPAIRED, "the backup does not replace a damaged object")                                     \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \
     X(QUEUE_SEARCH_SKIPS, "a search of a queue skips a message between two pages")                           \

@@ -132,6 +132,7 @@ struct slice chunk_builder_finish(struct chunk_builder *b, struct slice filter, 
     chunk->object = b->object;
     chunk->position = (uint32_t)b->size;
     chunk->size = (uint32_t)listing.size;
+    chunk->listing_crc = crc32c(0, listing.data, listing.size);
     append(b, listing.data, listing.size);
     bytes_close(&listing);
     struct slice content = {b->content, b->content->data, b->size};

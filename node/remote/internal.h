@@ -51,6 +51,8 @@ struct remote_store {
         struct range_key key;
         bool is_missing;
     } damages[REMOTE_DAMAGES_MAX];
+    remote_damage_cb watcher;
+    void *watcher_data;
     struct remote_problem read_failure, write_failure;
     struct range_pin recheck;
     struct env_timer tick; /* Runs while there is a problem. */

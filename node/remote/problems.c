@@ -120,6 +120,14 @@ static void add_damage(struct remote_store *s, const struct range_entry *e, bool
     LOG_LIMITED(&s->log_limit, env_now_ms(s->env), name, s->logger, LOG_ERROR,
                 "remote object is corrupt or missing", "object=%s reason=%s", name,
                 logger_quote(quoted, sizeof quoted, message));
+    if (s->watcher != NULL)
+        s->watcher(s->watcher_data, name, &e->range.part, message);
+}
+
+void remote_store_watch(struct remote_store *s, remote_damage_cb cb, void *data)
+{
+    s->watcher = cb;
+    s->watcher_data = data;
 }
 
 static void add_failure(struct remote_store *s, struct remote_problem *p, const char *message)

@@ -1,6 +1,5 @@
 #include "node/remote/remote_log.h"
 #include "proto/error.h"
-#include "proto/schema/remote.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -76,7 +75,7 @@ static bool follows(const struct remote_part *part, const struct remote_part *pr
 
 /* ---- parts as messages ---- */
 
-static void part_to_message(const struct remote_part *part, Flotilla__Remote__Part *m)
+void remote_part_to_message(const struct remote_part *part, Flotilla__Remote__Part *m)
 {
     flotilla__remote__part__init(m);
     m->level = part->level;
@@ -91,9 +90,10 @@ static void part_to_message(const struct remote_part *part, Flotilla__Remote__Pa
     m->end_byte = part->end_byte;
     m->max_timestamp_ms = part->max_timestamp_ms;
     m->last_epoch = part->last_epoch;
+    m->listing_crc = part->listing_crc;
 }
 
-static bool part_from_message(const Flotilla__Remote__Part *m, struct remote_part *part)
+bool remote_part_from_message(const Flotilla__Remote__Part *m, struct remote_part *part)
 {
     *part = (struct remote_part){.level = m->level,
                                  .object = {m->term, m->sequence, m->nonce},
@@ -104,7 +104,8 @@ static bool part_from_message(const Flotilla__Remote__Part *m, struct remote_par
                                  .first_byte = m->first_byte,
                                  .end_byte = m->end_byte,
                                  .max_timestamp_ms = m->max_timestamp_ms,
-                                 .last_epoch = m->last_epoch};
+                                 .last_epoch = m->last_epoch,
+                                 .listing_crc = m->listing_crc};
     return m->level <= REMOTE_LEVEL_MAX && m->size > 0 &&
            (uint64_t)m->position + m->size <= BUCKET_OBJECT_MAX_BYTES && m->first_offset >= 0 &&
            m->first_offset < m->end_offset && m->first_byte <= m->end_byte;
@@ -116,7 +117,7 @@ static Flotilla__Remote__Part **parts_to_messages(const struct remote_part *part
     Flotilla__Remote__Part **pointers = memory_alloc((count + 1) * (sizeof *pointers + sizeof **pointers));
     Flotilla__Remote__Part *messages = (void *)(pointers + count);
     for (size_t i = 0; i < count; i++)
-        part_to_message(&parts[i], pointers[i] = &messages[i]);
+        remote_part_to_message(&parts[i], pointers[i] = &messages[i]);
     return pointers;
 }
 
@@ -125,7 +126,8 @@ static struct remote_part *parts_from_messages(Flotilla__Remote__Part *const *me
 {
     struct remote_part *parts = memory_alloc((count + 1) * sizeof *parts);
     for (size_t i = 0; i < count; i++) {
-        if (!part_from_message(messages[i], &parts[i]) || (i > 0 && !follows(&parts[i], &parts[i - 1]))) {
+        if (!remote_part_from_message(messages[i], &parts[i]) ||
+            (i > 0 && !follows(&parts[i], &parts[i - 1]))) {
             free(parts);
             return NULL;
         }
@@ -146,7 +148,7 @@ void remote_change_encode(const struct remote_change *change, struct bytes *out)
 {
     Flotilla__Remote__Change m = FLOTILLA__REMOTE__CHANGE__INIT;
     Flotilla__Remote__Part part;
-    part_to_message(&change->part, &part);
+    remote_part_to_message(&change->part, &part);
     m.sequence = change->sequence;
     m.part = change->kind == REMOTE_TRIM ? NULL : &part;
     m.end_index = change->end_index;
@@ -211,7 +213,7 @@ static bool trim(struct remote_log *log, int64_t first_offset, uint64_t first_by
 static int apply_change(struct remote_log *log, const Flotilla__Remote__Change *m)
 {
     struct remote_part part;
-    if (m->part != NULL && (!part_from_message(m->part, &part) || part.level == REMOTE_BLOCK ||
+    if (m->part != NULL && (!remote_part_from_message(m->part, &part) || part.level == REMOTE_BLOCK ||
                             part.object.sequence != m->sequence))
         return ERR_CORRUPT;
     if (m->sequence != log->sequence + 1)

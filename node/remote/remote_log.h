@@ -16,6 +16,7 @@
 
 #include "node/bucket/bucket.h"
 #include "proto/bytes.h"
+#include "proto/schema/remote.pb-c.h"
 
 #define REMOTE_FOLDER "remote/"
 
@@ -36,6 +37,7 @@ struct remote_part {
     uint64_t first_byte, end_byte; /* Sums of the sizes of all earlier batches of the remote log. */
     int64_t max_timestamp_ms;      /* -1 if no record has a timestamp. */
     int32_t last_epoch;            /* The leader epoch of the last batch. */
+    uint32_t listing_crc;          /* For a chunk. It shows whether a rebuilt one has the same blocks. */
 };
 
 /* All zeros is an empty log. All fields are read-only. */
@@ -99,6 +101,10 @@ void remote_change_encode(const struct remote_change *change, struct bytes *out)
 int remote_log_apply(struct remote_log *log, const void *entry, size_t size);
 
 /* ---- encoding ---- */
+
+void remote_part_to_message(const struct remote_part *part, Flotilla__Remote__Part *m);
+/* Returns false if the message is invalid. */
+bool remote_part_from_message(const Flotilla__Remote__Part *m, struct remote_part *part);
 
 /* Appends a packed Log, or nothing if the log has never changed. */
 void remote_log_encode(const struct remote_log *log, struct bytes *out);

@@ -41,6 +41,10 @@ struct remote_store_health {
     const char *failure; /* Why reads or writes have been failing for any other reason, or NULL. */
 };
 struct remote_store_health remote_store_health(const struct remote_store *s);
+typedef void (*remote_damage_cb)(void *data, const char *name, const struct remote_part *part,
+                                 const char *message);
+/* Makes each read that finds a part corrupt or missing call `cb`. NULL ends that. */
+void remote_store_watch(struct remote_store *s, remote_damage_cb cb, void *data);
 /* Ends the reports of damage in the group's records below `offset`, which this node no longer serves. */
 void remote_store_forget(struct remote_store *s, uint64_t raft_group_id, int64_t offset);
 

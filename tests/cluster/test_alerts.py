@@ -487,6 +487,9 @@ def provoke_backup_alerts():
                 while "current" not in flotilla("backup", "status", "--bootstrap", f"127.0.0.1:{node['client_port']}", check=False):
                     time.sleep(0.05)
                 expect_none(*(alert for alert in rules if not alert.startswith("FlotillaBackup")))
+                os.remove(min(entry.path for entry in os.scandir(f"{directory}/archive/data")))
+                flotilla("backup", "verify", "--bootstrap", f"127.0.0.1:{node['client_port']}", check=False)
+                expect(Samples(), "FlotillaBackupDamaged")
             else:
                 expect(Samples(), "FlotillaBackupConflict", "FlotillaBackupBehind")
                 shutil.rmtree(f"{directory}/archive/data")

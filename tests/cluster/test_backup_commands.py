@@ -90,8 +90,12 @@ def check_damage_and_restart(c):
     assert intact_ms <= report["newest_intact_ms"] < damaged_ms, report
     fails(c, name, "backup", "verify", "--latest", status=4)
     assert {Client(address)("GET", "/backup/verification")["started_ms"] for address in c.addresses} == {report["started_ms"]}
-    c.tool("backup", "restart")
+    assert [item["object"] for item in backup(c)["damage"]] == [name]
     eventually(lambda: result(c, "backup", "verify", status=4)["newest_intact_ms"] > damaged_ms)
+    eventually(lambda: problems(c) == [("backup_history_damaged", None)])
+    assert name in c.tool("backup", "status")
+    c.tool("backup", "restart")
+    add_restore_point(c)
 
 
 def test_list_verify_and_restart():

@@ -106,6 +106,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
         sim_bucket_configure(&c->archive);
         c->archive.interval_ms = options->archive_interval_ms;
         c->archive.window_ms = options->archive_window_ms;
+        c->archive.verify_bytes_per_s = 64 << 20;
     }
     if (n->id > options->count) {
         snprintf(c->advertise_host, sizeof(c->advertise_host), "n%u", n->id);

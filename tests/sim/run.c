@@ -3,6 +3,7 @@
 #include "tests/sim/run.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
+#include "tests/sim/backup/damage.h"
 #include "tests/sim/backup/disk_copy.h"
 #include "tests/sim/backup/phases.h"
 #include "tests/sim/clocks/wrong_clocks.h"
@@ -123,9 +124,15 @@ void run_close(struct run *r)
 
 void run_seed(const struct run_options *options, struct run_result *result)
 {
-    static void (*const phases[])(struct run * r) = {
-        run_start,        run_fault_phase, run_settle, remote_convert_compacted, backup_check_archive,
-        run_audit_events, lose_majority,   NULL};
+    static void (*const phases[])(struct run * r) = {run_start,
+                                                     run_fault_phase,
+                                                     run_settle,
+                                                     remote_convert_compacted,
+                                                     backup_check_archive,
+                                                     backup_check_repair,
+                                                     run_audit_events,
+                                                     lose_majority,
+                                                     NULL};
     struct run_options chosen = *options;
     run_complete_options(&chosen);
     struct run *r = run_create(&chosen, &result->counters);

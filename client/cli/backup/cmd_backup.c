@@ -64,6 +64,22 @@ static int end_and_print(const struct cli_command *self, struct cli_session *s, 
 
 /* ---- status ---- */
 
+static void print_health(const json_t *r)
+{
+    char text[DISPLAY_TEXT_SIZE];
+    const json_t *item;
+    if (has(r, "verified_ms"))
+        display_field("Verified", "%s ago", time_between(text, r, "verified_ms", "time_ms"));
+    else
+        display_field("Verified", "not yet");
+    for (size_t i = 0; (item = json_array_get(cli_member(r, "damage"), i)) != NULL; i++) {
+        display_field(i == 0 ? "Damaged" : "", "%s", cli_member_text(item, "message"));
+        if (has(item, "replaced_ms"))
+            display_field("", "  only restore points before %s are affected",
+                          time_of(text, item, "replaced_ms"));
+    }
+}
+
 static void print_status(const json_t *r)
 {
     char text[DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
@@ -100,8 +116,7 @@ static void print_status(const json_t *r)
     if (has(r, "claimed"))
         display_field("Claimed", "a copy of this cluster, or its original, may need the archive, so nothing "
                                  "expires; once it is gone, run `flotilla backup release`");
-    if (has(r, "remote_loss"))
-        display_field("Missing", "%s", cli_member_text(r, "remote_loss"));
+    print_health(r);
     remote_copy_print(r);
 }
 
@@ -216,13 +231,12 @@ static void print_verification(const json_t *r)
     if (omitted > 0)
         display_field("", "and %" PRId64 " more", omitted);
     if (has_remote)
-        puts("\nThe cluster has no other copy of the objects under remote/. Put them back, or give their "
-             "records up;\n"
+        puts("\nAn object under remote/ is repaired only while its records are still on a disk. Otherwise,\n"
              "see docs/how-to/topics.md#an-object-of-a-topic-is-damaged.");
     if (has_other)
-        printf("\nIf the key is right and the cluster still runs, `flotilla backup restart` uploads "
-               "everything %sagain.\n",
-               has_remote ? "else " : "");
+        puts("\nThe archive's cluster replaces cuts and data objects by itself; see `flotilla backup status` "
+             "there.\n"
+             "If that cluster is lost, `flotilla restore --skip-damaged` restores the intact partitions.");
 }
 
 /* Replaces `job` until it has ended. A signal cancels it. Returns 0 or a library error. */
@@ -367,7 +381,7 @@ const struct cli_command backup_commands[] = {
     {
         .name = "backup restart",
         .arguments = "",
-        .summary = "Upload everything again, to replace damaged objects or a retired key",
+        .summary = "Upload everything again, to replace a lost archive or a retired key",
         .examples = "  flotilla backup restart",
         .run = restart,
     },

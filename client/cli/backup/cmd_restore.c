@@ -86,6 +86,16 @@ static const char *describe_state(const json_t *status)
                         : "primary, by a restore";
 }
 
+static void print_left_out(const json_t *status)
+{
+    const json_t *name;
+    if (has(status, "left_out_partitions"))
+        display_field("Left out", "%" PRId64 " damaged partition(s), whose archived records are missing here",
+                      cli_member_integer(status, "left_out_partitions"));
+    for (size_t i = 0; (name = json_array_get(cli_member(status, "left_out"), i)) != NULL; i++)
+        display_field("", "%s", json_string_value(name));
+}
+
 static void print_status(const json_t *status)
 {
     char text[3 * DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
@@ -116,6 +126,7 @@ static void print_status(const json_t *status)
         display_field("Problem", "%s", cli_member_text(status, "obstacle"));
     if (has(status, "promotion_failure"))
         display_field("Promotion", "did not happen: %s", cli_member_text(status, "promotion_failure"));
+    print_left_out(status);
     remote_copy_print(status);
     if (has(status, "clone"))
         restore_clone_print_status(cli_member(status, "clone"));
@@ -129,6 +140,7 @@ static void print_outcome(const json_t *status)
                "run\n"
                "`flotilla restore URL --allow-stale --at %s` on another empty cluster\n",
                display_exact_time(restore_point, cli_member_integer(status, "stale_ms")));
+    print_left_out(status);
     if (cli_member_is_true(status, "standby")) {
         printf("this cluster is the primary, as of the restore point %s\n%s\n",
                restore_point_of(restore_point, status),
@@ -268,6 +280,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     const char *at = NULL;
+    bool skips_damaged = false;
     struct clone_choice clone = {0};
     bool allows_stale = false;
     int64_t at_ms = 0;
@@ -277,6 +290,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
          "the newest restore point at or before this UTC time, or time ago (-5m)", 0, 0},
         {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
          "also accept a state in which partitions without a leader are older", 0, 0},
+        {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
+         "leave out the partitions that need a damaged object", 0, 0},
         {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
          0},
         {"queue", 0, CLI_TEXT, &clone.queue, "NAME", "restore only this queue, into the running cluster", 0,
@@ -289,6 +304,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     if (rc >= 0)
         return rc;
     const char *mistake = check_choice(&clone, s.rest_count > 0, allows_stale);
+    if (mistake == NULL && skips_damaged && clone.name != NULL)
+        mistake = "--skip-damaged applies only to a whole cluster";
     if (mistake != NULL) {
         cli_error(self, "%s", mistake);
         return CLI_USAGE;
@@ -305,6 +322,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
                                                  clone.queue, "vhost", clone.vhost, "name", clone.name);
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
+    if (skips_damaged)
+        json_object_set_new(arguments, "skip_damaged", json_true());
     int error = call_start(&s, clone.name != NULL ? "startClone" : "startRestore", arguments, &status);
     if (clone.name != NULL)
         return restore_clone_follow(self, &s, error, status);
@@ -398,8 +417,10 @@ static enum verdict judge_final_restore_point(const json_t *status)
 static int promote(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool is_planned = false;
+    bool is_planned = false, skips_damaged = false;
     struct cli_option options[] = {
+        {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
+         "leave out the partitions that need a damaged object", 0, 0},
         {"planned", 0, CLI_FLAG, &is_planned, NULL, "wait until the primary is demoted, and so lose nothing",
          0, 0},
         CLI_TARGET_OPTIONS(s.target),
@@ -418,7 +439,8 @@ static int promote(const struct cli_command *self, int argc, char **argv)
     json_decref(status);
     status = NULL;
     if (error == 0)
-        error = cli_call(&s, "promoteStandby", json_pack("{sb}", "planned", is_planned), &status);
+        error = cli_call(&s, "promoteStandby",
+                         json_pack("{sb sb}", "planned", is_planned, "skip_damaged", skips_damaged), &status);
     return follow_job(self, &s, error, status);
 }
 

@@ -26,6 +26,7 @@ export const modeBanner = mode => html`
 const STATES = {
   starting: { tone: 'warn', text: 'The backup is starting.' },
   current: { tone: 'good', text: 'The backup is current.' },
+  damaged: { tone: 'bad', text: 'The newest restore point is damaged.', runbook: `${GUIDE}#an-object-is-damaged` },
   behind: { tone: 'bad', text: 'The backup is behind.', runbook: `${GUIDE}#the-backup-is-behind` },
   conflict: { tone: 'bad', text: 'The archive belongs to another cluster.', runbook: `${GUIDE}#two-clusters-use-one-archive` },
 };
@@ -167,6 +168,7 @@ const ClusterRestore = component(() => {
             <dt>Restore point</dt><dd>${fmt.time(job.restore_point_ms)} ${job.final && html`<span class="badge good">final</span>`}</dd>
             ${job.phase === 'following' && html`<dt>Behind the archive</dt><dd>${fmt.duration(job.lag_ms)}</dd>`}
             ${job.stale_partitions > 0 && html`<dt>Stale partitions</dt><dd>${fmt.count(job.stale_partitions)}</dd>`}
+            ${job.left_out && html`<dt>Left out as damaged</dt><dd>${job.left_out.join(', ')}</dd>`}
             ${job.total_bytes > 0 && html`<dt>Downloaded</dt><dd>${fmt.bytes(job.done_bytes)} of ${fmt.bytes(job.total_bytes)}</dd>`}
           </dl>
           ${job.done_bytes < job.total_bytes && html`<progress aria-label="Download" value=${job.done_bytes} max=${job.total_bytes}/>`}
@@ -251,11 +253,15 @@ const backupReport = (backup, { tone, text, runbook }) => html`
       <a href=${manualLink(STATES.conflict.runbook)}>Runbook</a>
       <button class="danger" onclick=${askToRelease}>Release the claim</button>
     </p>`}
-  ${backup.remote_loss && html`<p class="note bad">${fmt.sentence(backup.remote_loss)}</p>`}
+  ${backup.damage?.map(({ message, replaced_ms }) => html`
+    <p class="note ${replaced_ms ? 'warn' : 'bad'}">
+      ${fmt.sentence(message)} ${replaced_ms > 0 && `Only restore points before ${fmt.time(replaced_ms)} are affected.`}
+    </p>`)}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
     ${keyFigure('Newest restore point', fmt.ago(backup.newest_ms))}
     ${keyFigure('Window', fmt.duration(backup.time_ms - backup.lag_ms - backup.oldest_ms))}
+    ${keyFigure('Read back', fmt.ago(backup.verified_ms))}
     ${keyFigure('Size of a restore', fmt.bytes(backup.bytes))}
     ${backup.remote_bytes > 0 && keyFigure('Remote storage', fmt.bytes(backup.remote_bytes))}
     ${keyFigure('Stale partitions', fmt.count(backup.stale_partitions))}

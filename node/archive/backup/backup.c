@@ -1,5 +1,6 @@
 /* Creates the backup, runs the coordinator while this node is the controller, and reports the status. */
 #include "node/archive/backup/adopter.h"
+#include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
@@ -26,12 +27,17 @@ void backup_set_status(struct backup *b, const Flotilla__Archive__Status *status
     slice_unref(&packed);
 }
 
-int64_t backup_lag_ms(const struct backup *b)
+static int64_t unconfirmed_ms(const struct backup *b)
 {
     int64_t confirmed_ms = b->status->confirmed_ms, now_ms = cluster_time_ms(b->options.cluster);
     if (confirmed_ms <= 0 || confirmed_ms > now_ms + FUTURE_MAX_MS)
         return -1;
     return max_i64(now_ms - confirmed_ms, 0);
+}
+
+int64_t backup_lag_ms(const struct backup *b)
+{
+    return damage_summarize(b).blocking == NULL ? unconfirmed_ms(b) : -1;
 }
 
 uint64_t backup_lag_limit_ms(const struct backup *b)
@@ -47,7 +53,7 @@ bool backup_is_expected(const struct backup *b)
 
 bool backup_is_current(const struct backup *b)
 {
-    int64_t lag_ms = backup_lag_ms(b);
+    int64_t lag_ms = unconfirmed_ms(b);
     return lag_ms >= 0 && (uint64_t)lag_ms <= backup_lag_limit_ms(b);
 }
 
@@ -76,6 +82,24 @@ static double read_conflict(void *data)
 static double read_claimed(void *data)
 {
     return backup_is_claimed(data);
+}
+
+static double read_damaged(void *data)
+{
+    struct damage_summary damage = damage_summarize(data);
+    return damage.blocking != NULL || damage.remote != NULL;
+}
+
+static double read_damaged_objects(void *data)
+{
+    return damage_summarize(data).count;
+}
+
+static double read_verification_age(void *data)
+{
+    const struct backup *b = data;
+    int64_t age_ms = max_i64(cluster_time_ms(b->options.cluster) - b->status->verified_ms, 0);
+    return b->status->verified_ms > 0 ? (double)age_ms / 1000 : (double)NAN;
 }
 
 static double read_window(void *data)
@@ -111,6 +135,14 @@ static void add_metrics(struct backup *b)
     metrics_add_gauge(m, &b->metrics[7], "flotilla_backup_claimed",
                       "1 if nothing is deleted from the archive, because another cluster may need it.", "",
                       read_claimed, b);
+    metrics_add_gauge(m, &b->metrics[8], "flotilla_backup_damaged",
+                      "1 if the newest restore point needs a damaged object.", "", read_damaged, b);
+    metrics_add_gauge(m, &b->metrics[9], "flotilla_backup_damaged_objects",
+                      "Entries in the list of damaged objects that any restore point needs.", "",
+                      read_damaged_objects, b);
+    metrics_add_gauge(m, &b->metrics[10], "flotilla_backup_verification_age_seconds",
+                      "Time since the controller last finished reading the archive back.", "",
+                      read_verification_age, b);
 }
 
 /* ---- life cycle ---- */
@@ -129,6 +161,7 @@ static void on_role_check(struct env_timer *timer)
     }
     if (b->coordinator == NULL && term != 0)
         b->coordinator = coordinator_create(b, term);
+    damage_keeper_poll(b->damage);
     env_timer_start(b->options.env, timer, ROLE_CHECK_MS * NS_PER_MS, on_role_check);
 }
 
@@ -137,6 +170,7 @@ struct backup *backup_create(const struct backup_options *options)
     struct backup *b = memory_zalloc(sizeof *b);
     b->options = *options;
     b->access = location_access_of(options->config, options->bucket);
+    b->damage = damage_keeper_create(b);
     b->agent = agent_create(b);
     b->guard = guard_create(b);
     b->adopter = adopter_create(&b->options);
@@ -155,6 +189,7 @@ void backup_destroy(struct backup *b)
     env_timer_stop(b->options.env, &b->role_timer);
     if (b->coordinator != NULL)
         coordinator_destroy(b->coordinator);
+    damage_keeper_destroy(b->damage);
     adopter_destroy(b->adopter);
     guard_destroy(b->guard);
     agent_destroy(b->agent);

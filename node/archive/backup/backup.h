@@ -63,13 +63,13 @@ void backup_destroy(struct backup *b);
 /* Returns the status that a controller has sent last, which is all zeros at first. It is valid until the next
  * loop iteration. */
 const Flotilla__Archive__Status *backup_status(const struct backup *b);
-/* Returns for how long, in ms, acknowledged writes may be missing from the archive, or -1 if that is unknown.
- */
+/* Returns for how long, in ms, acknowledged writes may be missing from the archive, or -1 if that is unknown
+ * or the newest restore point cannot be restored. */
 int64_t backup_lag_ms(const struct backup *b);
 /* Returns true if the cluster should have a backup, and several intervals have passed without a restore
  * point. */
 bool backup_is_behind(const struct backup *b);
-/* Returns true if the lag is known and small. For a short time after a start, neither this nor the above
+/* Returns true if there is a recent restore point. For a short time after a start, neither this nor the above
  * holds. */
 bool backup_is_current(const struct backup *b);
 /* Returns true if the cluster should have a backup, but the archive belongs to another cluster. */

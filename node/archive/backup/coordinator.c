@@ -2,6 +2,7 @@
  * holds and releases the nodes, lets them upload, and writes the next cut. */
 #include "node/archive/backup/coordinator.h"
 #include "node/archive/backup/adopter.h"
+#include "node/archive/backup/scrubber.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
@@ -95,7 +96,7 @@ void coordinator_publish_status(struct backup_coordinator *c)
     status.rival_restarted_ms = c->round.rival_restarted_ms;
     status.has_other_owner = c->round.has_other_owner;
     status.awaits_accepted_loss = c->round.awaits_accepted_loss;
-    status.remote_loss = c->remote_loss;
+    status.verified_ms = archive_scrubber_verified_ms(c->scrubber);
     status.failure = c->round.failure;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_STATUS;
     request.status = &status;
@@ -357,7 +358,7 @@ static void begin_round(struct env_timer *timer)
     c->round.id |= 1;
     c->round.began_ms = env_now_ms(c->env);
     c->round.meta = *metadata_archive(metadata(c));
-    c->round.meta.job = c->round.meta.remote = (ProtobufCBinaryData){0};
+    c->round.meta.job = c->round.meta.integrity = c->round.meta.remote = (ProtobufCBinaryData){0};
     /* No cut can prove that the remote logs are gone if the bucket is lost for good. `backup restart` then
      * stands for the proof. */
     if (c->round.meta.location == 0 && c->failed_rounds > LEADERLESS_ROUNDS &&
@@ -389,7 +390,7 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
     c->is_claimed = backup_status(b)->is_claimed;
-    snprintf(c->remote_loss, sizeof c->remote_loss, "%s", backup_status(b)->remote_loss);
+    c->scrubber = archive_scrubber_create(c);
     c->policy.final_bytes =
         env_limit(c->env, SCALED_LIMIT_ARCHIVE, FINAL_EXTENT_BYTES, SMALL_FINAL_EXTENT_BYTES);
     c->policy.merge_count = (unsigned)env_limit(c->env, SCALED_LIMIT_ARCHIVE, MERGE_COUNT, SMALL_MERGE_COUNT);
@@ -418,7 +419,7 @@ void coordinator_destroy(struct backup_coordinator *c)
         c->change->coordinator = NULL;
     history_close(&c->history);
     bucket_req_stop(&c->request);
-    coordinator_stop_inventory(c, 0);
+    archive_scrubber_destroy(c->scrubber);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     adopter_stop(c->backup->adopter);

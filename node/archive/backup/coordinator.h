@@ -79,10 +79,7 @@ struct backup_coordinator {
     struct remote_sweep *remote_sweep; /* NULL unless one is running. */
     struct spare_keeper *spares;       /* NULL until it is needed. */
     uint64_t remote_boundary, next_remote_sweep_ms;
-    struct inventory *inventory; /* NULL unless one is running. */
-    uint64_t inventory_ms,
-        next_inventory_ms; /* The env_now_ms at which the last one began, and the next is due. */
-    char remote_loss[BUCKET_MESSAGE_SIZE]; /* See Status. */
+    struct archive_scrubber *scrubber;
 };
 
 static inline const struct backup_options *options(const struct backup_coordinator *c)
@@ -141,8 +138,9 @@ void coordinator_release_claim(struct backup_coordinator *c);
 void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause);
 /* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
 void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archive__Header *previous);
-/* Ends a demotion with a cut that is not final. It changes nothing, so it needs no partition's leader. */
-void coordinator_revoke_final_cut(struct backup_coordinator *c);
+/* Writes a cut that changes nothing, and so needs no partition's leader. It is not final, so it ends a
+ * demotion. If it is full, the later cuts need no earlier one. */
+void coordinator_repeat_cut(struct backup_coordinator *c, bool is_full);
 /* Writes the cut of `round.plan` if it has news, and ends the round. */
 void coordinator_finish_cut(struct backup_coordinator *c);
 
@@ -161,8 +159,5 @@ bool coordinator_can_read_location(struct backup_coordinator *c);
 /* Returns true if a new archive would lack remote records that the operator has not given up. An acceptance
  * ends with the next restart, and once the new archive has a cut. */
 bool coordinator_would_lose_records(const struct backup_coordinator *c);
-/* The next one is due at the env_now_ms `next_ms`. */
-void coordinator_stop_inventory(struct backup_coordinator *c, uint64_t next_ms);
-void coordinator_look_for_lost_records(struct backup_coordinator *c);
 
 #endif

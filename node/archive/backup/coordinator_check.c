@@ -1,6 +1,7 @@
 /* The first step of a round: checks that the archive is readable and belongs to this cluster, and decides
  * whether to begin it, continue it, or start over. */
 #include "node/archive/backup/coordinator.h"
+#include "node/archive/backup/scrubber.h"
 #include <inttypes.h>
 
 enum {
@@ -88,7 +89,9 @@ static void continue_archive(struct backup_coordinator *c, const Flotilla__Archi
     } else if (c->round.meta.role == ROLE_RESUMING && newest->id == c->revoking_cut_id) {
         coordinator_change_role(c, ROLE_PRIMARY);
     } else if (c->round.meta.role == ROLE_RESUMING) {
-        coordinator_revoke_final_cut(c);
+        coordinator_repeat_cut(c, false);
+    } else if (archive_scrubber_plan_repairs(c->scrubber)) {
+        coordinator_repeat_cut(c, true);
     } else if (!coordinator_extend_location(c)) {
         coordinator_hold_nodes(c);
     }

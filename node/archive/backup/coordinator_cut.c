@@ -1,6 +1,7 @@
 /* The last steps of a round: writes its cut, confirms the restore point, and starts the bucket's maintenance.
  */
 #include "node/archive/backup/coordinator.h"
+#include "node/archive/backup/scrubber.h"
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
@@ -78,6 +79,7 @@ static void complete_round(struct backup_coordinator *c)
     if (c->stale_groups == 0)
         sweep_remote_objects(c);
     maintain_bucket(c);
+    archive_scrubber_review(c->scrubber);
     if (c->stale_groups > 0 && elapsed_ms >= UPLOAD_TIME_MS && c->round.failure[0] == '\0') {
         coordinator_note_failure(c, "%" PRIu32 " partition(s) are still being uploaded", c->stale_groups);
         coordinator_end_round(c, 0);
@@ -100,7 +102,6 @@ static void complete_round(struct backup_coordinator *c)
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         coordinator_note_failure(
             c, "the final restore point waits until every node has stopped accepting writes");
-    coordinator_look_for_lost_records(c);
     if (!coordinator_remove_location(c) && !coordinator_reduce_location(c))
         coordinator_end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
 }
@@ -197,20 +198,20 @@ void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archiv
     Flotilla__Archive__Header h = next_header(c, previous);
     h.full_cut = h.number;
     cut.header = &h;
-    coordinator_stop_inventory(c, 0);
+    archive_scrubber_restart(c->scrubber);
     coordinator_stop_remote_sweep(c);
     sweeper_stop(&c->sweeper);
     sweeper_init(&c->sweeper, c->backup);
     write_cut(c, &cut, true);
 }
 
-void coordinator_revoke_final_cut(struct backup_coordinator *c)
+void coordinator_repeat_cut(struct backup_coordinator *c, bool is_full)
 {
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     Flotilla__Archive__Header h = next_header(c, c->catalog.header);
     cut.header = &h;
     c->revoking_cut_id = h.id;
-    write_cut(c, &cut, false);
+    write_cut(c, &cut, is_full);
 }
 
 /* A node that has missed the demotion could become a leader and accept writes, so each must have reported

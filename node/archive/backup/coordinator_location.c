@@ -1,14 +1,7 @@
-/* Keeps the Location of the remote objects current, and reports remote records that were lost. */
+/* Keeps the Location of the remote objects current. */
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/coordinator.h"
-#include "node/archive/remote/inventory.h"
 #include "node/cluster/metadata/archive/clone_job.h"
-#include <inttypes.h>
-#include <stdio.h>
-
-enum {
-    PAUSE_PER_INVENTORY = 20, /* The next inventory waits this many times as long as the last one took. */
-};
 
 /* ---- the Location of the remote objects ---- */
 
@@ -96,44 +89,4 @@ bool coordinator_would_lose_records(const struct backup_coordinator *c)
                        c->round.meta.location == 0 && !c->round.meta.ownership.is_taking_over;
     location_free(l);
     return !is_accepted && coordinator_has_own_location(c) && location_is_wanted(metadata(c));
-}
-
-void coordinator_stop_inventory(struct backup_coordinator *c, uint64_t next_ms)
-{
-    inventory_destroy(c->inventory);
-    c->inventory = NULL;
-    c->next_inventory_ms = next_ms;
-}
-
-static void on_inventory(void *data, int status, uint64_t raft_group_id, const char *name)
-{
-    struct backup_coordinator *c = data;
-    const struct partition_meta *partition = NULL;
-    const struct topic_meta *topic = metadata_topic_by_group(metadata(c), raft_group_id, &partition);
-    uint64_t now_ms = env_now_ms(c->env);
-    if (status == 0)
-        c->remote_loss[0] = '\0';
-    else if (status == ERR_NOT_FOUND && topic != NULL)
-        snprintf(
-            c->remote_loss, sizeof c->remote_loss,
-            "remote records were lost with the earlier archive, such as the object %.80s of %.80s/%" PRIu32,
-            name, topic->name, partition->index);
-    coordinator_stop_inventory(c, status == 0 ? UINT64_MAX
-                                              : now_ms + PAUSE_PER_INVENTORY * (now_ms - c->inventory_ms));
-}
-
-/* A loss is reported until the objects are back, or no remote log needs them. While archives are inherited,
- * the adopter reports what is missing. */
-void coordinator_look_for_lost_records(struct backup_coordinator *c)
-{
-    if (c->inventory != NULL || env_now_ms(c->env) < c->next_inventory_ms)
-        return;
-    Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
-    if (l->abandoned_ms == 0) {
-        c->remote_loss[0] = '\0';
-    } else if (l->n_inherited_urls == 0) {
-        c->inventory_ms = env_now_ms(c->env);
-        c->inventory = inventory_start(c->env, options(c)->bucket, &c->catalog, on_inventory, c);
-    }
-    location_free(l);
 }

@@ -27,6 +27,7 @@ struct backup_probe {
 struct backup {
     struct backup_options options;
     struct location_access access;
+    struct damage_keeper *damage;
     struct agent *agent;
     struct guard *guard;
     struct adopter *adopter;                /* It may have to finish a write after the coordinator is gone. */
@@ -37,7 +38,7 @@ struct backup {
     struct env_timer role_timer;
     struct backup_probe probe;
     uint64_t cuts, failures;
-    struct metric metrics[8];
+    struct metric metrics[11];
 };
 
 /* Returns the lag above which the backup is behind. */

@@ -204,7 +204,7 @@ static void choose_new(struct cut_plan *p, struct planned_group *g, const struct
     const Flotilla__Archive__Image *image = g->image;
     const struct catalog_group *a = catalog_group(p->catalog, g->id);
     Flotilla__Archive__Range *range = &g->tasks[TASK_APPEND].range;
-    a = g->archived = a != NULL && continues(a, image) ? a : NULL;
+    a = g->archived = a != NULL && continues(a, image) && rewrite_can_repair(policy, a, image) ? a : NULL;
     for (unsigned kind = 0; kind < TASK_KINDS; kind++)
         flotilla__archive__range__init(&g->tasks[kind].range);
     uint64_t snapshot_index = a != NULL ? a->snapshot.last_index : 0;
@@ -226,7 +226,8 @@ void cut_plan_choose_ranges(struct cut_plan *p, const struct rewrite_policy *pol
         if (g->image != NULL)
             choose_new(p, g, policy);
     for (struct planned_group *g = p->groups; g != NULL; g = g->next) {
-        if (g->archived == NULL || used_bytes >= rewrite_bytes)
+        if (g->archived == NULL ||
+            (used_bytes >= rewrite_bytes && !rewrite_has_damage(&policy->damaged, g->archived)))
             continue;
         uint64_t bytes = rewrite_choose(policy, g->archived, g->image, &g->tasks[TASK_REWRITE].range);
         if (bytes > 0)

@@ -26,7 +26,7 @@ uint64_t cut_plan_any_stale_group(const struct cut_plan *p);
  * `end`. Each cut's announcement would otherwise cause the next cut. A restore does not use the
  * announcements. */
 void cut_plan_omit_announcements(struct cut_plan *p, uint64_t after, uint64_t end);
-/* Decides on all ranges. Those that replace archived entries have about `rewrite_bytes` at most. */
+/* Decides on all ranges. Those that replace intact entries have about `rewrite_bytes` at most. */
 void cut_plan_choose_ranges(struct cut_plan *p, const struct rewrite_policy *policy, uint64_t rewrite_bytes);
 /* Returns the node's ranges, or NULL if it has none. The caller fills in the other fields. */
 Flotilla__Archive__Upload *cut_plan_upload(struct cut_plan *p, uint32_t node_id);

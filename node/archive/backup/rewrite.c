@@ -1,4 +1,4 @@
-/* The three reasons to upload entries again: small extents, emptied objects, and compaction. */
+/* The reasons to upload entries again: damage, small extents, emptied objects, and compaction. */
 #include "node/archive/backup/rewrite.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -62,7 +62,8 @@ void rewrite_select_objects(struct rewrite_policy *p, const struct catalog *c, i
 
 bool rewrite_empties(const struct rewrite_policy *p, const Flotilla__Archive__Extent *e)
 {
-    return e->size > 0 && id_map_find(&p->emptied, e->object_id) != NULL;
+    return (e->size > 0 && id_map_find(&p->emptied, e->object_id) != NULL) ||
+           rewrite_is_damaged(&p->damaged, e);
 }
 
 /* ---- compaction ---- */
@@ -126,6 +127,49 @@ static struct extent_run choose_oldest(const struct rewrite_policy *p, const str
     return run;
 }
 
+/* ---- damage ---- */
+
+bool rewrite_is_damaged(const struct damaged_objects *d, const Flotilla__Archive__Extent *e)
+{
+    return e->size > 0 &&
+           ((d->last_cut != 0 && e->object_cut <= d->last_cut) || id_map_find(&d->ids, e->object_id) != NULL);
+}
+
+bool rewrite_has_damage(const struct damaged_objects *d, const struct catalog_group *g)
+{
+    for (size_t i = 0; i < g->extent_count && (d->ids.count > 0 || d->last_cut != 0); i++)
+        if (rewrite_is_damaged(d, &g->extents[i]))
+            return true;
+    return rewrite_is_damaged(d, &g->snapshot);
+}
+
+/* A cut replaces one run per group, so the run includes the intact extents between nearby damaged ones. */
+static struct extent_run choose_damaged(const struct rewrite_policy *p, const struct catalog_group *g,
+                                        const Flotilla__Archive__Image *leader)
+{
+    struct extent_run run = {0};
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < g->extent_count && bytes < REFRESH_FINAL_EXTENTS * p->final_bytes; i++) {
+        const Flotilla__Archive__Extent *e = &g->extents[i];
+        if (e->last_index >= leader->first_index && rewrite_is_damaged(&p->damaged, e))
+            run = (struct extent_run){run.to > 0 ? run.from : i, i + 1, e->level};
+        bytes += run.to > 0 ? e->size : 0;
+    }
+    return run;
+}
+
+bool rewrite_can_repair(const struct rewrite_policy *p, const struct catalog_group *g,
+                        const Flotilla__Archive__Image *leader)
+{
+    if (!rewrite_has_damage(&p->damaged, g))
+        return true;
+    if (p->damaged.last_cut != 0 ||
+        (rewrite_is_damaged(&p->damaged, &g->snapshot) && leader->snapshot_index < g->snapshot.last_index))
+        return false;
+    struct extent_run run = choose_damaged(p, g, leader);
+    return run.from == run.to || rewrite_is_sound(g, run.from, run.to, leader);
+}
+
 /* ---- choosing ---- */
 
 /* Returns the first run of small extents that is long or large enough. */
@@ -175,6 +219,8 @@ static bool is_usable(const struct catalog_group *g, struct extent_run run,
 static struct extent_run choose_run(const struct rewrite_policy *p, const struct catalog_group *g,
                                     size_t first, const Flotilla__Archive__Image *leader)
 {
+    if (rewrite_has_damage(&p->damaged, g))
+        return choose_damaged(p, g, leader);
     struct extent_run run = choose_small(p, g, first, false);
     if (is_usable(g, run, leader))
         return run;

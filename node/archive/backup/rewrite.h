@@ -9,7 +9,13 @@
 
 #include "node/archive/catalog/catalog.h"
 
+struct damaged_objects {
+    struct id_map ids;
+    uint64_t last_cut; /* All objects up to this cut count as damaged too. */
+};
+
 struct rewrite_policy {
+    struct damaged_objects damaged;
     uint64_t final_bytes;  /* An extent of this size is not merged. */
     unsigned merge_count;  /* This many extents of one level are merged. */
     struct id_map emptied; /* The ids of the objects whose extents move to new ones. */
@@ -26,6 +32,13 @@ bool rewrite_empties(const struct rewrite_policy *p, const Flotilla__Archive__Ex
  * tombstone or abort marker compaction has removed (compare log_can_copy). */
 bool rewrite_is_sound(const struct catalog_group *g, size_t from, size_t to,
                       const Flotilla__Archive__Image *leader);
+
+bool rewrite_is_damaged(const struct damaged_objects *d, const Flotilla__Archive__Extent *e);
+/* Returns true if the group's snapshot or one of its extents is in a damaged object. */
+bool rewrite_has_damage(const struct damaged_objects *d, const struct catalog_group *g);
+/* Returns false if the group has damage that it can lose only by starting over. */
+bool rewrite_can_repair(const struct rewrite_policy *p, const struct catalog_group *g,
+                        const Flotilla__Archive__Image *leader);
 
 /* Chooses at most one run of extents to replace, and fills in `range`. Returns their size, or 0. */
 uint64_t rewrite_choose(const struct rewrite_policy *p, const struct catalog_group *g,

@@ -139,6 +139,11 @@ static void put_object(struct upload *u)
     u->object = slice_none();
 }
 
+static bool is_metadata(const struct upload *u, size_t range)
+{
+    return u->request->ranges[range]->group_id == METADATA_GROUP_ID;
+}
+
 /* Adds bytes of the current range to an object, and returns their extent. Its size exceeds theirs if they
  * continue it. */
 static Flotilla__Archive__Extent *add_bytes(struct upload *u, struct slice bytes)
@@ -147,6 +152,10 @@ static Flotilla__Archive__Extent *add_bytes(struct upload *u, struct slice bytes
         env_limit_exceeded(u->backup->options.env, SCALED_LIMIT_ARCHIVE);
         put_object(u);
     }
+    /* A restore can leave out any group except the metadata, which therefore shares no object's fate. */
+    if (u->object.owner != NULL &&
+        is_metadata(u, u->range) != is_metadata(u, u->pieces[u->first_piece].range))
+        put_object(u);
     if (u->object.owner == NULL) {
         struct buf *b = buf_create(max_u64(object_bytes(u), bytes.size));
         u->object = (struct slice){b, b->data, 0};

@@ -72,6 +72,7 @@ static void parse(struct env_work *job)
         if (e->extent.first_index == 0 ? parse_snapshot(e, bytes) : parse_entries(e, bytes))
             continue;
         f->status = ERR_CORRUPT;
+        f->is_invalid = true;
         snprintf(f->message, sizeof f->message, "the object %s has invalid content at byte %" PRIu32,
                  archive_object_name(&e->extent, name), e->extent.position);
     }

@@ -91,6 +91,7 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
         return status;
     }
     *cut = flotilla__archive__cut__unpack(NULL, read->content.size, read->content.data);
+    s->req->read_bytes += read->content.size;
     slice_unref(&read->content);
     const Flotilla__Archive__Header *h = *cut != NULL ? (*cut)->header : NULL;
     if (h != NULL && h->format != ARCHIVE_FORMAT) {
@@ -100,6 +101,7 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
         status = ERR_UNSUPPORTED_VERSION;
     } else if (h == NULL || h->number != number || h->full_cut == 0 || h->full_cut > number ||
                h->restore_point > number || h->stale_restore_point > number) {
+        s->req->is_invalid = true;
         status = note_bad_cut(s, number, "is not a valid cut");
     }
     if (status != 0) {
@@ -149,6 +151,7 @@ static void advance_chain(struct history_search *s)
     for (Flotilla__Archive__Cut **cut; (cut = next_cut(s)) != NULL;) {
         if (catalog_apply(s->catalog, *cut) != 0) {
             if (!s->reuses_catalog) {
+                s->req->is_invalid = true;
                 finish(s, note_bad_cut(s, s->next_applied, "does not continue the cuts before it"));
                 return;
             }

@@ -29,6 +29,8 @@ struct history_req {
     uint64_t newest_cut;               /* 0 if no cut was listed. */
     bool is_claimed;                   /* The listing had ARCHIVE_CLAIM. */
     uint64_t bad_cut;                  /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
+    bool is_invalid;                   /* That cut could be read, but has the wrong content. */
+    uint64_t read_bytes;
     char message[BUCKET_MESSAGE_SIZE];
     struct history_search *search; /* private */
 };

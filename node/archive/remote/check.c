@@ -1,13 +1,14 @@
 /* A remote log only gains objects with higher sequence numbers, so one number per Raft group tells which ones
  * have been read. Each part of the remote log is walked by itself, and only if it is new. */
+#include "node/archive/remote/check.h"
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/history.h"
-#include "node/archive/remote/check.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/reader.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,6 +19,7 @@ struct checked_group {
     int64_t damaged_end;
     int64_t suspect_end;   /* Damaged in the current restore point, which may yet be withdrawn. */
     int64_t withdrawn_end; /* To be read again. */
+    int64_t resumed_end;   /* Read by an earlier check. */
 };
 
 /* It outlives a destroyed check. */
@@ -47,6 +49,7 @@ struct remote_check {
     uint64_t reported_sequence; /* That of the last damaged object. The walk fails at such a page too. */
     struct bucket_req request;
     size_t next_archive;
+    struct env_timer pause;
     struct parsing *parsing;
 };
 
@@ -70,6 +73,8 @@ static struct checked_group *progress(struct remote_check *c)
 /* After a promotion, a later term can repeat sequence numbers. */
 static bool is_new(const struct checked_group *g, const struct remote_part *part)
 {
+    if (part->end_offset <= g->resumed_end)
+        return false;
     return part->object.sequence > g->sequence || part->object.term > g->term ||
            part->first_offset < g->withdrawn_end;
 }
@@ -78,8 +83,15 @@ static bool is_new(const struct checked_group *g, const struct remote_part *part
 
 static void on_walked(struct remote_walk *w, int status);
 
-static void end_object(struct remote_check *c, int status, const char *message)
+static void on_pause_over(struct env_timer *timer)
 {
+    remote_walk_next(&container_of(timer, struct remote_check, pause)->walk, on_walked);
+}
+
+static void end_object(struct remote_check *c, int status, bool is_invalid, char *message)
+{
+    Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    Flotilla__Remote__Part described;
     const struct remote_part *part = &c->walk.part;
     char name[BUCKET_NAME_SIZE];
     if (status != 0 && !fetch_status_is_damage(status)) {
@@ -90,9 +102,13 @@ static void end_object(struct remote_check *c, int status, const char *message)
         progress(c)->suspect_end = max_i64(progress(c)->suspect_end, part->end_offset);
         c->reported_sequence = part->object.sequence;
     }
-    c->options.checked(c->options.data, remote_object_name(current(c)->id, part->object, name),
-                       (uint64_t)part->position + part->size, status, message);
-    remote_walk_next(&c->walk, on_walked);
+    remote_object_name(current(c)->id, part->object, object.name = name);
+    remote_part_to_message(part, object.part = &described);
+    object.message = message;
+    object.size = (uint64_t)part->position + part->size;
+    object.is_invalid = is_invalid;
+    uint64_t pause_ms = c->options.checked(c->options.data, current(c)->id, &object, status);
+    env_timer_start(c->options.env, &c->pause, pause_ms * NS_PER_MS, on_pause_over);
 }
 
 static void parse(struct env_work *job)
@@ -114,7 +130,7 @@ static void on_parsed(struct env_work *job)
     c->parsing = NULL;
     snprintf(message, sizeof message, "the object %s does not have the content that its remote log describes",
              remote_object_name(current(c)->id, c->walk.part.object, name));
-    end_object(c, status, message);
+    end_object(c, status, status != 0, message);
 }
 
 static void on_read(struct bucket_req *req, int status);
@@ -134,7 +150,7 @@ static void on_read(struct bucket_req *req, int status)
         return;
     }
     if (status != 0) {
-        end_object(c, status, req->message);
+        end_object(c, status, false, req->message);
         return;
     }
     c->parsing = memory_alloc(sizeof *c->parsing);
@@ -218,7 +234,7 @@ static bool walk_next_part(struct remote_check *c)
         }
         g->term = group->leader_term;
         g->sequence = group->remote.sequence;
-        g->withdrawn_end = 0;
+        g->withdrawn_end = g->resumed_end = 0;
     }
     return false;
 }
@@ -239,7 +255,24 @@ static void on_walked(struct remote_walk *w, int status)
     } else if (c->reported_sequence == w->part.object.sequence && fetch_status_is_damage(status)) {
         remote_walk_next(w, on_walked);
     } else {
-        end_object(c, status, w->message);
+        end_object(c, status, false, w->message);
+    }
+}
+
+void remote_check_resume(struct remote_check *c, const struct catalog *catalog,
+                         const Flotilla__Archive__Position *position)
+{
+    if (position->cut == 0 &&
+        (position->remote_offset == 0 || catalog_group(catalog, position->remote_group) == NULL))
+        return;
+    for (c->position = catalog->groups.next; c->position != &catalog->groups;
+         c->position = c->position->next) {
+        if (position->cut == 0 && current(c)->id == position->remote_group) {
+            progress(c)->resumed_end = position->remote_offset;
+            return;
+        }
+        if (current(c)->remote.sequence != 0)
+            progress(c)->resumed_end = INT64_MAX;
     }
 }
 
@@ -292,6 +325,7 @@ void remote_check_destroy(struct remote_check *c)
     if (c == NULL)
         return;
     remote_walk_close(&c->walk);
+    env_timer_stop(c->options.env, &c->pause);
     bucket_req_stop(&c->request);
     archived_metadata_stop(&c->load);
     history_close(&c->history);

@@ -10,8 +10,9 @@ struct remote_check;
 struct remote_check_options {
     struct env *env;
     struct bucket *bucket;
-    /* Receives each object's result: 0 and its size, or a status for which fetch_status_is_damage holds. */
-    void (*checked)(void *data, const char *name, uint64_t size, int status, const char *message);
+    /* Receives each object with 0, or with a status for which fetch_status_is_damage holds. Returns for how
+     * long, in ms, the check pauses. */
+    uint64_t (*checked)(void *data, uint64_t raft_group_id, Flotilla__Archive__Damage *object, int status);
     /* Ends remote_check_restore_point with 0, or with the error that has prevented the check. It may destroy
      * it. */
     void (*done)(void *data, int status, const char *message);
@@ -25,6 +26,10 @@ void remote_check_destroy(struct remote_check *c); /* Accepts NULL. */
  * of the check's bucket, and what they point to must outlive the check. Call it before the first restore
  * point. */
 void remote_check_follow_inheritance(struct remote_check *c, const struct bucket_options *options);
+
+/* Makes the check omit the objects of its first restore point that lie before the position. */
+void remote_check_resume(struct remote_check *c, const struct catalog *catalog,
+                         const Flotilla__Archive__Position *position);
 
 /* Starts to check a restore point, whose catalog must stay unchanged until `done`. Returns false, and does
  * not call `done`, if there is nothing to read. */

@@ -325,6 +325,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.phase = FLOTILLA__RESTORE__PHASE__FILLING;
         next.at_ms = c->asked.at_ms;
         next.allows_stale = c->asked.allows_stale;
+        next.skips_damaged = c->asked.skips_damaged;
         next.cut = h->number;
         next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
         next.cut_id = h->id;
@@ -339,9 +340,17 @@ static void store_start(struct restore_change *c, const cluster_job *active)
     store_step(c, next, metadata_version(restore_metadata(c->restore)));
 }
 
+/* Returns true if the request allows a running job to leave out what it could not so far. */
+static bool adds_skipping(const struct restore_change *c, const cluster_job *job)
+{
+    return c->asked.skips_damaged && !job->skips_damaged &&
+           (job_phase(job) == RESTORE_CLAIMING || job_phase(job) == RESTORE_FILLING);
+}
+
 static bool repeats(const struct restore_change *c, const cluster_job *job)
 {
-    if (job == NULL || job_phase(job) == RESTORE_FAILED || strcmp(job->url, c->url) != 0)
+    if (job == NULL || job_phase(job) == RESTORE_FAILED || strcmp(job->url, c->url) != 0 ||
+        adds_skipping(c, job))
         return false;
     if (c->asked.action == STANDBY_START)
         return job->is_standby && job_phase(job) != RESTORE_DONE;
@@ -354,7 +363,8 @@ static bool repeats(const struct restore_change *c, const cluster_job *job)
 /* A standby may turn into the restore of a given time, which is its way out if an object never arrives. */
 static bool may_replace(const struct restore_change *c, const cluster_job *job)
 {
-    if (job_phase(job) == RESTORE_FAILED)
+    if (job_phase(job) == RESTORE_FAILED ||
+        (!job->is_standby && adds_skipping(c, job) && strcmp(job->url, c->url) == 0))
         return true;
     return job->is_standby && c->asked.action == RESTORE_START && c->asked.at_ms != INT64_MAX &&
            strcmp(job->url, c->url) == 0 && job_phase(job) != RESTORE_SWITCHING;
@@ -444,13 +454,15 @@ static void plan_promotion(struct restore_change *c)
     }
     cluster_job next = *job;
     next.is_planned = c->asked.is_planned;
+    next.skips_damaged = c->asked.skips_damaged;
     if (job_phase(job) == RESTORE_FOLLOWING) {
         uint64_t seen_owner = follower_seen_owner(c->restore->follower);
         next.phase = FLOTILLA__RESTORE__PHASE__CLAIMING;
         next.former_owner = seen_owner != 0 ? seen_owner : job->former_owner;
         next.failure = (char *)(uintptr_t) "";
         choose_owner(c, &next);
-    } else if (job_phase(job) != RESTORE_CLAIMING || job->is_planned == next.is_planned) {
+    } else if (!adds_skipping(c, job) &&
+               (job_phase(job) != RESTORE_CLAIMING || job->is_planned == next.is_planned)) {
         succeed(c);
         return;
     }

@@ -39,6 +39,7 @@ struct local_log {
     struct restored_log restored; /* Its target has no group unless the current operation names the log. */
     bool must_erase;
     bool was_erased; /* In the current operation. */
+    bool is_skipped; /* In the current or last one. */
     struct log_open_req open_req;
 };
 
@@ -58,6 +59,7 @@ struct filler {
     bool has_listed;
 
     enum operation operation;
+    bool skips_damage;
     struct slice state; /* For OPERATION_SEAL_SNAPSHOT. */
     filler_cb cb;       /* NULL between operations. */
     void *data;
@@ -162,6 +164,11 @@ static void drop(struct filler *f, struct local_log *l)
 static bool is_target(const struct local_log *l)
 {
     return l->restored.target.group != NULL;
+}
+
+static bool is_downloaded(const struct local_log *l)
+{
+    return is_target(l) && !l->restored.target.is_left_out && !l->is_skipped;
 }
 
 static void on_log_closed(void *f)
@@ -382,6 +389,11 @@ static void on_entries(const struct reader_source *source, const Flotilla__Archi
         l->must_erase = true;
 }
 
+static void on_damaged(const struct reader_source *source)
+{
+    container_of(source->data, struct local_log, restored)->is_skipped = true;
+}
+
 static void on_read(void *f, int status, const Flotilla__Archive__Extent *object, const char *message)
 {
     if (status != 0)
@@ -422,6 +434,8 @@ static void step_seal(struct filler *f)
             continue;
         if (f->operation == OPERATION_SEAL_SNAPSHOT)
             restored_log_replace_state(&l->restored, f->state);
+        else if (l->restored.target.is_left_out)
+            restored_log_leave_out(&l->restored);
         restored_log_seal(&l->restored, f->options.node_id, &append_create(l, 0)->req, on_appended);
     }
     f->step = step_finish;
@@ -436,7 +450,7 @@ static void step_conclude(struct filler *f)
         f->sequence = max_u64(f->sequence, l->restored.sequence);
         if (l->must_erase) {
             f->step = step_close;
-        } else if (g != NULL && !restored_log_is_complete(&l->restored)) {
+        } else if (is_downloaded(l) && !restored_log_is_complete(&l->restored)) {
             l->must_erase = true;
             fail_object(f, g->extent_count > 0 ? &g->extents[g->extent_count - 1] : &g->snapshot);
         }
@@ -460,7 +474,7 @@ static void step_download(struct filler *f)
     f->progress.done_bytes = f->progress.total_bytes = 0;
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        if (!is_target(l))
+        if (!is_downloaded(l))
             continue;
         sources[count] = restored_log_prepare(&l->restored);
         uint64_t total = catalog_group_bytes(l->restored.target.group),
@@ -470,6 +484,8 @@ static void step_download(struct filler *f)
         count += missing > 0;
     }
     f->reader = archive_reader_create(f->options.env, f->options.bucket, sources, count, &callbacks, f);
+    if (f->skips_damage)
+        archive_reader_skip_damage(f->reader, on_damaged);
     free(sources);
     f->step = step_conclude;
 }
@@ -479,7 +495,7 @@ static void step_compare(struct filler *f)
     f->step = step_download;
     LIST_FOR_EACH (node, &f->logs) {
         struct local_log *l = log_of(node);
-        if (!is_target(l) || (!l->must_erase && restored_log_compare(&l->restored)))
+        if (!is_target(l) || (!l->must_erase && (!is_downloaded(l) || restored_log_compare(&l->restored))))
             continue;
         l->must_erase = true;
         f->step = step_close;
@@ -607,10 +623,14 @@ static void begin(struct filler *f, enum operation operation, const struct fill_
     f->result = (struct fill_result){0};
     f->message[0] = '\0';
     f->step = step_list;
+    f->skips_damage = false;
+    LIST_FOR_EACH (node, &f->logs)
+        log_of(node)->is_skipped = false;
     for (size_t i = 0; i < count; i++) {
         char message[BUCKET_MESSAGE_SIZE];
         struct local_log *l = find_or_add(f, targets[i].group->id);
         l->restored.target = targets[i];
+        l->must_erase |= targets[i].is_left_out;
         if (operation == OPERATION_SEAL_SNAPSHOT || catalog_group_is_whole(targets[i].group))
             continue;
         snprintf(message, sizeof message, "the cut lacks a part of Raft group %" PRIu64, l->id);
@@ -635,6 +655,20 @@ void filler_seal_snapshot(struct filler *f, const struct fill_target *target, co
 {
     begin(f, OPERATION_SEAL_SNAPSHOT, target, 1, cb, data);
     f->state = slice_copy(state, size);
+}
+
+void filler_skip_damage(struct filler *f)
+{
+    f->skips_damage = true;
+}
+
+size_t filler_skipped(const struct filler *f, uint64_t *ids, size_t capacity)
+{
+    size_t count = 0;
+    LIST_FOR_EACH (node, &f->logs)
+        if (log_of(node)->is_skipped && count < capacity)
+            ids[count++] = log_of(node)->id;
+    return count;
 }
 
 struct fill_progress filler_progress(const struct filler *f)

@@ -31,6 +31,7 @@ struct fill_target {
     const struct catalog_group *group; /* Must be whole. The local log has its id. */
     uint64_t segment_bytes;
     struct node_set voters; /* Only for filler_seal. */
+    bool is_left_out; /* Nothing is downloaded. The replica has only the remote records, and the same end. */
 };
 
 struct fill_result {
@@ -52,6 +53,11 @@ void filler_seal(struct filler *f, const struct fill_target *targets, size_t cou
  * has this state and lies beyond the end of `target->group`. `state` is copied. */
 void filler_seal_snapshot(struct filler *f, const struct fill_target *target, const void *state, size_t size,
                           filler_cb cb, void *data);
+
+/* Makes the operation that has just begun succeed without the logs that need a damaged object. */
+void filler_skip_damage(struct filler *f);
+/* Writes the ids of at most `capacity` logs that the last operation has skipped, and returns how many. */
+size_t filler_skipped(const struct filler *f, uint64_t *ids, size_t capacity);
 
 /* The sizes of the current or last filler_fill, including what the logs had before. */
 struct fill_progress {

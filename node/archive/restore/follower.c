@@ -21,6 +21,8 @@
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 5000, POLLS_PER_INTERVAL = 4, POLL_MAX_MS = 5000 };
 
+enum { REPORTED_GROUPS_MAX = 256 }; /* They must fit a report. */
+
 struct archive_follower {
     struct restore *restore;
     struct env *env;
@@ -52,6 +54,7 @@ struct archive_follower {
     int work_status;
 
     node_report report;
+    uint64_t damaged_groups[REPORTED_GROUPS_MAX];
     char failure[BUCKET_MESSAGE_SIZE + 100];
     void (*closed)(void *data);
     void *closed_data;
@@ -218,8 +221,12 @@ static bool has_failed(struct archive_follower *f, const struct fill_result *res
 {
     if (result->status == 0)
         return false;
+    char message[sizeof f->failure];
+    snprintf(message, sizeof message,
+             "%s; `flotilla %s --skip-damaged` leaves out the partitions that need it", result->message,
+             f->job->is_standby ? "standby promote" : "restore");
     if (result->bad_cut != 0)
-        stop(f, result->bad_cut, result->message);
+        stop(f, result->bad_cut, f->job->skips_damaged ? result->message : message);
     else
         retry(f, result->message);
     return true;
@@ -261,9 +268,14 @@ static void on_filled(void *data, const struct fill_result *result)
     f->report.total_bytes = progress.total_bytes;
     if (has_failed(f, result))
         return;
+    size_t skipped = filler_skipped(f->filler, f->damaged_groups, REPORTED_GROUPS_MAX);
     if (!seals(f)) {
-        f->filled_id = f->catalog.header->id;
+        f->filled_id = skipped == 0 ? f->catalog.header->id : 0;
         note_caught_up(f);
+    } else if (skipped > 0) {
+        f->report.damaged_groups = f->damaged_groups;
+        f->report.n_damaged_groups = skipped;
+        succeed(f, 0);
     } else if (f->plan.version != host_version(f)) {
         succeed(f, 0);
     } else {
@@ -281,10 +293,13 @@ static void fill(struct archive_follower *f)
     }
     f->filled_id = 0;
     if (fill_plan_make(&f->plan, f->restore, &f->catalog, f->archived, seals(f) ? f->job : NULL, message,
-                       sizeof message) != 0)
+                       sizeof message) != 0) {
         stop(f, 0, message);
-    else
-        filler_fill(f->filler, f->plan.targets, f->plan.count, on_filled, f);
+        return;
+    }
+    filler_fill(f->filler, f->plan.targets, f->plan.count, on_filled, f);
+    if (f->job->skips_damaged && job_phase(f->job) != RESTORE_FOLLOWING)
+        filler_skip_damage(f->filler);
 }
 
 /* ---- loading ---- */
@@ -292,8 +307,12 @@ static void fill(struct archive_follower *f)
 static void on_metadata_loaded(struct archived_metadata_req *req, int status)
 {
     struct archive_follower *f = req->data;
+    char message[sizeof f->failure];
     if (status != 0) {
-        fail_read(f, status, req->bad_cut, req->message);
+        snprintf(message, sizeof message, "%s%s", req->message,
+                 fetch_status_is_damage(status) ? "; it has the cluster metadata, which cannot be left out"
+                                                : "");
+        fail_read(f, status, req->bad_cut, message);
         return;
     }
     const struct catalog_group *log = catalog_group(&f->catalog, METADATA_GROUP_ID);
@@ -444,6 +463,7 @@ static void adopt(struct archive_follower *f, const cluster_job *job)
     slice_unref(&packed);
     f->report.job_id = job->id;
     f->report.step = job->step;
+    f->report.n_damaged_groups = 0;
     f->report.has_caught_up = f->report.is_stopped = false;
     f->failure[0] = '\0';
     f->failures = 0;
@@ -453,7 +473,7 @@ static void adopt(struct archive_follower *f, const cluster_job *job)
 static bool has_work(struct archive_follower *f)
 {
     bool is_due = env_now_ms(f->env) >= f->next_pass_ms;
-    if (job_phase(f->job) == RESTORE_FAILED || f->report.is_stopped)
+    if (job_phase(f->job) == RESTORE_FAILED || f->report.is_stopped || f->report.n_damaged_groups > 0)
         return false;
     if (seals(f))
         return is_due && (f->staging.step != STAGING_SEALED || f->staging.job.version != host_version(f));

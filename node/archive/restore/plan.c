@@ -3,15 +3,19 @@
 #include "node/archive/remote/inheritance.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/recovery/offset_floor.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20, RECOVERY_EPOCH_STEP_BITS = 44 };
+
+enum { LEFT_OUT_NAMES_MAX = 1000 };
 
 struct restore_planning {
     struct fill_plan *plan;
@@ -21,7 +25,23 @@ struct restore_planning {
     uint32_t node_id;
     struct node_set voters;
     int64_t highest_offset; /* The highest end of a partition. */
+    struct id_map left_out;
+    char *left_out_names[LEFT_OUT_NAMES_MAX];
+    size_t name_count;
 };
+
+static void name_left_out(struct restore_planning *p, const struct topic_meta *topic, uint32_t index)
+{
+    const struct queue_meta *queue = metadata_queue_by_id(p->archived, topic->queue_id);
+    char name[600];
+    if (queue != NULL)
+        snprintf(name, sizeof name, "queue %.255s/%" PRIu32 " (vhost %.255s)", queue->name, index,
+                 queue->vhost);
+    else
+        snprintf(name, sizeof name, "%s/%" PRIu32, topic->name, index);
+    if (p->name_count < LEFT_OUT_NAMES_MAX)
+        p->left_out_names[p->name_count++] = memory_strdup(name);
+}
 
 /* A partition that the cut lacks is empty, and its replicas start as new ones. */
 static void add_topic(void *data, const struct topic_meta *topic)
@@ -33,9 +53,15 @@ static void add_topic(void *data, const struct topic_meta *topic)
         restored_limit_start(p->archived, topic->partitions[i].raft_group_id,
                              group != NULL ? group->end_offset : 0);
         p->highest_offset = max_i64(p->highest_offset, group != NULL ? group->end_offset : 0);
+        bool is_left_out = id_map_find(&p->left_out, topic->partitions[i].raft_group_id) != NULL;
+        if (is_left_out)
+            name_left_out(p, topic, i);
         if (group != NULL && node_set_has(&voters, p->node_id))
-            p->plan->targets[p->plan->count++] = (struct fill_target){
-                .group = group, .segment_bytes = topic->config.segment_bytes, .voters = voters};
+            p->plan->targets[p->plan->count++] =
+                (struct fill_target){.group = group,
+                                     .segment_bytes = topic->config.segment_bytes,
+                                     .voters = voters,
+                                     .is_left_out = is_left_out};
     }
 }
 
@@ -54,6 +80,8 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     Flotilla__Restore__Job result = FLOTILLA__RESTORE__JOB__INIT;
     cluster_job done = *job;
     done.phase = FLOTILLA__RESTORE__PHASE__DONE;
+    done.left_out_names = p->left_out_names;
+    done.n_left_out_names = p->name_count;
     result.cluster = &done;
     struct slice location;
     int status = inheritance_pack(metadata_archive(p->archived), job->url, job->restarted_ms, &location,
@@ -61,6 +89,9 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     if (status != 0)
         return status;
     struct slice packed = archive_pack(&result.base);
+    ProtobufCBinaryData integrity = {0};
+    if (job->restarted_ms == 0) /* The cluster continues the archive. */
+        integrity = metadata_archive(p->archived)->integrity;
     /* The step is random, so that two restores of one archive differ. */
     uint64_t recovery_epoch_step =
         job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
@@ -76,6 +107,7 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                       .is_paused = !job->is_standby,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
+                                      .integrity = integrity,
                                       .recovery_epoch =
                                           metadata_archive(p->archived)->recovery_epoch + recovery_epoch_step,
                                       .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},
@@ -84,7 +116,7 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     p->plan->metadata = (struct fill_target){.group = catalog_group(p->catalog, METADATA_GROUP_ID),
                                              .segment_bytes = METADATA_SEGMENT_BYTES,
                                              .voters = p->voters};
-    if (job->stale_groups > 0)
+    if (job->stale_groups > 0 || job->n_left_out > 0)
         restored_expect_orphans(p->archived);
     /* Only a promotion proves that no other cluster has continued a final cut. */
     if (!job->is_final || !job->is_standby)
@@ -106,8 +138,15 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
     fill_plan_clear(plan);
     plan->version = metadata_version(p.host);
     plan->targets = memory_alloc((metadata_partition_count(archived) + 1) * sizeof *plan->targets);
+    for (size_t i = 0; job != NULL && i < job->n_left_out; i++)
+        if (id_map_find(&p.left_out, job->left_out[i]) == NULL)
+            id_map_add(&p.left_out, job->left_out[i], &p);
     metadata_each_stored_topic(archived, add_topic, &p);
-    return job != NULL ? prepare_seal(&p, job, message, message_size) : 0;
+    int status = job != NULL ? prepare_seal(&p, job, message, message_size) : 0;
+    id_map_close(&p.left_out);
+    while (p.name_count > 0)
+        free(p.left_out_names[--p.name_count]);
+    return status;
 }
 
 void fill_plan_clear(struct fill_plan *plan)

@@ -18,12 +18,14 @@ struct queued_extent {
 struct source {
     struct reader_source public;
     struct queued_extent *head, *end;
+    bool is_damaged;
 };
 
 struct archive_reader {
     struct env *env;
     struct bucket *bucket;
     struct reader_callbacks callbacks;
+    void (*damaged)(const struct reader_source *source); /* May be NULL. */
     void *data;
     struct source *sources;
     size_t source_count;
@@ -84,6 +86,13 @@ static void on_fetched(struct fetch *f)
     wake(f->data);
 }
 
+static void start_fetch(struct archive_reader *r, struct fetch *f)
+{
+    r->fetch_count++;
+    r->fetch_bytes += f->end - f->position;
+    fetch_start(f, r->bucket, on_fetched);
+}
+
 static void start_fetches(struct archive_reader *r)
 {
     while (r->fetch_count < FETCHES_MAX) {
@@ -96,9 +105,7 @@ static void start_fetches(struct archive_reader *r)
             for (; s->head < s->end && shares_object(s->head->extent, object); s->head++)
                 fetch_add(f, s->head->extent, &s->public);
         list_push(&r->fetches, &f->node);
-        r->fetch_count++;
-        r->fetch_bytes += f->end - f->position;
-        fetch_start(f, r->bucket, on_fetched);
+        start_fetch(r, f);
     }
 }
 
@@ -109,10 +116,25 @@ static struct fetch *first_fetch(const struct archive_reader *r)
     return list_empty(&r->fetches) ? NULL : LIST_ITEM(list_first(&r->fetches), struct fetch, node);
 }
 
+static struct source *source_of(const struct fetched_extent *e)
+{
+    return container_of((struct reader_source *)(uintptr_t)e->data, struct source, public);
+}
+
+static void end_fetch(struct archive_reader *r, struct fetch *f)
+{
+    r->fetch_count--;
+    r->fetch_bytes -= f->end - f->position;
+    fetch_destroy(f);
+    wake(r);
+}
+
 static void deliver(struct archive_reader *r, struct fetch *f)
 {
     while (r->delivered < f->count && !r->is_paused && !r->is_destroyed) {
         const struct fetched_extent *e = &f->extents[r->delivered++];
+        if (source_of(e)->is_damaged)
+            continue;
         if (e->entries == NULL)
             r->callbacks.snapshot(e->data, e->snapshot);
         else
@@ -121,10 +143,34 @@ static void deliver(struct archive_reader *r, struct fetch *f)
     if (r->delivered < f->count || r->is_destroyed)
         return;
     r->delivered = 0;
-    r->fetch_count--;
-    r->fetch_bytes -= f->end - f->position;
-    fetch_destroy(f);
-    wake(r);
+    end_fetch(r, f);
+}
+
+static void fetch_again(struct archive_reader *r, const struct fetch *failed, size_t from, size_t to)
+{
+    struct fetch *f = fetch_create(r->env, r);
+    for (size_t i = from; i < to; i++)
+        fetch_add(f, &failed->extents[i].extent, failed->extents[i].data);
+    list_push_front(&r->fetches, &f->node);
+    start_fetch(r, f);
+}
+
+/* A corrupt object may have intact extents, which a bisection finds. */
+static void skip_damage(struct archive_reader *r, struct fetch *f)
+{
+    if (f->status == ERR_CORRUPT && f->count > 1) {
+        fetch_again(r, f, f->count / 2, f->count);
+        fetch_again(r, f, 0, f->count / 2);
+    } else {
+        for (size_t i = 0; i < f->count; i++) {
+            struct source *s = source_of(&f->extents[i]);
+            if (!s->is_damaged)
+                r->damaged(&s->public);
+            s->is_damaged = true;
+            s->head = s->end;
+        }
+    }
+    end_fetch(r, f);
 }
 
 /* Delivers at most one object, so that the loop is not held. */
@@ -135,6 +181,10 @@ static void on_timer(struct env_timer *timer)
     struct fetch *f = first_fetch(r);
     if (r->is_paused || (f != NULL && !f->is_done))
         return;
+    if (f != NULL && r->damaged != NULL && fetch_status_is_damage(f->status)) {
+        skip_damage(r, f);
+        return;
+    }
     r->is_delivering = true;
     r->is_over = f == NULL || f->status != 0;
     if (f == NULL)
@@ -168,7 +218,7 @@ struct archive_reader *archive_reader_create(struct env *env, struct bucket *b,
     list_init(&r->fetches);
     struct queued_extent *space = r->queued;
     for (size_t i = 0; i < count; i++) {
-        r->sources[i].public = sources[i];
+        r->sources[i] = (struct source){.public = sources[i]};
         space = fill_queue(&r->sources[i], space);
     }
     wake(r);
@@ -191,6 +241,11 @@ void archive_reader_destroy(struct archive_reader *r)
     free(r->sources);
     free(r->queued);
     free(r);
+}
+
+void archive_reader_skip_damage(struct archive_reader *r, void (*damaged)(const struct reader_source *source))
+{
+    r->damaged = damaged;
 }
 
 void archive_reader_pause(struct archive_reader *r, bool is_paused)

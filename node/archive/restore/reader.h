@@ -33,6 +33,10 @@ struct archive_reader *archive_reader_create(struct env *env, struct bucket *b,
                                              const struct reader_callbacks *callbacks, void *data);
 /* Stops what is left. Accepts NULL. */
 void archive_reader_destroy(struct archive_reader *r);
+/* Makes the reader continue after damage. It passes each source that needs damaged bytes to `damaged`, which
+ * must not destroy the reader, and delivers nothing more of that source. */
+void archive_reader_skip_damage(struct archive_reader *r,
+                                void (*damaged)(const struct reader_source *source));
 /* While the reader is paused, it delivers nothing. */
 void archive_reader_pause(struct archive_reader *r, bool is_paused);
 

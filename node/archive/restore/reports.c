@@ -219,6 +219,9 @@ void restore_status(struct restore *r, struct restore_status *s)
     s->stale_groups = job->stale_groups;
     s->stale_ms = job->stale_ms;
     s->whole_ms = job->whole_ms;
+    s->left_out_count = job->n_left_out;
+    s->left_out_names = job->left_out_names;
+    s->left_out_name_count = job->n_left_out_names;
     snprintf(s->phase == RESTORE_FAILED ? s->obstacle : s->promotion_failure, RESTORE_MESSAGE_SIZE, "%s",
              job->failure);
     if (s->phase != RESTORE_DONE)

@@ -68,6 +68,20 @@ static void await_switch(struct restore *r, const cluster_job *job)
                       r);
 }
 
+/* All replicas of a partition must be equal, so the job decides for every node. */
+static void leave_out(struct restore *r, const cluster_job *job, const node_report *report)
+{
+    cluster_job next = *job;
+    next.n_left_out += report->n_damaged_groups;
+    next.left_out = memory_alloc(next.n_left_out * sizeof *next.left_out);
+    for (size_t i = 0; i < next.n_left_out; i++)
+        next.left_out[i] =
+            i < job->n_left_out ? job->left_out[i] : report->damaged_groups[i - job->n_left_out];
+    next.is_final = false;
+    changes_advance(r, &next);
+    free(next.left_out);
+}
+
 static void decide(struct restore *r, const cluster_job *job)
 {
     uint64_t version = metadata_version(restore_metadata(r));
@@ -75,6 +89,10 @@ static void decide(struct restore *r, const cluster_job *job)
         return;
     for (unsigned i = 0; i < cluster_peer_count(r->options.cluster); i++) {
         const node_report *report = reports_current(r, job, cluster_peer_at(r->options.cluster, i).id);
+        if (report != NULL && report->n_damaged_groups > 0) {
+            leave_out(r, job, report);
+            return;
+        }
         if (report != NULL && report->is_stopped) {
             changes_fail(r, report);
             return;

@@ -23,6 +23,7 @@ struct restore_req {
     ASYNC_HEADER;
 
     enum restore_action action;
+    bool skips_damaged;            /* For RESTORE_START and STANDBY_PROMOTE: leave out damaged partitions. */
     const char *url;               /* For both starts; copied. NULL or "" selects the setting `archive`. */
     int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest restore point. */
     bool allows_stale;             /* Likewise. */
@@ -47,6 +48,11 @@ enum restore_phase {
 struct restore_status {
     enum cluster_role role;
     bool is_paused;
+    size_t left_out_count; /* The partitions that are left out as damaged. */
+    /* In RESTORE_DONE: the first of them, as topic/partition. They are valid until the next loop iteration.
+     */
+    char *const *left_out_names;
+    size_t left_out_name_count;
     enum restore_phase phase;
     bool is_standby; /* The phase is that of a standby or its promotion. */
     char url[RESTORE_URL_SIZE];

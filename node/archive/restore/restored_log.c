@@ -227,6 +227,21 @@ void restored_log_replace_state(struct restored_log *c, struct slice state)
     slice_unref(&configuration);
 }
 
+/* The remote log stays, because the sweep would otherwise delete the only copy of intact records. */
+void restored_log_leave_out(struct restored_log *c)
+{
+    const struct catalog_group *g = c->target.group;
+    Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
+    state.max_expired_producer_id = -1;
+    state.log_start_offset = remote_log_is_empty(&g->remote) ? g->end_offset : g->remote.first_offset;
+    state.remote = catalog_pack_remote(&g->remote);
+    state.has_had_markers = !remote_log_is_empty(&g->remote);
+    struct slice packed = archive_pack(&state.base);
+    restored_log_replace_state(c, packed);
+    slice_unref(&packed);
+    free(state.remote.data);
+}
+
 void restored_log_seal(struct restored_log *c, uint32_t node_id, struct log_append_req *req,
                        void (*cb)(struct log_append_req *req, int status))
 {

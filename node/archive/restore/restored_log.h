@@ -32,6 +32,8 @@ bool restored_log_is_complete(const struct restored_log *c);
 
 /* Puts a snapshot with this state into a new log's journal, just beyond the end of the target. */
 void restored_log_replace_state(struct restored_log *c, struct slice state);
+/* Does the same with the state of a partition that has only its remote records. */
+void restored_log_leave_out(struct restored_log *c);
 /* Appends the configuration of the target's voters. */
 void restored_log_seal(struct restored_log *c, uint32_t node_id, struct log_append_req *req,
                        void (*cb)(struct log_append_req *req, int status));

@@ -436,6 +436,7 @@ void metadata_destroy(struct metadata *m)
     id_set_close(&m->retired);
     free(m->recovery.skipped_group_ids);
     free(m->archive.job.data);
+    free(m->archive.integrity.data);
     free(m->archive.remote.data);
     flotilla__clone_job__free_unpacked(m->clone, NULL);
     definition_free(m->cluster);

@@ -88,7 +88,8 @@ void eviction_step(struct tiering_work *w)
     int64_t offset = max_i64(w->covered_offset, forced);
     /* A writable store proves that this node has the right bucket and keys, and has recorded that it needs
      * them. */
-    if (offset > log_start_offset(log) && remote_store_is_writable(p->broker->options.remote))
+    if (offset > log_start_offset(log) && w->repair == NULL &&
+        remote_store_is_writable(p->broker->options.remote))
         (void)raft_group_trim(p->group, offset);
     if (log_start_offset(log) < wanted && w->polls_left > 0 && !env_timer_running(&w->poll)) {
         w->polls_left--;

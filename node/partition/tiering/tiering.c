@@ -186,7 +186,7 @@ static void follow_term(struct tiering_work *w)
         return;
     w->term = term;
     w->claimed_sequence = 0;
-    upload_stop(w);
+    upload_stop(&w->upload);
     leader_reset(w);
 }
 
@@ -286,6 +286,7 @@ void tiering_note_change(struct partition *p)
     struct tiering_work *w = tiering_work(p);
     follow_term(w);
     leader_reset(w);
+    upload_stop(&w->repair);
     tiering_step_later(w);
     if (p->phase != PARTITION_CLOSING)
         return;

@@ -27,5 +27,9 @@ uint64_t partition_remote_bytes(const struct partition *p);
 /* Returns the size of the records that local retention would have evicted if they were in the bucket. It is 0
  * on a follower. */
 uint64_t partition_upload_backlog_bytes(const struct partition *p);
+/* Builds a damaged chunk again from this replica's disk, and overwrites its object if the result is the same.
+ * The blocks depend on the segments, so that may succeed only on the replica that has uploaded it. Returns
+ * false if the replica lacks the records, or is busy with another repair. */
+bool partition_repair_chunk(struct partition *p, const struct remote_part *chunk);
 
 #endif

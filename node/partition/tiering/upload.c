@@ -29,6 +29,7 @@ struct upload {
 
     /* The rest is for a chunk. */
     struct chunk_builder *builder;
+    uint32_t original_crc; /* In a repair, the listing_crc of the damaged chunk. */
     uint64_t first_byte, last_index;
     int64_t next_offset, limit_offset;
     unsigned blocks;
@@ -92,39 +93,48 @@ static void destroy(struct upload *u)
 /* `failure` is NULL if the object is stored. */
 static void finish(struct upload *u, const char *failure)
 {
-    if (u->owner != NULL) {
+    if (u->owner != NULL && u->owner->repair == u) {
+        u->owner->repair = NULL;
+        tiering_step_later(u->owner);
+    } else if (u->owner != NULL) {
         u->owner->upload = NULL;
         leader_note_uploaded(u->owner, failure == NULL ? &u->change : NULL, failure);
     }
     destroy(u);
 }
 
-void upload_stop(struct tiering_work *w)
+void upload_stop(struct upload **upload)
 {
-    struct upload *u = w->upload;
+    struct upload *u = *upload;
     if (u == NULL)
         return;
-    w->upload = NULL;
+    *upload = NULL;
     u->owner = NULL;
     remote_put_stop(&u->put);
     if (u->phase != UPLOAD_BUILDING)
         destroy(u);
 }
 
+static struct upload *enqueue(struct tiering_work *w, size_t budget_bytes)
+{
+    struct upload *u = memory_zalloc(sizeof *u);
+    partition_ref(w->partition);
+    u->partition = w->partition;
+    u->owner = w;
+    u->budget_bytes = budget_bytes;
+    list_push(&w->partition->broker->uploads.waiting, &u->node);
+    return u;
+}
+
 static struct upload *create(struct tiering_work *w, enum remote_change_kind kind, size_t budget_bytes)
 {
     struct partition *p = w->partition;
-    struct upload *u = w->upload = memory_zalloc(sizeof *u);
-    partition_ref(p);
-    u->partition = p;
-    u->owner = w;
-    u->budget_bytes = budget_bytes;
+    struct upload *u = w->upload = enqueue(w, budget_bytes);
     u->change = (struct remote_change){.kind = kind, .sequence = p->tiering.log.sequence + 1};
     w->claimed_sequence = u->change.sequence;
     u->object = (struct remote_object){w->term, u->change.sequence, (uint32_t)env_random(p->broker->env)};
     if (env_sabotaged(p->broker->env, SABOTAGE_REMOTE_NAME_REUSED))
         u->object = (struct remote_object){1, u->change.sequence, 0};
-    list_push(&p->broker->uploads.waiting, &u->node);
     return u;
 }
 
@@ -224,6 +234,8 @@ static void on_block_added(struct decode_job *job)
         destroy(u);
     } else if (!u->is_complete) {
         read_block(u);
+    } else if (u->owner->repair == u && u->change.part.listing_crc != u->original_crc) {
+        finish(u, "this replica divides the records into other blocks");
     } else {
         if (u->next_offset < u->limit_offset)
             env_limit_exceeded(env_of(u), SCALED_LIMIT_REMOTE);
@@ -328,4 +340,28 @@ void upload_chunk(struct tiering_work *w, int64_t from_offset, int64_t limit_off
     u->change.end_index =
         log_index_near(log, max_i64(from_offset - SABOTAGED(u->overlaps), log_start_offset(log)));
     admit(&p->broker->uploads);
+}
+
+bool partition_repair_chunk(struct partition *p, const struct remote_part *chunk)
+{
+    if (!partition_is_running(p) || chunk->level != REMOTE_CHUNK || tiering_work(p)->repair != NULL ||
+        !remote_store_is_writable(p->broker->options.remote))
+        return false;
+    const struct log *log = raft_group_log(p->group);
+    if (chunk->first_offset < log_start_offset(log) ||
+        chunk->end_offset > min_i64(remote_log_end_offset(&p->tiering.log), log_end_offset(log)))
+        return false;
+    struct tiering_work *w = tiering_work(p);
+    struct upload *u = w->repair = enqueue(w, min_size(chunk->position, REMOTE_CHUNK_BYTES));
+    u->change = (struct remote_change){.kind = REMOTE_ADD_CHUNK,
+                                       .end_index = log_index_near(log, chunk->first_offset)};
+    u->object = chunk->object;
+    u->original_crc = chunk->listing_crc;
+    u->first_byte = chunk->first_byte;
+    u->next_offset = chunk->first_offset;
+    u->limit_offset = chunk->end_offset;
+    u->last_index = raft_group_applied_index(p->group);
+    u->block.last_epoch = chunk->last_epoch;
+    admit(&p->broker->uploads);
+    return true;
 }

@@ -34,6 +34,8 @@ struct tiering_work {
     bool has_metrics;
     struct metric metrics[TIERING_METRICS];
 
+    struct upload *repair; /* On any replica. */
+
     /* Eviction, on every replica. */
     struct uncovered_eviction oldest, newest;
     int64_t covered_offset;
@@ -85,7 +87,8 @@ void leader_note_uploaded(struct tiering_work *w, const struct remote_change *ch
 /* Uploads about `bytes` of the batches between the offsets, the first of which must be local. */
 void upload_chunk(struct tiering_work *w, int64_t from_offset, int64_t limit_offset, size_t bytes);
 void upload_page(struct tiering_work *w, const struct remote_part *parts, size_t count);
-void upload_stop(struct tiering_work *w); /* Has no effect without an upload. */
+/* Stops w->upload or w->repair, and sets it to NULL. Has no effect if it is NULL. */
+void upload_stop(struct upload **upload);
 
 /* ---- eviction.c ---- */
 

@@ -1,6 +1,7 @@
 /* Derives the state of the backup; see backup_state.h. */
 #include "node/service/backup/backup_state.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/backup/damage.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
 #include "node/remote/store.h"
@@ -20,6 +21,9 @@ static enum backup_state state_of(const struct service *s)
         return BACKUP_CONFLICT;
     if (backup_is_behind(s->backup))
         return BACKUP_BEHIND;
+    struct damage_summary damage = damage_summarize(s->backup);
+    if (damage.blocking != NULL || damage.remote != NULL)
+        return BACKUP_DAMAGED;
     return backup_is_current(s->backup) ? BACKUP_CURRENT : BACKUP_STARTING;
 }
 
@@ -35,6 +39,7 @@ int backup_describe(const struct session *session, struct backup_report *report)
         (struct backup_report){state_of(s), &s->config->archive, cluster_time_ms(s->cluster), .lag_ms = -1};
     if (report->state != BACKUP_OFF && report->state != BACKUP_INACTIVE) {
         report->status = backup_status(s->backup);
+        report->integrity = damage_list(s->backup);
         report->lag_ms = backup_lag_ms(s->backup);
     }
     return 0;
@@ -50,11 +55,28 @@ static void add_remote_problems(const struct service *s, struct problem_list *li
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", obstacle);
     else if (health.failure != NULL)
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", health.failure);
-    if (backup_status(s->backup)->remote_loss[0] != '\0')
-        problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", backup_status(s->backup)->remote_loss);
+    const archive_damage *damage = damage_summarize(s->backup).remote;
+    if (damage != NULL)
+        problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", damage->message);
     else if (health.damage != NULL && !backup_has_wrong_settings(s->backup) &&
              !backup_status(s->backup)->awaits_accepted_loss)
         problem_add(list, PROBLEM_REMOTE_DAMAGED, "%s", health.damage);
+}
+
+static void add_damage_problems(const struct service *s, struct problem_list *list)
+{
+    if (s->backup == NULL)
+        return;
+    struct damage_summary d = damage_summarize(s->backup);
+    if (d.blocking != NULL)
+        problem_add(list, PROBLEM_BACKUP_DAMAGED, "the newest restore point cannot be restored: %s",
+                    d.blocking->message);
+    else if (d.remote != NULL)
+        problem_add(list, PROBLEM_BACKUP_DAMAGED, "the newest restore point lacks remote records: %s",
+                    d.remote->message);
+    else if (d.replaced != NULL)
+        problem_add(list, PROBLEM_BACKUP_HISTORY_DAMAGED, "earlier restore points are damaged: %s",
+                    d.replaced->message);
 }
 
 static const char *remote_copy_obstacle(const struct service *s, const Flotilla__Remote__Location *l)
@@ -93,6 +115,7 @@ bool backup_describe_remote_copy(const struct service *s, struct remote_copy_rep
 
 void backup_add_problems(const struct service *s, struct problem_list *list)
 {
+    add_damage_problems(s, list);
     add_remote_problems(s, list);
     enum backup_state state = state_of(s);
     if (state != BACKUP_OFF && backup_is_claimed(s->backup))

@@ -14,6 +14,7 @@ enum backup_state {
     BACKUP_INACTIVE, /* A cluster in this role writes no archive. */
     BACKUP_STARTING, /* This node knows of no restore point, but has not waited long. */
     BACKUP_CURRENT,
+    BACKUP_DAMAGED, /* The newest restore point needs a damaged object. */
     BACKUP_BEHIND,
     BACKUP_CONFLICT, /* The archive belongs to another cluster. */
 };
@@ -24,6 +25,7 @@ struct backup_report {
     const struct archive_config *config;
     int64_t now_ms;                          /* The cluster's time. */
     const Flotilla__Archive__Status *status; /* NULL unless the cluster writes the archive. */
+    const Flotilla__Archive__Integrity *integrity; /* Likewise. */
     int64_t lag_ms;                          /* -1 if it is unknown. */
 };
 

@@ -1,4 +1,5 @@
 /* Runs this node's verification of an archive, and keeps the result of the latest one. */
+#include "node/archive/backup/damage.h"
 #include "node/archive/verify.h"
 #include "node/cluster/cluster.h"
 #include "node/service/backup/internal.h"
@@ -11,14 +12,35 @@
 
 _Static_assert((int)VERIFY_DAMAGE_MAX == (int)DAMAGED_OBJECTS_MAX, "a view holds the damage of a report");
 
+enum { CONFIRMATION_MS = 5000 };
+
 struct verification {
     struct service *service;
     char *url;
     int64_t started_ms;
+    uint64_t ended_ms; /* An env_now_ms. */
     struct bucket *bucket;
     struct archive_verify *check; /* NULL after the end. `report` then has the result. */
     struct verify_report report;
 };
+
+static size_t path_size(const char *url)
+{
+    size_t size = strcspn(url, "?");
+    while (size > 0 && url[size - 1] == '/')
+        size--;
+    return size;
+}
+
+/* A URL may be another spelling of the cluster's own, so only an archive with another path is ignored. */
+static void on_suspected(void *data, const archive_damage *damage)
+{
+    const struct verification *v = data;
+    const char *own = v->service->config->archive.url;
+    size_t size = path_size(own);
+    if (v->service->backup != NULL && path_size(v->url) == size && memcmp(v->url, own, size) == 0)
+        damage_suspect(v->service->backup, damage);
+}
 
 static void end_check(void *data)
 {
@@ -28,6 +50,7 @@ static void end_check(void *data)
     v->report = *archive_verify_report(v->check);
     archive_verify_destroy(v->check);
     v->check = NULL;
+    v->ended_ms = env_now_ms(v->service->env);
     inspector_close_bucket(v->service, v->bucket);
 }
 
@@ -40,6 +63,14 @@ void verification_destroy(struct verification *v)
     free(v);
 }
 
+/* The status of the backup should have the damage by the time that the client has the result. */
+static bool awaits_confirmation(const struct verification *v)
+{
+    const struct service *s = v->service;
+    return s->backup != NULL && env_now_ms(s->env) - v->ended_ms < CONFIRMATION_MS &&
+           damage_summarize(s->backup).has_suspects;
+}
+
 static enum verification_state state_of(const struct verification *v)
 {
     if (v->check != NULL)
@@ -47,7 +78,7 @@ static enum verification_state state_of(const struct verification *v)
     if (!v->report.is_done)
         return VERIFICATION_CANCELED;
     if (v->report.damage_count > 0)
-        return VERIFICATION_DAMAGED;
+        return awaits_confirmation(v) ? VERIFICATION_RUNNING : VERIFICATION_DAMAGED;
     return v->report.status != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED
                                                                         : VERIFICATION_PASSED;
 }
@@ -97,6 +128,7 @@ static int start(struct service *s, const char *url, char message[INSPECTOR_MESS
     v = s->inspector->verification = memory_alloc(sizeof *v);
     *v = (struct verification){s, memory_strdup(effective), cluster_time_ms(s->cluster), .bucket = bucket};
     v->check = archive_verify_start(s->env, bucket, end_check, v);
+    archive_verify_watch(v->check, on_suspected);
     archive_verify_follow_inheritance(
         v->check, &(struct bucket_options){
                       .env = s->env, .logger = s->logger, .url = v->url, .config = &s->config->archive});

@@ -38,7 +38,8 @@ bool run_is_disaster(const struct run_options *o)
 /* Returns true if the cluster has a backup. By default, two more of those eleven runs have one. */
 bool run_has_backup(const struct run_options *o)
 {
-    if (o->remote == RUN_REMOTE_ON || needs_remote(o->sabotage))
+    if (o->remote == RUN_REMOTE_ON || needs_remote(o->sabotage) ||
+        is_between(o->sabotage, SABOTAGE_DAMAGE_FORGOTTEN, SABOTAGE_DAMAGE_UNREPAIRED))
         return true;
     if (o->backup != RUN_BACKUP_OF_SEED)
         return o->backup == RUN_BACKUP_ON;

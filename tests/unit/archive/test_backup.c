@@ -26,6 +26,7 @@ static void configure(struct node_config *config)
     sim_bucket_configure(&config->archive);
     config->archive.interval_ms = INTERVAL_MS;
     config->archive.window_ms = WINDOW_MS;
+    config->archive.verify_interval_ms = 1000 * WINDOW_MS; /* Some tests count the requests. */
 }
 
 static void run_ms(uint64_t ms)

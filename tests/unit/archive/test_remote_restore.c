@@ -393,6 +393,42 @@ static void test_restore_of_restored_cluster_inherits_both_archives(void **state
     expect_history(&host, "t");
 }
 
+static void keep_largest_data(void *largest, const char *name, const void *bytes, size_t size)
+{
+    const struct slice *other_object = sim_bucket_find(store, largest);
+    (void)bytes;
+    if (strncmp(name, "data/", strlen("data/")) == 0 && (other_object == NULL || size > other_object->size))
+        snprintf(largest, BUCKET_NAME_SIZE, "%s", name);
+}
+
+static void test_left_out_partition_keeps_its_remote_records(void **state)
+{
+    char name[BUCKET_NAME_SIZE] = "";
+    json_t *page;
+    (void)state;
+    write_records(&primary, 40);
+    succeed(&primary, "alterTopic", "{'topic': 't', 'settings': {'local.retention.bytes': '1000000'}}");
+    succeed(&primary, "produceRecord", "{'topic': 't', 'value': 'lost'}");
+    struct sim_bucket *before = sim_bucket_clone(store);
+    succeed(&primary, "restartBackup", "{}");
+    run_ms(&primary, SETTLE_MS);
+    do { /* The last one is the partition's object from the restart. */
+        sim_bucket_each(store, keep_largest_data, name);
+        assert_true(sim_bucket_lose(store, name));
+    } while (sim_bucket_find(before, name) != NULL);
+    sim_bucket_destroy(before);
+    open_cluster(&host, 3, NULL);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{'skip_damaged': true}");
+    await_switch(&host);
+    succeed(&host, "produceRecord", "{'topic': 't', 'value': 'next'}");
+    WAIT(&host, remote_log_end_offset(partition_remote(replica(&host, "t")).log) > RECORDS + 40);
+    expect_history(&host, "t");
+    assert_int_equal(call(&host, &page, "getRestore", "{}"), 0);
+    assert_int_equal(json_array_size(json_object_get(page, "left_out")), 1);
+    json_decref(page);
+}
+
 static void test_lost_object_is_named_and_the_others_are_adopted(void **state)
 {
     (void)state;
@@ -859,6 +895,7 @@ int main(int argc, char **argv)
         TEST(test_restore_without_archive_depends_on_source_until_it_gets_one),
         TEST(test_rehearsal_with_source_as_its_archive_changes_nothing_there),
         TEST(test_restore_of_restored_cluster_inherits_both_archives),
+        TEST(test_left_out_partition_keeps_its_remote_records),
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
         TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
         TEST(test_promotion_and_failback_keep_the_objects),

@@ -443,6 +443,85 @@ static void test_missing_object_stops_restore_and_earlier_restore_point_reuses_d
     assert_int_equal(call(&host, "cancelRestore", "{}"), ERR_CONFLICT);
 }
 
+struct sized_object {
+    char name[BUCKET_NAME_SIZE];
+    size_t size;
+};
+
+static void keep_largest(void *data, const char *name, const void *bytes, size_t size)
+{
+    struct sized_object *largest = data;
+    (void)bytes;
+    if (size > largest->size) {
+        largest->size = size;
+        snprintf(largest->name, sizeof largest->name, "%s", name);
+    }
+}
+
+/* Only t/0 needs the damaged bytes. */
+static void damage_bulk_records(bool loses)
+{
+    struct sized_object largest = {0};
+    struct client client;
+    connect_to_leader(&primary, 0, &client);
+    assert_int_equal(produce(&client, topic_id, 0, "bulk", 20000, -1, NULL), 0);
+    client_close(&client);
+    if (!loses) /* After the restart, all partitions of one leader share an object. */
+        succeed(&primary, "restartBackup", "{}");
+    run_ms(&primary, SETTLE_MS);
+    sim_bucket_each(store, keep_largest, &largest);
+    assert_true(loses ? sim_bucket_lose(store, largest.name)
+                      : sim_bucket_corrupt(store, largest.name, largest.size / 2));
+}
+
+static void expect_first_partition_left_out(void)
+{
+    await_switch(&host);
+    struct restore_status status = status_of(&host);
+    assert_int_equal(status.left_out_name_count, 1);
+    assert_string_equal(status.left_out_names[0], "t/0");
+    for (uint32_t i = 0; i < PARTITIONS; i++) {
+        struct client client;
+        int64_t offset;
+        connect_to_leader(&host, i, &client);
+        if (i > 0)
+            assert_int_equal(read_back(&client, topic_id, i, 0, "first"), RECORDS);
+        assert_int_equal(produce(&client, topic_id, i, "next", 1, -1, &offset), 0);
+        assert_true(offset >= RECORDS + (i == 0 ? 20000 : 0));
+        client_close(&client);
+    }
+}
+
+static void test_restore_leaves_out_only_partition_with_corrupt_bytes(void **state)
+{
+    (void)state;
+    succeed(&primary, "createTopic", "{'name': 'neighbours', 'partitions': 6}");
+    run_ms(&primary, SETTLE_MS);
+    damage_bulk_records(false);
+    open_cluster(&host, 3);
+    succeed(&host, "startRestore", "{}");
+    await_phase(&host, RESTORE_FAILED);
+    assert_non_null(strstr(status_of(&host).obstacle, "restore --skip-damaged"));
+    succeed(&host, "startRestore", "{'skip_damaged': true}");
+    expect_first_partition_left_out();
+}
+
+static void test_stuck_promotion_leaves_out_damaged_partition_and_continues_backup(void **state)
+{
+    (void)state;
+    damage_bulk_records(true);
+    open_cluster(&host, 3);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{}");
+    run_ms(&host, SETTLE_MS);
+    assert_non_null(strstr(status_of(&host).obstacle, "promote --skip-damaged"));
+    succeed(&host, "promoteStandby", "{'skip_damaged': true}");
+    expect_first_partition_left_out();
+    open_cluster(&other, 1);
+    succeed(&other, "startRestore", "{}");
+    await_switch(&other);
+}
+
 static void test_corrupt_newest_cut_leaves_earlier_restore_point_restorable(void **state)
 {
     char name[BUCKET_NAME_SIZE];
@@ -817,6 +896,8 @@ int main(void)
         TEST(test_restore_needs_empty_cluster_with_all_nodes),
         TEST(test_outage_only_delays_and_cancel_deletes_downloads),
         TEST(test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads),
+        TEST(test_restore_leaves_out_only_partition_with_corrupt_bytes),
+        TEST(test_stuck_promotion_leaves_out_damaged_partition_and_continues_backup),
         TEST(test_corrupt_newest_cut_leaves_earlier_restore_point_restorable),
         TEST(test_node_without_majority_learns_of_switch_from_peer),
         TEST(test_node_with_replaced_disk_joins_after_switch),

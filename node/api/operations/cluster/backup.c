@@ -44,9 +44,34 @@ static void set_gaps(json_t *object, Flotilla__Archive__Gap *const *gaps, size_t
 
 /* ---- status ---- */
 
+static const struct field known_damage_fields[] = {
+    STRING("object", OPTIONAL, "Its name under the archive's URL. An entry without one stands for many."),
+    STRING("message", REQUIRED, "What is wrong with it."),
+    INTEGER("found_ms", REQUIRED, "When it was found."),
+    INTEGER("replaced_ms", OPTIONAL, "The restore points from this time on do not need it."),
+    {0},
+};
+
+static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < integrity->n_damage; i++) {
+        const Flotilla__Archive__Damage *d = integrity->damage[i];
+        if (d->found_ms == 0)
+            continue;
+        json_t *item =
+            json_pack("{so sI}", "message", value_of_text(d->message), "found_ms", (json_int_t)d->found_ms);
+        set_text(item, "object", d->name);
+        set_known(item, "replaced_ms", d->replaced_ms);
+        json_array_append_new(list, item);
+    }
+    return list;
+}
+
 static const struct field status_fields[] = {
     STRING("state", REQUIRED,
-           "off, starting, current, behind, conflict, or inactive if the cluster's mode writes no archive."),
+           "off, starting, current, damaged, behind, conflict, or inactive if the cluster's mode writes no "
+           "archive."),
     STRING("cluster_mode", OPTIONAL, "As in whoami."),
     STRING("url", OPTIONAL, "The setting archive of the responding node."),
     INTEGER("time_ms", REQUIRED, "The cluster's time, in milliseconds since 1970."),
@@ -65,7 +90,8 @@ static const struct field status_fields[] = {
     BOOLEAN("claimed", OPTIONAL,
             "True if nothing is deleted from the archive, because another cluster may need it."),
     BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
-    STRING("remote_loss", OPTIONAL, "Names a remote object that is still missing after such a loss."),
+    OBJECT("damage", OPTIONAL | LIST, known_damage_fields, "The damaged objects that restore points need."),
+    INTEGER("verified_ms", OPTIONAL, "When the controller last finished reading the archive back."),
     REMOTE_COPY_FIELD,
     {0},
 };
@@ -74,7 +100,8 @@ static void get_backup(struct api_call *call)
 {
     static const char *const states[] = {
         [BACKUP_OFF] = "off",         [BACKUP_INACTIVE] = "inactive", [BACKUP_STARTING] = "starting",
-        [BACKUP_CURRENT] = "current", [BACKUP_BEHIND] = "behind",     [BACKUP_CONFLICT] = "conflict"};
+        [BACKUP_CURRENT] = "current", [BACKUP_BEHIND] = "behind",     [BACKUP_CONFLICT] = "conflict",
+        [BACKUP_DAMAGED] = "damaged"};
     struct backup_report r;
     int status = backup_describe(call->session, &r);
     if (status != 0) {
@@ -89,9 +116,10 @@ static void get_backup(struct api_call *call)
     remote_copy_describe(call, result);
     if (r.status != NULL) {
         set_text(result, "failure", r.status->failure);
-        set_text(result, "remote_loss", r.status->remote_loss);
         if (r.status->is_claimed)
             json_object_set_new(result, "claimed", json_true());
+        json_object_set_new(result, "damage", describe_damage(r.integrity));
+        set_known(result, "verified_ms", r.status->verified_ms);
         if (r.status->awaits_accepted_loss)
             json_object_set_new(result, "awaits_accepted_loss", json_true());
     }

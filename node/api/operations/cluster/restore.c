@@ -27,6 +27,9 @@ static const struct field status_fields[] = {
     BOOLEAN("stuck", REQUIRED, "True if the obstacle has lasted, so that an operator must act."),
     INTEGER("earlier_restore_point_ms", OPTIONAL,
             "After a failure, the newest restore point that does not need the object."),
+    INTEGER("left_out_partitions", OPTIONAL, "The number of partitions that are left out as damaged."),
+    STRING("left_out", OPTIONAL | LIST,
+           "The first 1,000 of them as topic/partition, once the phase is done."),
     STRING("promotion_failure", OPTIONAL, "The reason why the last promotion did not happen."),
     REMOTE_COPY_FIELD,
     {0},
@@ -42,6 +45,17 @@ static void set_integer(json_t *object, const char *name, int64_t value, bool is
 {
     if (is_known)
         json_object_set_new(object, name, json_integer(value));
+}
+
+static void set_left_out(json_t *object, const struct restore_status *s)
+{
+    set_integer(object, "left_out_partitions", (int64_t)s->left_out_count, s->left_out_count > 0);
+    if (s->left_out_name_count == 0)
+        return;
+    json_t *names = json_array();
+    for (size_t i = 0; i < s->left_out_name_count; i++)
+        json_array_append_new(names, value_of_text(s->left_out_names[i]));
+    json_object_set_new(object, "left_out", names);
 }
 
 static void get_restore(struct api_call *call)
@@ -68,6 +82,7 @@ static void get_restore(struct api_call *call)
     set_integer(result, "lag_ms", s.lag_ms, s.lag_ms >= 0);
     set_text(result, "obstacle", s.obstacle);
     set_integer(result, "earlier_restore_point_ms", s.whole_ms, s.whole_ms > 0);
+    set_left_out(result, &s);
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
     api_respond(call, result);
@@ -86,6 +101,7 @@ static void submit(struct api_call *call, enum restore_action action)
     struct admin_restore_req *req = api_allocate(call, sizeof(*req));
     req->req = (struct restore_req){.data = call,
                                     .action = action,
+                                    .skips_damaged = api_boolean(call, "skip_damaged"),
                                     .url = api_string(call, "url", NULL),
                                     .at_ms = api_integer(call, "at_ms", INT64_MAX),
                                     .allows_stale = api_boolean(call, "allow_stale"),
@@ -134,9 +150,11 @@ static void cancel_demotion(struct api_call *call)
 
 #define URL_FIELD                                                                                            \
     STRING_IN("url", OPTIONAL, 1, RESTORE_URL_SIZE - 1, "The archive. The default is the setting archive.")
+#define SKIP_FIELD BOOLEAN("skip_damaged", OPTIONAL, "Leaves out the partitions that need a damaged object.")
 
 static const struct field restore_fields[] = {
     URL_FIELD,
+    SKIP_FIELD,
     INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     BOOLEAN("allow_stale", OPTIONAL,
             "Also accepts a state in which some partitions are older than the rest."),
@@ -144,6 +162,7 @@ static const struct field restore_fields[] = {
 };
 
 static const struct field promotion_fields[] = {
+    SKIP_FIELD,
     BOOLEAN("planned", OPTIONAL, "Gives up unless the primary is demoted, so that nothing is lost."),
     {0},
 };

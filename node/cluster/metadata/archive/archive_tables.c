@@ -81,6 +81,7 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->location = a->location;
     record->recovery_epoch = a->recovery_epoch;
     record->job = a->job;
+    record->integrity = a->integrity;
     record->remote = a->remote;
     return a->revision != 0 ? record : NULL;
 }
@@ -103,9 +104,10 @@ static struct archive_ownership decode_ownership(const Flotilla__ArchiveRecord *
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record)
 {
     if (record->role >= CLUSTER_ROLES || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
-        record->remote.len > ARCHIVE_JOB_MAX_BYTES)
+        record->remote.len > ARCHIVE_JOB_MAX_BYTES || record->integrity.len > ARCHIVE_JOB_MAX_BYTES)
         return ERR_INVALID_ARGUMENT;
     free(a->job.data);
+    free(a->integrity.data);
     free(a->remote.data);
     *a = (struct archive_meta){.revision = record->revision,
                                .owner = record->owner,
@@ -118,6 +120,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .location = record->location,
                                .recovery_epoch = record->recovery_epoch,
                                .job = copy_bytes(record->job),
+                               .integrity = copy_bytes(record->integrity),
                                .remote = copy_bytes(record->remote)};
     return 0;
 }

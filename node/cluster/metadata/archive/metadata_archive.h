@@ -52,6 +52,7 @@ struct archive_meta {
     uint64_t recovery_epoch;
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
+    ProtobufCBinaryData integrity; /* A packed flotilla.archive.Integrity, for node/archive/backup. */
     /* A packed flotilla.remote.Location, which only node/archive interprets. It is empty while no partition
      * can have records in a bucket. */
     ProtobufCBinaryData remote;

@@ -278,7 +278,7 @@ static void test_corrupt_object_is_a_problem_until_it_is_repaired(void **state)
     assert_string_equal(failure_of(leader()), "");
     assert_true(sim_bucket_corrupt(bucket, l.names[0], 100)); /* This repairs it. */
     assert_int_equal(read_first_record(), 0);
-    assert_string_equal(problem_of(leader(), "remote_object_damaged"), "");
+    WAIT_UNTIL(damage_of(leader())[0] == '\0');
 }
 
 static void test_every_restore_point_stays_intact_during_retention_and_failovers(void **state)

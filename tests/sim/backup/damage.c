@@ -1,0 +1,94 @@
+#include "tests/sim/backup/damage.h"
+#include "node/archive/backup/damage.h"
+#include "node/archive/backup/internal.h"
+#include "tests/sim/backup/audit.h"
+#include "tests/sim/backup/phases.h"
+
+enum { REPAIR_MS = 60000, CORRUPTED_BYTE = 100 };
+
+struct victim {
+    char name[BUCKET_NAME_SIZE];
+    char cut[BUCKET_NAME_SIZE], full_cut[BUCKET_NAME_SIZE]; /* The ends of a chain that needs it. */
+    bool was_reported;
+    int64_t verified_ms;
+    unsigned passes; /* That have ended since the damage, and one more. */
+};
+
+static struct archive_audit *audit_window(struct run *r)
+{
+    return archive_audit(r->cluster.options.bucket, archive_workload_window_start_ms(r->archive),
+                         &r->history);
+}
+
+/* The newest cut is spared, because a new controller would have to take it for a promotion. */
+static void damage_object(struct run *r, const struct catalog *c, struct victim *v)
+{
+    const Flotilla__Archive__Header *h = c->header;
+    bool is_cut = h->full_cut < h->number && sim_random(r->sim, 3) == 0;
+    uint64_t candidates = 0;
+    archive_cut_name(h->number, v->cut);
+    archive_cut_name(h->full_cut, v->full_cut);
+    LIST_FOR_EACH (node, &c->groups) {
+        const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+        for (size_t i = 0; i < g->extent_count + (g->snapshot.size > 0); i++)
+            if (sim_random(r->sim, ++candidates) == 0)
+                archive_object_name(i < g->extent_count ? &g->extents[i] : &g->snapshot, v->name);
+    }
+    if (is_cut)
+        archive_cut_name(h->full_cut + sim_random(r->sim, h->number - h->full_cut), v->name);
+    if (is_cut || sim_random(r->sim, 2) == 0)
+        sim_bucket_corrupt(r->cluster.options.bucket, v->name, CORRUPTED_BYTE);
+    else
+        sim_bucket_lose(r->cluster.options.bucket, v->name);
+}
+
+/* Returns true once the cluster claims that its archive is intact. The faults may have garbled two reads of a
+ * remote object in a row, so such an entry need only end. */
+static bool check_report(struct run *r, const struct backup *b, struct victim *v)
+{
+    const struct sim_bucket *bucket = r->cluster.options.bucket;
+    const archive_integrity *list = damage_list(b);
+    bool is_reported = false;
+    for (size_t i = 0; i < list->n_damage; i++) {
+        const archive_damage *d = list->damage[i];
+        if (d->found_ms != 0 && strcmp(d->name, v->name) == 0)
+            is_reported = true;
+        else if (d->found_ms != 0 && d->part == NULL)
+            history_fail(&r->history, "the backup reports damage that does not exist: %s", d->message);
+    }
+    if (v->was_reported && !is_reported && sim_bucket_find(bucket, v->full_cut) != NULL)
+        history_fail(&r->history, "%s needs %s, whose damage is no longer reported", v->cut, v->name);
+    v->was_reported |= is_reported;
+    v->passes += v->verified_ms != backup_status(b)->verified_ms;
+    v->verified_ms = backup_status(b)->verified_ms;
+    return v->passes > 3 && list->n_damage == 0 && !damage_summarize(b).has_suspects &&
+           sim_bucket_find(bucket, v->cut) == NULL;
+}
+
+/* A late write could bring the object or a swept cut back. */
+void backup_check_repair(struct run *r)
+{
+    struct victim v = {0};
+    struct catalog catalog;
+    if (r->archive == NULL || r->archive->had_late_writes)
+        return;
+    struct archive_audit *audit = audit_window(r);
+    if (audit->count == 0)
+        return;
+    run_note(r, "damage the archive");
+    archive_audit_catalog(audit, audit->count - 1, &catalog);
+    damage_object(r, &catalog, &v);
+    catalog_clear(&catalog);
+    for (uint64_t end_ms = run_now_ms(r) + REPAIR_MS; run_step(r);) {
+        const struct sim_node *n = cluster_controller_node(&r->cluster);
+        if (n != NULL && n->node->service.backup->coordinator != NULL &&
+            check_report(r, n->node->service.backup, &v)) {
+            counters_add(r->counters, "archive_damage_repaired", v.was_reported);
+            archive_audit_entries(audit_window(r), &r->checks);
+            return;
+        }
+        if (run_now_ms(r) >= end_ms)
+            history_fail(&r->history, "no progress: the damage of %s is not %s after %d s", v.name,
+                         v.was_reported ? "repaired" : "found", REPAIR_MS / 1000);
+    }
+}
