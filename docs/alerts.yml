@@ -217,6 +217,10 @@ groups:
         expr: flotilla_remote_damaged > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} found a corrupt or missing object; flotilla cluster status names it"}
+      - alert: FlotillaWaitingForArchive
+        expr: flotilla_backup_awaited > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} accepts no writes until it can read its archive; flotilla standby status shows why"}
       - alert: FlotillaRestoreStuck
         expr: flotilla_restore_stuck > 0
         for: 2m

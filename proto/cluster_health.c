@@ -230,6 +230,7 @@ static void check_links(struct survey *s, uint32_t node_id, const Flotilla__Clus
 static bool concerns_role(const Flotilla__NodeProblem *p)
 {
     return strcmp(p->code, "superseded") == 0 || strcmp(p->code, "demoted") == 0 ||
+           strcmp(p->code, "waiting_for_archive") == 0 || strcmp(p->code, "unassigned") == 0 ||
            strcmp(p->code, "restore_unfinished") == 0;
 }
 

@@ -62,6 +62,10 @@ enum problem_severity {
       "Encrypt the node's disks and set disks-encrypted, or turn require-encryption off.")                   \
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \
       "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/back-up.md.")         \
+    X(WAITING_FOR_ARCHIVE, "waiting_for_archive", UNHEALTHY,                                                 \
+      "Make the archive readable. If no standby has been promoted, run flotilla backup accept-writes.")      \
+    X(UNASSIGNED, "unassigned", WARNING,                                                                     \
+      "Run flotilla standby start or flotilla restore. To use it empty, run flotilla backup accept-writes.") \
     X(DEMOTED, "demoted", WARNING,                                                                           \
       "Run flotilla standby promote on the standby, or flotilla standby demote --cancel here.")              \
     X(RESTORE_UNFINISHED, "restore_unfinished", WARNING,                                                     \

@@ -287,8 +287,9 @@ enum cluster_phase { CLUSTER_STARTING, CLUSTER_RUNNING, CLUSTER_STOPPED, CLUSTER
 struct role_state {
     /* The last role in the entries that were not applied at startup, until the metadata is current. */
     enum cluster_role logged;
-    enum cluster_role reported; /* This field and the next are as of the last call of queues_changed. */
-    bool was_paused;
+    struct role_finding finding;
+    enum cluster_role reported; /* The fields from here are as of the last call of queues_changed. */
+    bool was_paused, was_checking;
 };
 
 struct cluster {
@@ -394,6 +395,8 @@ void secrets_check(struct cluster *c, struct problem_list *list);
 void role_start(struct cluster *c);
 /* Calls queues_changed if the role or the pause has changed. */
 void role_step(struct cluster *c);
+/* Returns 0 if the controller may propose the entry, ERR_NOT_PRIMARY, or ERR_NOT_LEADER during a check. */
+int role_check_entry(const struct cluster *c, const Flotilla__MetadataEntry *entry);
 void role_check(const struct cluster *c, struct problem_list *list);
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);

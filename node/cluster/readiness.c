@@ -326,6 +326,8 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the node's other cores are starting");
     } else if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
         problem_add(list, PROBLEM_STARTING, OFFSETS_TOPIC " is not created yet");
+    } else if (cluster_is_checking_role(c)) {
+        problem_add(list, PROBLEM_STARTING, "the node is reading its archive, to rule out a promotion");
     } else if (!cluster_access_ready(c)) {
         problem_add(list, PROBLEM_STARTING, "the users and ACLs are not loaded yet");
     } else if (c->reconciler.has_deferred ||

@@ -1,6 +1,7 @@
 /* Enforces and reports the cluster's role; see role.h. */
-#include "node/cluster/internal.h"
 #include "node/cluster/role.h"
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/consensus/image.h"
 
 static const struct archive_meta *archive_of(const struct cluster *c)
@@ -10,7 +11,31 @@ static const struct archive_meta *archive_of(const struct cluster *c)
 
 enum cluster_role cluster_role(const struct cluster *c)
 {
-    return archive_of(c)->role != ROLE_PRIMARY ? archive_of(c)->role : c->role.logged;
+    if (archive_of(c)->role != ROLE_PRIMARY)
+        return archive_of(c)->role;
+    return c->role.logged != ROLE_PRIMARY ? c->role.logged : c->role.finding.role;
+}
+
+bool cluster_is_checking_role(const struct cluster *c)
+{
+    const struct role_finding *f = &c->role.finding;
+    return (f->is_checking || (f->expires_ms != 0 && env_uptime_ms(c->env) >= f->expires_ms)) &&
+           cluster_role(c) == ROLE_PRIMARY;
+}
+
+void cluster_set_role_finding(struct cluster *c, struct role_finding finding)
+{
+    if (c->phase == CLUSTER_RUNNING &&
+        (finding.role != c->role.finding.role || finding.is_checking != c->role.finding.is_checking))
+        cluster_wake(c);
+    c->role.finding = finding;
+}
+
+static int check_write(const struct cluster *c)
+{
+    return cluster_role(c) != ROLE_PRIMARY ? ERR_NOT_PRIMARY
+           : cluster_is_checking_role(c)   ? ERR_NOT_LEADER
+                                           : 0;
 }
 
 const char *cluster_write_rejection(const struct cluster *c)
@@ -26,7 +51,7 @@ const char *cluster_error_text(const struct cluster *c, int error)
 
 bool cluster_is_active(const struct cluster *c)
 {
-    return archive_is_active(archive_of(c)) && c->role.logged == ROLE_PRIMARY;
+    return archive_is_active(archive_of(c)) && check_write(c) == 0;
 }
 
 int64_t cluster_paused_ms(const struct cluster *c)
@@ -41,7 +66,16 @@ int64_t cluster_restored_producer_id(const struct cluster *c)
 
 static int check_proposal(void *cluster, uint64_t raft_group_id)
 {
-    return raft_group_id == METADATA_GROUP_ID || cluster_role(cluster) == ROLE_PRIMARY ? 0 : ERR_NOT_PRIMARY;
+    return raft_group_id == METADATA_GROUP_ID ? 0 : check_write(cluster);
+}
+
+/* Applying an entry enforces only the stored role, so a finding must stop the whole entry here. */
+int role_check_entry(const struct cluster *c, const Flotilla__MetadataEntry *entry)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    if (!metadata_entry_is_permitted(m, entry))
+        return ERR_NOT_PRIMARY;
+    return archive_of(c)->role == ROLE_PRIMARY && metadata_entry_needs_primary(m, entry) ? check_write(c) : 0;
 }
 
 static void note_logged_role(void *data, const struct slice *batch)
@@ -81,12 +115,15 @@ void role_step(struct cluster *c)
     struct role_state *r = &c->role;
     if (r->logged != ROLE_PRIMARY && cluster_metadata_current(c))
         r->logged = ROLE_PRIMARY;
-    if (r->reported == cluster_role(c) && r->was_paused == archive_of(c)->is_paused)
+    bool has_changed = r->reported != cluster_role(c) || r->was_paused != archive_of(c)->is_paused;
+    if (!has_changed && r->was_checking == cluster_is_checking_role(c))
         return;
     r->reported = cluster_role(c);
     r->was_paused = archive_of(c)->is_paused;
-    LOG(c->logger, LOG_INFO, "the cluster's role has changed", "role=%s paused=%s", role_name(r->reported),
-        r->was_paused ? "true" : "false");
+    r->was_checking = cluster_is_checking_role(c);
+    if (has_changed)
+        LOG(c->logger, LOG_INFO, "the cluster's role has changed", "role=%s paused=%s",
+            role_name(r->reported), r->was_paused ? "true" : "false");
     if (c->options.queues_changed != NULL)
         c->options.queues_changed(c->options.data);
 }

@@ -10,6 +10,18 @@
 
 struct cluster;
 
+/* What this process knows about a promotion that its metadata may lack (archive/backup/clearance.c). It
+ * matters only while the metadata has ROLE_PRIMARY, and starts out zeroed. */
+struct role_finding {
+    enum cluster_role role;
+    bool is_checking;
+    int64_t expires_ms; /* The env_uptime_ms from which on the node counts as checking, or 0. */
+};
+void cluster_set_role_finding(struct cluster *c, struct role_finding finding);
+/* Returns true while the role is ROLE_PRIMARY, but unconfirmed. The node then behaves as during an election,
+ * which every protocol waits out: proposals fail with ERR_NOT_LEADER, and it takes no routing lease. */
+bool cluster_is_checking_role(const struct cluster *c);
+
 enum cluster_role cluster_role(const struct cluster *c);
 /* Returns NULL on a primary, and otherwise the static message for ERR_NOT_PRIMARY. */
 const char *cluster_write_rejection(const struct cluster *c);

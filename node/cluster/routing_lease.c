@@ -142,7 +142,8 @@ static void renew(struct env_timer *timer)
     if (!is_awaited && now_ms - l->used_ms > IDLE_AFTER_MS)
         return;
     /* Routing stamps messages with the cluster time, so a node takes no lease before it knows that. */
-    for (unsigned i = 0; i < l->voters.count && cluster_clock_trusted(c); i++) {
+    bool may_route = cluster_clock_trusted(c) && !cluster_is_checking_role(c);
+    for (unsigned i = 0; i < l->voters.count && may_route; i++) {
         if (l->voters.ids[i] == c->self.id && l->is_restored)
             l->grants[i].until_ms = now_ms + ROUTING_LEASE_MS;
         else if (l->voters.ids[i] != c->self.id && l->grants[i].request == NULL)

@@ -1,6 +1,6 @@
 /* Loads settings from flags and the environment, derives defaults, and validates the result. */
-#include "node/base/assert.h"
 #include "node/config/config.h"
+#include "node/base/assert.h"
 #include "node/config/security_rules.h"
 #include "node/config/settings.h"
 #include "node/config/webhook_hosts.h"
@@ -438,6 +438,11 @@ int config_complete(struct node_config *config, char *message, size_t message_si
         snprintf(message, message_size,
                  "node-id %" PRIu32 " is not in peers; every node, this one included, must be listed there",
                  config->node_id);
+        return ERR_INVALID_CONFIG;
+    }
+    if (config->archive.start_as == START_AS_STANDBY && config->archive.url[0] == '\0') {
+        snprintf(message, message_size,
+                 "start-as is standby, but there is nothing to follow; set archive to the primary's");
         return ERR_INVALID_CONFIG;
     }
     if (config->election_timeout_ms < 2 * config->heartbeat_ms) {

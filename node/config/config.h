@@ -93,8 +93,11 @@ struct security_config {
 };
 
 /* The backup (docs/how-to/back-up.md). A restore uses the same keys and credentials with its own URL. */
+enum start_role { START_AS_PRIMARY, START_AS_STANDBY, START_AS_RESTORE };
+
 struct archive_config {
     char url[CONFIG_PATH_SIZE]; /* Empty if the cluster has no backup. */
+    enum start_role start_as;
     char key_file[CONFIG_PATH_SIZE];
     bool is_unencrypted; /* The operator has declined encryption. */
     char credentials_file[CONFIG_PATH_SIZE];

@@ -1,7 +1,7 @@
 /* The table of all settings, with lookup and assignment by name. */
+#include "node/config/settings.h"
 #include "node/base/assert.h"
 #include "node/config/memory_budget.h"
-#include "node/config/settings.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/nearest.h"
@@ -24,6 +24,7 @@
 /* These names are in the order of their enums in config.h. */
 static const char *const peer_security_names[] = {"off", "accept", "prefer", "require", NULL};
 static const char *const certificate_user_names[] = {"subject", "san-dns", "san-uri", "san-email", NULL};
+static const char *const start_role_names[] = {"primary", "standby", "restore", NULL};
 static const char *const access_control_names[] = {"off", "permissive", "enforce", NULL};
 
 static const struct setting table[] = {
@@ -257,6 +258,9 @@ static const struct setting table[] = {
     {"archive", SETTING_TEXT, FIELD(archive.url), 0, 0, "", "no backup",
      "URL of the continuous backup, the same on all nodes: s3://BUCKET/PREFIX, or file:///DIRECTORY for a "
      "directory that all nodes share."},
+    {"start-as", SETTING_CHOICE, CHOICE(archive.start_as, start_role_names), 0, 0, "primary", NULL,
+     "Role of a new, empty cluster. With standby, it follows the archive; with restore, it accepts no writes "
+     "until it is restored. The setting has no effect afterwards."},
     {"archive-key-file", SETTING_PATH, FIELD(archive.key_file), 0, 0, "", "not set",
      "Key that encrypts the archive: one line of 64 hexadecimal digits. No restore is possible without it. "
      "During a rotation the new key comes first."},

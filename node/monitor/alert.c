@@ -82,6 +82,8 @@ static const struct alert_rule rules[] = {
      NULL},
     {"disks_unencrypted", ALERT_ON_NODE, WARNING, 3000, 5000, "reference/alerts.md#problem-codes", NULL},
     {"superseded", ALERT_ON_NODE, ERROR, 0, 5000, "reference/alerts.md#problem-codes", NULL},
+    {"waiting_for_archive", ALERT_ON_NODE, ERROR, 0, 5000, "how-to/back-up.md#a-cluster-starts", NULL},
+    {"unassigned", ALERT_ON_NODE, WARNING, 60000, 1400, "how-to/back-up.md#a-cluster-starts", NULL},
     {"demoted", ALERT_ON_NODE, WARNING, 60000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"restore_unfinished", ALERT_ON_NODE, WARNING, 60000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"backup_behind", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#the-backup-is-behind", NULL},

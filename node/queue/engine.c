@@ -1,10 +1,10 @@
+#include "node/queue/engine.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/dedup/dedup.h"
-#include "node/queue/engine.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/leader.h"
@@ -369,7 +369,7 @@ static int64_t current_dedup_window_ms(void *data)
     const struct queue_engine_runtime *runtime = e->replica.runtime;
     const struct metadata *m = runtime->metadata(runtime->data);
     if (!runtime->may_route(runtime->data) || metadata_needs_refresh(m) ||
-        metadata_archive(m)->role != ROLE_PRIMARY)
+        runtime->role(runtime->data) != ROLE_PRIMARY)
         return INT64_MAX;
     if (e->replica.log->is_private)
         return e->leader != NULL && leader_has_queues(e->leader) ? leader_dedup_window_ms(e->leader)

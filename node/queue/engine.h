@@ -13,6 +13,7 @@
 
 #include "node/base/logger.h"
 #include "node/cluster/clock/served_time.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/queue/fate.h"
 #include "node/queue/link.h"
@@ -50,7 +51,8 @@ struct queue_engine_runtime {
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
-    bool (*may_route)(void *data); /* Works like cluster_may_route. */
+    bool (*may_route)(void *data);         /* Works like cluster_may_route. */
+    enum cluster_role (*role)(void *data); /* Works like cluster_role. */
     /* Works like cluster_served_time. */
     struct served_time (*served_time)(void *data);
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's logs. */

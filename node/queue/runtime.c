@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/role.h"
 #include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
@@ -239,6 +240,11 @@ static const struct metadata *get_metadata(void *data)
     return runtime_metadata(data);
 }
 
+static enum cluster_role get_role(void *data)
+{
+    return cluster_role(((const struct queue_runtime *)data)->cluster);
+}
+
 static bool may_route(void *data)
 {
     const struct queue_runtime *runtime = data;
@@ -468,6 +474,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .relocation = RELOCATION_LIMITS_DEFAULT,
                                       .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
                                       .metadata = get_metadata,
+                                      .role = get_role,
                                       .may_route = may_route,
                                       .served_time = served_time,
                                       .each_queue = each_queue,

@@ -410,7 +410,8 @@ const char *view_write_rejection(const struct service *s)
 
 bool view_is_switching_over(const struct service *s)
 {
-    return cluster_role(s->cluster) == ROLE_DEMOTED || cluster_role(s->cluster) == ROLE_RESUMING;
+    enum cluster_role role = cluster_role(s->cluster);
+    return role == ROLE_DEMOTED || role == ROLE_RESUMING || role == ROLE_WAITING;
 }
 
 int64_t service_time_ms(const struct service *s)

@@ -202,7 +202,8 @@ const char *view_queue_setting(const struct session *session, const struct queue
                                char out[SECRET_TEXT_SIZE]);
 /* Returns NULL on a primary, and otherwise the static message for ERR_NOT_PRIMARY. */
 const char *view_write_rejection(const struct service *s);
-/* Returns true if the cluster rejects writes only for the duration of a planned switchover. */
+/* Returns true if the cluster rejects writes only during a planned switchover, or until it has read its
+ * archive. */
 bool view_is_switching_over(const struct service *s);
 
 #endif

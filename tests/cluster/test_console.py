@@ -789,6 +789,7 @@ def check_restore(c, tab, url):
 def check_standby(c, tab):
     tab.open("backup")
     tab.shows("The archive belongs to another cluster")
+    tab.shows("Accept writes")
     c.tool("standby", "start")
     tab.shows("This cluster is a standby")
     tab.shows(re.compile(r"Behind the archive\s*\d"))

@@ -330,6 +330,8 @@ static int restart(const struct cli_command *self, int argc, char **argv)
     return cli_finish_operation(self, &s, &operation, json_pack("{sb}", "accept_data_loss", accepts));
 }
 
+static const struct cli_operation accept_writes = {"acceptWrites", .text = "this cluster accepts writes"};
+
 const struct cli_command backup_commands[] = {
     {
         .name = "backup status",
@@ -377,6 +379,14 @@ const struct cli_command backup_commands[] = {
                 "releaseBackup",
                 .text =
                     "the claim is deleted with the next restore point; a cluster that still runs renews it"},
+    },
+    {
+        .name = "backup accept-writes",
+        .arguments = "",
+        .summary = "Let a waiting or unassigned cluster serve, if no standby was promoted",
+        .examples = "  flotilla backup accept-writes",
+        .run = cli_run_operation,
+        .operation = &accept_writes,
     },
     {
         .name = "backup restart",

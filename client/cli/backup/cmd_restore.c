@@ -35,6 +35,11 @@ static bool has_mode(const json_t *status, const char *mode)
     return strcmp(cli_member_text(status, "cluster_mode"), mode) == 0;
 }
 
+static bool has_registration(const json_t *status, const char *state)
+{
+    return strcmp(cli_member_text(status, "registration"), state) == 0;
+}
+
 static bool is_working(const json_t *status)
 {
     return is_in(status, "claiming") || is_in(status, "filling") || is_in(status, "switching");
@@ -48,6 +53,9 @@ static const char *restore_point_of(char out[DISPLAY_TEXT_SIZE], const json_t *s
 }
 
 /* ---- printing ---- */
+
+#define UNCONFIRMED                                                                                          \
+    "has not recorded this standby yet, so it accepts writes if it restarts without the bucket"
 
 static const char *describe_download(char *out, size_t size, const json_t *status)
 {
@@ -66,6 +74,10 @@ static const char *describe_state(const json_t *status)
                                                    : "demoted; the last writes are being archived";
     if (has_mode(status, "resuming"))
         return "resuming; writes are accepted once the archive is reached";
+    if (has_mode(status, "waiting"))
+        return "waiting for the archive, or for `flotilla backup accept-writes`";
+    if (has_mode(status, "unassigned"))
+        return "unassigned, until `flotilla standby start`, `restore` or `backup accept-writes`";
     if (has_mode(status, "superseded"))
         return "superseded by a promoted standby";
     if (is_in(status, "following"))
@@ -122,6 +134,8 @@ static void print_status(const json_t *status)
     if (cli_member_integer(status, "total_bytes") > 0)
         display_field("Downloaded", "%s, on all nodes together",
                       describe_download(text, sizeof(text), status));
+    if (has_registration(status, "unconfirmed"))
+        display_field("Primary", UNCONFIRMED);
     if (has(status, "obstacle"))
         display_field("Problem", "%s", cli_member_text(status, "obstacle"));
     if (has(status, "promotion_failure"))
@@ -360,7 +374,7 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
     }
     if (clone != NULL)
         json_object_set_new(status, "clone", clone);
-    bool is_stuck = cli_member_is_true(status, "stuck");
+    bool is_stuck = cli_member_is_true(status, "stuck") || has_mode(status, "waiting");
     rc = conclude(self, &s, error, status, print_status, NULL);
     return rc == CLI_OK && is_stuck ? CLI_UNHEALTHY : rc;
 }
@@ -395,6 +409,13 @@ static void print_following(const json_t *status)
 {
     cli_line(stdout, "this cluster is a standby of %s; `flotilla standby status` shows how far behind it is",
              cli_member_text(status, "url"));
+    if (has_registration(status, "unconfirmed"))
+        puts("the primary " UNCONFIRMED);
+}
+
+static enum verdict judge_registration(const json_t *status)
+{
+    return has_registration(status, "pending") ? PENDING : is_in(status, "none") ? SET_BACK : REACHED;
 }
 
 static int start_standby(const struct cli_command *self, int argc, char **argv)
@@ -406,6 +427,8 @@ static int start_standby(const struct cli_command *self, int argc, char **argv)
         return rc;
     json_t *status;
     int error = call_start(&s, "startStandby", json_object(), &status);
+    if (error == 0)
+        error = await(&s, &status, judge_registration);
     return conclude(self, &s, error, status, print_following, NULL);
 }
 

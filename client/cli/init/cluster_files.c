@@ -248,6 +248,9 @@ static void print_archive(FILE *out, const struct cluster_plan *plan)
     if (is_set(a->url)) {
         print_quoted(out, "archive", a->url);
     }
+    if (a->start_as != START_AS_PRIMARY) {
+        fprintf(out, "start-as: %s\n", a->start_as == START_AS_STANDBY ? "standby" : "restore");
+    }
     if (a->is_unencrypted) {
         fputs("archive-unencrypted: true\n", out);
     }

@@ -13,7 +13,7 @@
 _Static_assert((int)PLAN_NODES_MAX == (int)CONFIG_PEERS_MAX, "a plan holds every peer");
 
 struct init {
-    const char *peers, *cluster_id, *archive;
+    const char *peers, *cluster_id, *archive, *start_as;
     struct port_options ports;
     struct node_config config; /* Holds the values that the node's own parser has checked. */
     struct cluster_plan plan;
@@ -95,8 +95,11 @@ static bool make_plan(struct init *init)
     }
     if (!parse_setting(init, "peers", init->peers) || !parse_setting(init, "cluster-id", init->cluster_id) ||
         !parse_setting(init, "data-dir", plan->data_dir) || !parse_setting(init, "archive", init->archive) ||
-        !complete_cluster_id(init)) {
+        !parse_setting(init, "start-as", init->start_as) || !complete_cluster_id(init)) {
         return false;
+    }
+    if (init->config.archive.start_as == START_AS_STANDBY && init->archive == NULL) {
+        return init_fail(&init->error, "--start-as standby needs the primary's --archive");
     }
     if (init->archive != NULL && strncmp(init->archive, "s3://", 5) != 0 &&
         strncmp(init->archive, "file:///", 8) != 0) {
@@ -224,6 +227,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "the nodes' data directory (default: data, next to the configuration file)", 0, 0},
         {"archive", 0, CLI_TEXT, &init.archive, "URL",
          "back up continuously to s3://BUCKET/PREFIX or file:///DIRECTORY", 0, 0},
+        {"start-as", 0, CLI_TEXT, &init.start_as, "ROLE",
+         "standby, or restore to accept no writes before a restore", 0, 0},
         {"archive-key", 0, CLI_TEXT, &init.plan.secrets_key_file, "FILE",
          "the " SECRETS_KEY_FILE " of the cluster to restore or follow (default: a new key)", 0, 0},
         {"crl-url", 0, CLI_TEXT, &init.plan.crl_url, "URL",

@@ -106,5 +106,6 @@ static bool add_option(struct local_cluster *c, const char *name, const char *va
 bool local_use_archive(struct local_cluster *c, const struct local_archive *a)
 {
     return add_option(c, "archive", a->url) && add_option(c, "archive-key-file", a->key_file) &&
+           (a->start_as == NULL || add_option(c, "start-as", a->start_as)) &&
            (local_has_own_secrets_key(c) || add_option(c, "secrets-key-file", a->key_file)) && local_save(c);
 }

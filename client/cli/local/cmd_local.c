@@ -254,7 +254,7 @@ static bool change_cores(const struct cli_command *self, struct local_cluster *c
 
 static int start(const struct cli_command *self, int argc, char **argv)
 {
-    const char *directory = NULL, *archive_option = NULL, *key_option = NULL;
+    const char *directory = NULL, *archive_option = NULL, *key_option = NULL, *start_as = NULL;
     int64_t nodes = 0, cores = 0, port_base = 0, timeout_ms = READY_TIMEOUT_MS;
     bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
@@ -269,6 +269,8 @@ static int start(const struct cli_command *self, int argc, char **argv)
          0, 0},
         {"archive", 0, CLI_TEXT, &archive_option, "DIR",
          "back up continuously to this directory or s3:// URL", 0, 0},
+        {"start-as", 0, CLI_TEXT, &start_as, "ROLE",
+         "standby, or restore to accept no writes before a restore", 0, 0},
         {"archive-key", 0, CLI_TEXT, &key_option, "FILE",
          "the key of the archive to write, restore or follow (default: DIR.key)", 0, 0},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
@@ -289,6 +291,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
     struct local_archive archive;
     bool ok = true;
     bool is_prepared = local_prepare_archive(&c, archive_option, key_option, !exists, &archive);
+    archive.start_as = start_as;
     if (!exists) {
         ok = is_prepared &&
              local_create_with_cores(&c, directory, nodes != 0 ? (unsigned)nodes : NODES_DEFAULT,

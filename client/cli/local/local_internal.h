@@ -36,6 +36,7 @@ bool local_has_own_secrets_key(const struct local_cluster *c);
 struct local_archive {
     char url[PATH_MAX + sizeof("file://")];
     char key_file[PATH_MAX];
+    const char *start_as; /* The value of that setting, or NULL. */
 };
 /* Interprets --archive and --archive-key, which may be NULL, and may create a new archive's directory and
  * key. It uses only the `error` of the cluster. */

@@ -13,13 +13,15 @@ const MODES = {
   paused: 'This cluster was restored. Retention, expiry and webhooks are paused until you finish the restore.',
   restoring: 'This cluster is being restored, and accepts no writes.',
   standby: 'This cluster is a standby, and accepts no writes until it is promoted.',
+  waiting: 'This cluster accepts no writes until it can read its archive, because its standby may have been promoted.',
+  unassigned: 'This cluster is empty, and accepts no writes until it is restored or promoted.',
   demoted: 'This cluster is demoted for a switchover, and accepts no writes.',
   resuming: 'This cluster becomes the primary again with its next restore point, and accepts no writes until then.',
   superseded: 'A standby has been promoted, so this cluster accepts no writes. Move its clients to the new primary.',
 };
 
 export const modeBanner = mode => html`
-  <p class="note ${mode === 'superseded' ? 'bad' : 'warn'}" role="status">
+  <p class="note ${['superseded', 'waiting'].includes(mode) ? 'bad' : 'warn'}" role="status">
     ${MODES[mode]} ${route.section !== 'backup' && html`<a href=${link('backup')}>Show details</a>`}
   </p>`;
 
@@ -129,6 +131,18 @@ const PHASES = {
   failed: 'Failed',
 };
 
+const askToAcceptWrites = () => ask({
+  title: 'Accept writes?', action: 'Accept writes', danger: true, retype: 'primary',
+  text: 'Make sure that no other cluster is the primary. Otherwise it will lack whatever this one confirms.',
+  submit: () => change('POST', 'backup/accept-writes').then(() => 'The cluster accepts writes.'),
+});
+
+const waitReport = ({ obstacle }) => html`
+  <p class="note warn" role="status">
+    ${fmt.sentence(obstacle)} <a href=${manualLink(`${GUIDE}#a-cluster-starts`)}>Guide</a>
+    <button class="danger" onclick=${askToAcceptWrites}>Accept writes</button>
+  </p>`;
+
 const askToFinish = () => ask({
   title: 'Finish the restore?', action: 'Finish restore', danger: true,
   text: 'Retention and expiry then delete what has become too old, and webhooks call their URLs. Do not finish a rehearsal.',
@@ -149,6 +163,7 @@ const ClusterRestore = component(() => {
   const restore = resource(() => 'restore', { everyMs: 1000 });
   return () => {
     const job = restore.data, phase = job && (PHASES[job.phase] ?? (job.paused && 'Paused'));
+    if (['waiting', 'unassigned'].includes(job?.cluster_mode)) return waitReport(job);
     return phase && html`
       <section class="stack ${restore.error && 'stale'}">
         <div class="section-header">
@@ -164,6 +179,7 @@ const ClusterRestore = component(() => {
         ${job.promotion_failure && html`<p class="note bad">The last promotion did not happen: ${job.promotion_failure}.</p>`}
         <div class="card stack">
           <dl class="pairs">
+            ${job.registration && html`<dt>Registration at the primary</dt><dd>${job.registration}</dd>`}
             <dt>Archive</dt><dd>${job.url}</dd>
             <dt>Restore point</dt><dd>${fmt.time(job.restore_point_ms)} ${job.final && html`<span class="badge good">final</span>`}</dd>
             ${job.phase === 'following' && html`<dt>Behind the archive</dt><dd>${fmt.duration(job.lag_ms)}</dd>`}

@@ -48,7 +48,8 @@ uint64_t backup_lag_limit_ms(const struct backup *b)
 bool backup_is_expected(const struct backup *b)
 {
     enum cluster_role role = metadata_archive(cluster_metadata(b->options.cluster))->role;
-    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) && role_writes_cuts(role);
+    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) && role_writes_cuts(role) &&
+           !clearance_is_reserved(b->clearance);
 }
 
 bool backup_is_current(const struct backup *b)
@@ -176,6 +177,8 @@ struct backup *backup_create(const struct backup_options *options)
     b->adopter = adopter_create(&b->options);
     backup_set_status(b, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     calls_start(b);
+    b->clearance = clearance_create(b);
+    b->standby_watch = standby_watch_create(b);
     if (options->bucket != NULL) {
         bucket_set_guard(options->bucket, backup_guard_object, b);
         add_metrics(b);
@@ -193,6 +196,8 @@ void backup_destroy(struct backup *b)
     adopter_destroy(b->adopter);
     guard_destroy(b->guard);
     agent_destroy(b->agent);
+    standby_watch_destroy(b->standby_watch);
+    clearance_destroy(b->clearance);
     calls_stop(b);
     if (b->options.bucket != NULL)
         bucket_set_guard(b->options.bucket, NULL, NULL);

@@ -7,8 +7,8 @@
  *
  * Invariants:
  * - The archive holds only committed entries.
- * - No client waits for the bucket. An upload delays the trimming of a log by at most two minutes, and not at
- *   all while the disk is short of space.
+ * - Clients wait for the bucket only when the cluster starts. An upload delays the trimming of a log by at
+ *   most two minutes, and not at all while the disk is short of space.
  *
  * All functions run on the event loop. */
 #ifndef ARCHIVE_BACKUP_BACKUP_H
@@ -59,6 +59,11 @@ struct backup *backup_create(const struct backup_options *options);
 void backup_drain(struct backup *b, void (*cb)(void *data), void *data);
 /* Abandons the work in progress. Call it after backup_drain, and before the cluster closes. */
 void backup_destroy(struct backup *b);
+
+/* Ends ROLE_WAITING on all running nodes. They still stop if they find a promotion later. */
+void backup_accept_writes(struct backup *b);
+/* Returns true, and the cause, in ROLE_WAITING and ROLE_UNASSIGNED. */
+bool backup_explain_role(const struct backup *b, char *message, size_t message_size);
 
 /* Returns the status that a controller has sent last, which is all zeros at first. It is valid until the next
  * loop iteration. */

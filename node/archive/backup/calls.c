@@ -63,6 +63,8 @@ static void serve(struct backup *b, const struct slice *payload, struct responde
         flotilla__archive__request__unpack(NULL, payload->size, payload->data);
     if (request == NULL)
         responder_send(&responder, ERR_PROTOCOL, NULL);
+    else if (clearance_serve(b->clearance, request, &responder))
+        flotilla__archive__request__free_unpacked(request, NULL);
     else
         agent_serve(b->agent, request, responder);
 }

@@ -30,6 +30,9 @@ struct backup {
     struct damage_keeper *damage;
     struct agent *agent;
     struct guard *guard;
+    struct clearance *clearance;
+    struct standby_watch *standby_watch;
+    bool has_seen_standby;                  /* The bucket has a registration, which the metadata may lack. */
     struct adopter *adopter;                /* It may have to finish a write after the coordinator is gone. */
     struct backup_coordinator *coordinator; /* NULL unless this node is the controller. */
     Flotilla__Archive__Status *status;      /* Never NULL. */
@@ -74,6 +77,22 @@ struct agent *agent_create(struct backup *b);
 void agent_destroy(struct agent *a);
 /* Takes over the request. */
 void agent_serve(struct agent *a, Flotilla__Archive__Request *request, struct responder responder);
+
+/* ---- clearance.c ---- */
+
+/* Must precede the cluster's first loop iteration, because it closes the gate for writes. */
+struct clearance *clearance_create(struct backup *b);
+void clearance_destroy(struct clearance *c);
+/* Returns true, after responding, if the request concerns the clearance. */
+bool clearance_serve(struct clearance *c, const Flotilla__Archive__Request *request,
+                     struct responder *responder);
+/* Returns true while the setting start-as applies. Such a cluster must not claim the archive. */
+bool clearance_is_reserved(const struct clearance *c);
+
+/* ---- standby_watch.c ---- */
+
+struct standby_watch *standby_watch_create(struct backup *b);
+void standby_watch_destroy(struct standby_watch *w);
 
 /* ---- guard.c ---- */
 

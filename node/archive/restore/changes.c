@@ -4,9 +4,7 @@
 #include "node/archive/restore/internal.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/archive/clone_job.h"
-#include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/metadata/schemas/schemas.h"
+#include "node/cluster/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -90,10 +88,13 @@ __attribute__((format(printf, 3, 4))) static void finish(struct restore_change *
 {
     struct restore_req *req = c->req;
     va_list arguments;
-    if (req != NULL) {
+    if (req != NULL || c->asked.action == STANDBY_START) {
         va_start(arguments, format);
-        vsnprintf(req->text, sizeof req->text, format, arguments);
+        vsnprintf(req != NULL ? req->text : c->restore->start_failure, RESTORE_MESSAGE_SIZE, format,
+                  arguments);
         va_end(arguments);
+    }
+    if (req != NULL) {
         req->change = NULL;
     } else if (status != 0) {
         c->restore->next_change_ms = env_now_ms(c->restore->options.env) + RETRY_MS;
@@ -124,6 +125,8 @@ static void on_stored(struct cluster_op *op)
         free(c);
     else if (op->status == ERR_CONFLICT)
         plan_again(c, op->status, "the cluster's metadata keeps changing; try again");
+    else if (op->status == 0 && c->asked.action == ACCEPT_WRITES)
+        plan(&c->timer);
     else
         finish(c, op->status, "%s", op->status != 0 ? op->message : "");
 }
@@ -240,17 +243,6 @@ static void begin_search(struct restore_change *c, uint64_t below_cut,
 
 /* ---- starting a restore or a standby ---- */
 
-static void count_topic(void *count, const struct topic_meta *topic)
-{
-    *(size_t *)count += !topic_name_is_internal(topic->name);
-}
-
-static void count_group(void *count, const char *group)
-{
-    (void)group;
-    ++*(size_t *)count;
-}
-
 /* Returns true if all nodes are up. Otherwise the request waits, and then fails. */
 static bool check_nodes(struct restore_change *c)
 {
@@ -269,21 +261,17 @@ static bool check_nodes(struct restore_change *c)
     return true;
 }
 
-/* Returns false after failing the request. Consumer groups have no offsets without topics. */
+/* Returns false after failing the request. */
 static bool check_host(struct restore_change *c)
 {
     const struct metadata *m = restore_metadata(c->restore);
-    struct definition_counts queues = metadata_definition_counts(m);
-    size_t topics = 0, others = queues.exchanges + queues.bindings + metadata_schema_subject_count(m);
-    metadata_each_topic(m, count_topic, &topics);
-    topics += metadata_running_clone_job(m) != NULL;
-    metadata_each_configured_group(m, count_group, &others);
-    if (topics + queues.queues + others > 0) {
+    if (metadata_has_contents(m)) {
+        struct cluster_contents contents = metadata_contents(m);
         finish(
             c, ERR_IN_USE,
             "this cluster is not empty: it has %zu topic(s), %zu queue(s), and %zu exchange(s), binding(s), "
             "schema(s) or group(s). Start a new cluster%s",
-            topics, queues.queues, others,
+            contents.topics, contents.queues, contents.others,
             c->asked.action == RESTORE_START ? ", or restore one topic or queue with --topic or --queue"
                                              : "");
         return false;
@@ -492,13 +480,31 @@ static void plan_demotion(struct restore_change *c)
         store_role(c, wanted);
 }
 
+static void plan_acceptance(struct restore_change *c)
+{
+    const struct restore_options *o = &c->restore->options;
+    enum cluster_role role = cluster_role(o->cluster);
+    struct archive_meta wanted = *current_meta(c);
+    if (role != ROLE_PRIMARY && role != ROLE_WAITING && role != ROLE_UNASSIGNED) {
+        finish(c, ERR_CONFLICT, "%s", role_rejection(role));
+    } else if (cluster_is_checking_role(o->cluster)) {
+        plan_again(c, ERR_LEADER_NOT_AVAILABLE, "this node is still reading its archive; try again");
+    } else if (role == ROLE_UNASSIGNED && !wanted.is_assigned) {
+        wanted.is_assigned = true;
+        store(c, wanted, restore_job(c->restore), 0);
+    } else {
+        backup_accept_writes(o->backup);
+        succeed(c);
+    }
+}
+
 static void plan(struct env_timer *timer)
 {
     static void (*const planners[])(struct restore_change * c) = {
         [RESTORE_START] = plan_start,       [RESTORE_CANCEL] = plan_cancel,
         [RESTORE_FINISH] = plan_finish,     [STANDBY_START] = plan_start,
         [STANDBY_PROMOTE] = plan_promotion, [STANDBY_DEMOTE] = plan_demotion,
-        [STANDBY_RESUME] = plan_demotion,
+        [STANDBY_RESUME] = plan_demotion,   [ACCEPT_WRITES] = plan_acceptance,
     };
     struct restore_change *c = container_of(timer, struct restore_change, timer);
     struct cluster *cluster = c->restore->options.cluster;
@@ -536,6 +542,14 @@ void restore_submit(struct restore *r, struct restore_req *req, restore_cb cb)
     async_begin(&req->async, &restore_type, r->options.env, req->text);
     env_timer_start(r->options.env, &c->timer, 0, fits ? plan : reject_url);
     async_submitted(&req->async);
+}
+
+void changes_start_standby(struct restore *r)
+{
+    struct restore_change *c = create(r);
+    c->asked = (struct restore_req){.action = STANDBY_START, .url = c->url};
+    snprintf(c->url, sizeof c->url, "%.*s", RESTORE_URL_SIZE - 1, r->options.config->url);
+    env_timer_start(r->options.env, &c->timer, 0, plan);
 }
 
 /* ---- the controller's changes ---- */

@@ -16,6 +16,7 @@ struct restore {
     Flotilla__Restore__Job *job; /* Never NULL. Read it with restore_job. */
     uint64_t revision;           /* That of the struct archive_meta from which `job` comes. */
     struct archive_follower *follower;
+    struct enrollment *enrollment;
     struct id_map reports; /* The last node_report of each node, including this one. */
     struct slice sent;     /* This node's last report, packed. */
     uint64_t sent_ms;
@@ -23,6 +24,7 @@ struct restore {
     uint64_t next_change_ms;  /* The controller starts no change of its own before this time. */
     uint64_t obstacle_ms;     /* The env_now_ms since which the job has had an obstacle, or 0. */
     struct rpc_restore order; /* The switch that this node must make, once it knows of it. */
+    char start_failure[RESTORE_MESSAGE_SIZE];
     bool is_closing;
     struct env_timer timer;
     struct metric metrics[4];
@@ -70,6 +72,8 @@ void changes_advance(struct restore *r, const cluster_job *next);
 void changes_follow_branch(struct restore *r, uint64_t branch);
 /* Stores the phase RESTORE_FAILED, with the newest restore point that cannot need the node's bad object. */
 void changes_fail(struct restore *r, const node_report *report);
+/* Tries STANDBY_START without a request. It stores the cause of a failure in `start_failure`. */
+void changes_start_standby(struct restore *r);
 void changes_close(struct restore *r);
 
 /* ---- plan.c: what this node must hold for a cut ---- */
@@ -106,6 +110,15 @@ struct claim {
 /* May call `cb` before it returns. */
 void claim_start(struct claim *c);
 void claim_stop(struct claim *c);
+
+/* ---- enrollment.c ---- */
+
+struct enrollment *enrollment_create(struct restore *r);
+/* Starts the standby that the setting start-as asks for, and registers any standby in its bucket. */
+void enrollment_review(struct enrollment *e);
+/* Sets the registration, or the obstacle to the start. */
+void enrollment_describe(const struct enrollment *e, struct restore_status *status);
+void enrollment_destroy(struct enrollment *e);
 
 /* ---- follower.c ---- */
 

@@ -104,6 +104,8 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                       .owner = job->owner,
                                       .ownership = ownership,
                                       .role = ROLE_PRIMARY,
+                                      .has_standby = job->is_standby,
+                                      .is_assigned = true,
                                       .is_paused = !job->is_standby,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,

@@ -3,6 +3,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -197,7 +198,10 @@ void restore_status(struct restore *r, struct restore_status *s)
 {
     const struct archive_meta *meta = metadata_archive(restore_metadata(r));
     const cluster_job *job = restore_job(r)->cluster;
-    *s = (struct restore_status){.role = meta->role, .is_paused = meta->is_paused, .lag_ms = -1};
+    *s = (struct restore_status){
+        .role = cluster_role(r->options.cluster), .is_paused = meta->is_paused, .lag_ms = -1};
+    (void)backup_explain_role(r->options.backup, s->obstacle, sizeof s->obstacle);
+    enrollment_describe(r->enrollment, s);
     if (meta->role == ROLE_DEMOTED) {
         /* The status may still be that of an earlier demotion. */
         const Flotilla__Archive__Status *backup = backup_status(r->options.backup);

@@ -122,6 +122,7 @@ static void on_check(struct env_timer *timer)
     env_timer_start(r->options.env, timer, (is_active ? ACTIVE_CHECK_MS : IDLE_CHECK_MS) * NS_PER_MS,
                     on_check);
     await_switch(r, job);
+    enrollment_review(r->enrollment);
     follower_review(r->follower);
     node_report report = follower_report(r->follower);
     reports_publish(r, &report);
@@ -142,6 +143,7 @@ struct restore *restore_create(const struct restore_options *options)
     r->options = *options;
     list_init(&r->changes);
     r->follower = follower_create(r);
+    r->enrollment = enrollment_create(r);
     reports_start(r);
     rpc_set_restore(options->rpc, options->staging.completed);
     await_switch(r, NULL);
@@ -154,6 +156,7 @@ static void on_follower_closed(void *data)
     struct restore *r = data;
     void (*closed)(void *data) = r->closed;
     void *closed_data = r->closed_data;
+    enrollment_destroy(r->enrollment);
     flotilla__restore__job__free_unpacked(r->job, NULL);
     free(r);
     closed(closed_data);

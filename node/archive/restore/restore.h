@@ -31,7 +31,7 @@ struct restore_options {
     struct metrics *metrics;
     struct rpc *rpc;
     struct cluster *cluster;
-    const struct backup *backup;
+    struct backup *backup;
     const struct archive_config *config;
     const struct data_dir *data_dir;
     struct flusher *flusher;

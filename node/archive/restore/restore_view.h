@@ -17,6 +17,7 @@ enum restore_action {
     STANDBY_PROMOTE, /* Makes the standby the primary. */
     STANDBY_DEMOTE,  /* Makes the primary reject writes, so that its next restore point is final. */
     STANDBY_RESUME,  /* Cancels STANDBY_DEMOTE. */
+    ACCEPT_WRITES,   /* Makes a waiting or unassigned cluster the primary. */
 };
 
 struct restore_req {
@@ -45,6 +46,13 @@ enum restore_phase {
     RESTORE_FAILED = 6,    /* The restore has stopped. Another one reuses what it has downloaded. */
 };
 
+/* Whether the primary has recorded that it has a standby. */
+enum registration {
+    REGISTRATION_PENDING,
+    REGISTRATION_UNCONFIRMED, /* A running primary would have confirmed it by now. */
+    REGISTRATION_CONFIRMED,
+};
+
 struct restore_status {
     enum cluster_role role;
     bool is_paused;
@@ -54,7 +62,8 @@ struct restore_status {
     char *const *left_out_names;
     size_t left_out_name_count;
     enum restore_phase phase;
-    bool is_standby; /* The phase is that of a standby or its promotion. */
+    enum registration registration; /* Only in RESTORE_FOLLOWING. */
+    bool is_standby;                /* The phase is that of a standby or its promotion. */
     char url[RESTORE_URL_SIZE];
     /* The restore point that is restored. For a standby, the oldest one that a node has last completed, or 0.
      */

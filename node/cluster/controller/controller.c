@@ -107,13 +107,16 @@ static void on_applied(struct metadata_log_proposal *p, int status)
 
 static bool propose_entry(struct controller_request *r, const Flotilla__MetadataEntry *entry)
 {
-    if (!metadata_entry_is_permitted(r->cluster->metadata_log.metadata, entry)) {
+    int rc = role_check_entry(r->cluster, entry);
+    if (rc == ERR_NOT_PRIMARY) {
         (void)controller_reject(r, ERR_NOT_PRIMARY, "%s", cluster_error_text(r->cluster, ERR_NOT_PRIMARY));
         finish(r, 0);
         return false;
     }
     r->proposal.data = r;
-    int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, entry, on_applied);
+    if (rc == 0) {
+        rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, entry, on_applied);
+    }
     if (rc == ERR_TOO_LARGE) {
         (void)controller_reject(r, rc, METADATA_FULL_TEXT);
         finish(r, 0);

@@ -244,11 +244,15 @@ void command_describe(const Flotilla__MetadataCommand *command, char *text, size
         (void)snprintf(text, text_size, "change=%s", field->name);
 }
 
-bool command_is_permitted(const struct metadata *m, const Flotilla__MetadataCommand *command)
+static bool needs_primary(const Flotilla__MetadataCommand *command)
 {
     const struct command_type *type = command_type_of(command);
-    return m->archive.role == ROLE_PRIMARY || type->in_any_role ||
-           (type->in_any_role_if != NULL && type->in_any_role_if(command));
+    return !type->in_any_role && (type->in_any_role_if == NULL || !type->in_any_role_if(command));
+}
+
+bool command_is_permitted(const struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    return m->archive.role == ROLE_PRIMARY || !needs_primary(command);
 }
 
 /* A retry is exempt, because its sender must learn that it succeeded. */
@@ -298,6 +302,16 @@ bool metadata_entry_is_permitted(const struct metadata *m, const Flotilla__Metad
         if (command_is_permitted(m, entry->batch->commands[i]))
             return true;
     return m->archive.role == ROLE_PRIMARY || batch_was_applied(m, entry->batch);
+}
+
+bool metadata_entry_needs_primary(const struct metadata *m, const Flotilla__MetadataEntry *entry)
+{
+    if (entry->batch == NULL)
+        return needs_primary(entry->command);
+    for (size_t i = 0; i < entry->batch->n_commands; i++)
+        if (needs_primary(entry->batch->commands[i]))
+            return !batch_was_applied(m, entry->batch);
+    return false;
 }
 
 /* A batch passes or fails as a whole, so a mixed one has the middle limit. */

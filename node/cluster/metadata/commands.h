@@ -91,6 +91,8 @@ void command_describe(const Flotilla__MetadataCommand *command, char *text, size
 /* These two return false if the cluster's role rules out the command, or every command of the entry. */
 bool command_is_permitted(const struct metadata *m, const Flotilla__MetadataCommand *command);
 bool metadata_entry_is_permitted(const struct metadata *m, const Flotilla__MetadataEntry *entry);
+/* Returns true if the entry would make any change that only a primary permits. */
+bool metadata_entry_needs_primary(const struct metadata *m, const Flotilla__MetadataEntry *entry);
 enum space_demand metadata_entry_demand(const struct metadata *m, const Flotilla__MetadataEntry *entry);
 
 #endif

@@ -1,3 +1,4 @@
+#include "node/queue/leader/leader.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/activity.h"
@@ -9,7 +10,6 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
-#include "node/queue/leader/leader.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
@@ -117,10 +117,11 @@ static void read_clock(struct leader *l)
     l->age_margin_ms = l->log->ops->age_margin_ms != NULL ? l->log->ops->age_margin_ms(l->log) : 0;
     const struct archive_meta *archive =
         metadata_archive(l->replica->runtime->metadata(l->replica->runtime->data));
-    l->is_primary = archive->role == ROLE_PRIMARY;
-    for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
+    l->is_primary = l->replica->runtime->role(l->replica->runtime->data) == ROLE_PRIMARY;
+    bool is_active = l->is_primary && !archive->is_paused;
+    for (size_t i = 0; !l->is_active && is_active && i < l->queues.count; i++)
         inactivity_resume(l->queues.items[i]);
-    l->is_active = archive_is_active(archive);
+    l->is_active = is_active;
     l->has_current_settings =
         l->replica->runtime->may_route(l->replica->runtime->data) && !has_stale_queue(l);
 }

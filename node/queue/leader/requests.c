@@ -1,3 +1,4 @@
+#include "node/queue/leader/requests.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -5,7 +6,6 @@
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/limits.h"
-#include "node/queue/leader/requests.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/totals.h"
@@ -239,7 +239,7 @@ static struct output *reject_change(const struct served_queue *q, const struct l
     const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = ERR_NOT_PRIMARY;
-    o->message = memory_strdup(role_rejection(metadata_archive(runtime->metadata(runtime->data))->role));
+    o->message = memory_strdup(role_rejection(runtime->role(runtime->data)));
     return o;
 }
 

@@ -4,6 +4,7 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/role.h"
 #include "node/remote/store.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
@@ -79,6 +80,15 @@ static void add_damage_problems(const struct service *s, struct problem_list *li
                     d.replaced->message);
 }
 
+static void add_role_problem(const struct service *s, struct problem_list *list)
+{
+    char cause[BUCKET_MESSAGE_SIZE];
+    if (s->backup != NULL && view_is_loaded(s) && backup_explain_role(s->backup, cause, sizeof cause))
+        problem_add(
+            list, cluster_role(s->cluster) == ROLE_WAITING ? PROBLEM_WAITING_FOR_ARCHIVE : PROBLEM_UNASSIGNED,
+            "writes are rejected, because %s", cause);
+}
+
 static const char *remote_copy_obstacle(const struct service *s, const Flotilla__Remote__Location *l)
 {
     const struct archive_meta *meta = metadata_archive(view_metadata(s));
@@ -116,6 +126,7 @@ bool backup_describe_remote_copy(const struct service *s, struct remote_copy_rep
 void backup_add_problems(const struct service *s, struct problem_list *list)
 {
     add_damage_problems(s, list);
+    add_role_problem(s, list);
     add_remote_problems(s, list);
     enum backup_state state = state_of(s);
     if (state != BACKUP_OFF && backup_is_claimed(s->backup))
@@ -142,7 +153,8 @@ const char *backup_cluster_mode(const struct service *s)
     if (!view_is_loaded(s))
         return NULL;
     const struct archive_meta *a = metadata_archive(view_metadata(s));
-    return a->role != ROLE_PRIMARY ? role_name(a->role) : a->is_paused ? "paused" : NULL;
+    enum cluster_role role = cluster_role(s->cluster);
+    return role != ROLE_PRIMARY ? role_name(role) : a->is_paused ? "paused" : NULL;
 }
 
 uint64_t backup_state_recovery_epoch(const struct service *s)

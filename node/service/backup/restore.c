@@ -28,7 +28,7 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
         [RESTORE_START] = "start-restore",     [RESTORE_CANCEL] = "cancel-restore",
         [RESTORE_FINISH] = "finish-restore",   [STANDBY_START] = "start-standby",
         [STANDBY_PROMOTE] = "promote-standby", [STANDBY_DEMOTE] = "demote-primary",
-        [STANDBY_RESUME] = "cancel-demotion",
+        [STANDBY_RESUME] = "cancel-demotion",  [ACCEPT_WRITES] = "accept-writes",
     };
     const struct restore_req *asked = &req->req;
     char detail[64] = "";

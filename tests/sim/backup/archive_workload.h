@@ -30,6 +30,7 @@ struct archive_workload {
     uint64_t confirmed_ns; /* The newest instant that has been confirmed. */
     int64_t latest_ms;     /* The highest time that a controller may have read. */
     bool had_late_writes;
+    bool has_standby; /* The cluster has confirmed a registration. */
 
     /* If set, the run repeats an earlier one, and archive_workload_advance stops for good at this instant. */
     const struct cut_instant *target;

@@ -1,14 +1,15 @@
 /* A restore must equal a power failure at the restore point's instant. The repeated run makes that literal:
  * its checkers know exactly what had been sent and acknowledged by then, so they need no rule for restores.
  */
+#include "tests/sim/backup/phases.h"
 #include "node/archive/backup/backup.h"
+#include "node/archive/catalog/registration.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/new_site.h"
-#include "tests/sim/backup/phases.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
@@ -174,6 +175,18 @@ static void demote(struct run *r)
         ;
 }
 
+/* The standby exists only in the second run, so this stands in for its registration. */
+static void register_standby(struct run *r)
+{
+    struct sim_bucket *bucket = r->cluster.options.bucket;
+    uint64_t end_ms = run_now_ms(r) + CATCH_UP_MS;
+    sim_bucket_touch(bucket, REGISTRATION_REQUEST);
+    while (sim_bucket_find(bucket, REGISTRATION_RECEIPT) == NULL && step_healing(r))
+        if (run_now_ms(r) >= end_ms)
+            history_fail(&r->history, "no progress: the primary has not confirmed its standby");
+    r->archive->has_standby = true;
+}
+
 /* Both runs execute this, so it may depend only on its own run. */
 static void run_until_disaster(struct past *p)
 {
@@ -193,6 +206,8 @@ static void run_until_disaster(struct past *p)
         demote(r);
     else
         await_restore_point(r);
+    if (r->options->recovery == RUN_RECOVERY_PROMOTION && !r->archive->is_at_target)
+        register_standby(r);
 }
 
 /* ---- choosing the restore point ---- */
@@ -447,6 +462,24 @@ static void step_nodes(struct run *r)
     run_restart_failed(r);
 }
 
+/* Restarts the old site under a producer that retries. The bucket is slow or, if the site knows that it has a
+ * standby, down for longer than a node would wait without one. */
+static void restart_old_site(struct run *old, struct history *writes)
+{
+    enum { LATENCY_MS = 400, SLOW_MS = 3000, DOWN_MS = 8000 };
+    bool is_down = old->archive->has_standby;
+    run_note(old, "the old primary restarts");
+    cluster_crash_all(&old->cluster, 1);
+    sim_bucket_set_faults(old->cluster.options.bucket,
+                          (struct sim_bucket_faults){.latency_min_ns = LATENCY_MS * NS_PER_MS,
+                                                     .latency_max_ns = LATENCY_MS * NS_PER_MS,
+                                                     .is_down = is_down});
+    add_producer(old, writes);
+    for (uint64_t end_ms = run_now_ms(old) + (is_down ? DOWN_MS : SLOW_MS); run_now_ms(old) < end_ms;)
+        step_nodes(old);
+    counters_add(old->counters, is_down ? "primaries_restarted_in_outage" : "primaries_restarted", 1);
+}
+
 /* Resumes the first run, whose bucket now has a promotion. Its uploads and cuts are still in flight. */
 static void check_fence(struct run *old, struct run *promoted)
 {
@@ -456,13 +489,15 @@ static void check_fence(struct run *old, struct run *promoted)
     for (unsigned i = 0; i < old->cluster.count; i++)
         cluster_thaw(&old->cluster.nodes[i]);
     nemesis_heal(&old->nemesis);
+    history_init(writes, old->counters);
+    if (draw(old, 2) == 0 || old->options->sabotage == SABOTAGE_START_UNCHECKED)
+        restart_old_site(old, writes);
     archive_workload_end(old->archive, false);
     uint64_t end_ms = run_now_ms(old) + CATCH_UP_MS;
     while (!is_superseded(&old->cluster) && run_now_ms(old) < end_ms)
         step_nodes(old);
     bool has_noticed = is_superseded(&old->cluster);
     archive_workload_step(old->archive); /* Until now, it may have swept by its own, later time. */
-    history_init(writes, old->counters);
     add_producer(old, writes);
     for (end_ms = run_now_ms(old) + REJECTION_MS; run_now_ms(old) < end_ms;)
         step_nodes(old);

@@ -104,6 +104,13 @@ static void store(struct sim_bucket *b, const char *name, struct slice bytes)
     b->objects[i] = o;
 }
 
+void sim_bucket_touch(struct sim_bucket *b, const char *name)
+{
+    struct slice bytes = slice_copy(name, strlen(name));
+    store(b, name, bytes);
+    slice_unref(&bytes);
+}
+
 bool sim_bucket_corrupt(struct sim_bucket *b, const char *name, uint64_t position)
 {
     struct object *o = find(b, name);

@@ -61,6 +61,8 @@ void sim_bucket_each(const struct sim_bucket *b,
                      void (*each)(void *data, const char *name, const void *bytes, size_t size), void *data);
 /* Returns the stored bytes, or NULL. The pointer is valid until the bucket changes. */
 const struct slice *sim_bucket_find(const struct sim_bucket *b, const char *name);
+/* Stores an object whose content is never read. */
+void sim_bucket_touch(struct sim_bucket *b, const char *name);
 /* These two return false if the object does not exist. `position` wraps around its size. */
 bool sim_bucket_corrupt(struct sim_bucket *b, const char *name, uint64_t position);
 bool sim_bucket_lose(struct sim_bucket *b, const char *name);

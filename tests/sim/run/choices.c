@@ -366,7 +366,8 @@ bool run_has_disk_copy(const struct run_options *o)
 static void choose_for_disaster(struct run_options *o)
 {
     unsigned choice = FIRST_OTHER_CHOICE;
-    bool is_standby = one_run_in(o, 3, choice++) || o->sabotage == SABOTAGE_FENCE_IGNORED;
+    bool is_standby = one_run_in(o, 3, choice++) || o->sabotage == SABOTAGE_FENCE_IGNORED ||
+                      o->sabotage == SABOTAGE_START_UNCHECKED;
     bool has_other_clients = o->kafka == RUN_KAFKA_ON || o->queues == RUN_QUEUES_ON ||
                              o->protocols == RUN_PROTOCOLS_ON || o->transactions == RUN_TRANSACTIONS_ON ||
                              o->compaction == RUN_COMPACTION_ON || o->security == RUN_SECURITY_ON ||

@@ -57,7 +57,9 @@ static void heal(struct run *r)
     char why[256];
     run_note(r, "heal");
     nemesis_heal(&r->nemesis);
-    archive_workload_end(r->archive, true);
+    /* A promoted cluster that has restarted waits for its bucket. */
+    archive_workload_end(r->archive, r->options->recovery != RUN_RECOVERY_PROMOTION &&
+                                         r->options->recovery != RUN_RECOVERY_SWITCHOVER);
     access_workload_end(&r->security);
     compaction_workload_end(r->compaction);
     api_workload_end(r->api);

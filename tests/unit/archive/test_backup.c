@@ -150,7 +150,8 @@ static void test_idle_cluster_only_lists_and_is_not_behind(void **state)
     run_ms(ROUNDS * INTERVAL_MS);
     struct sim_bucket_counts after = sim_bucket_counts(store);
     assert_int_equal(after.puts + after.gets + after.deletes, before.puts + before.gets + before.deletes);
-    assert_in_range(after.lists - before.lists, ROUNDS - 1, ROUNDS + 3); /* Also remote/, once per window. */
+    /* It lists cuts/ and standby/ once per interval, and remote/ once per window. */
+    assert_in_range(after.lists - before.lists, 2 * ROUNDS - 2, 2 * ROUNDS + 4);
     for (unsigned i = 0; i < NODES; i++)
         assert_in_range(backup_lag_ms(service(i)->backup), 0, 2 * INTERVAL_MS);
 }

@@ -3,6 +3,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/restore/restore.h"
+#include "node/cluster/role.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "tests/sim/env/sim_bucket.h"
@@ -22,6 +23,7 @@ static struct sim_bucket *store;
 static struct local_nodes primary, host, other;
 static uint8_t topic_id[16];
 static uint64_t seed;
+static enum start_role start_as;
 static char message[sizeof((struct client *)0)->message];
 
 /* ---- clusters ---- */
@@ -39,6 +41,7 @@ static void attach(struct local_nodes *c)
         sim_bucket_attach(store, c->hosts[i]);
         sim_bucket_configure(&c->configs[i].archive);
         c->configs[i].archive.interval_ms = INTERVAL_MS;
+        c->configs[i].archive.start_as = start_as;
         local_nodes_start_node(c, i);
     }
     run_ms(c, SETTLE_MS);
@@ -224,6 +227,7 @@ static int set_up(void **state)
     struct client client;
     (void)state;
     seed = unit_seed();
+    start_as = START_AS_PRIMARY;
     store = sim_bucket_create();
     open_cluster(&primary, 3);
     local_nodes_connect(&primary, 0, &client);
@@ -379,6 +383,7 @@ static void test_restore_needs_empty_cluster_with_all_nodes(void **state)
 {
     (void)state;
     open_cluster(&host, 3);
+    succeed(&host, "acceptWrites", "{}");
     succeed(&host, "putQueue", "{'queue': 'q'}");
     assert_int_equal(call(&host, "startRestore", "{}"), ERR_IN_USE);
     succeed(&host, "deleteQueue", "{'queue': 'q'}");
@@ -404,7 +409,7 @@ static void test_outage_only_delays_and_cancel_deletes_downloads(void **state)
 
     succeed(&host, "cancelRestore", "{}");
     run_ms(&host, SETTLE_MS);
-    assert_int_equal(status_of(&host).role, ROLE_PRIMARY);
+    assert_int_equal(status_of(&host).role, ROLE_UNASSIGNED);
     assert_int_equal(env_dir_sync(host.env, "/nodes/1/restore"), ERR_NOT_FOUND);
 
     succeed(&host, "startRestore", "{}");
@@ -885,6 +890,202 @@ static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
     expect_last_batch(&host, "other", 0);
 }
 
+/* ---- starts ---- */
+
+enum { CHECK_MS = 5000 };
+
+static void set_bucket(bool is_down, uint64_t latency_ms)
+{
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.latency_min_ns = latency_ms * ms,
+                                                            .latency_max_ns = latency_ms * ms,
+                                                            .is_down = is_down});
+}
+
+static void kill_nodes(struct local_nodes *c, unsigned first)
+{
+    for (unsigned i = first; i < c->count; i++)
+        local_nodes_kill_node(c, i);
+}
+
+static void start_nodes(struct local_nodes *c)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        if (c->nodes[i] == NULL)
+            start_again(c, i);
+}
+
+static void restart(struct local_nodes *c)
+{
+    kill_nodes(c, 0);
+    start_nodes(c);
+}
+
+static bool has_active_node(void *data)
+{
+    const struct local_nodes *c = data;
+    for (unsigned i = 0; i < c->count; i++)
+        if (cluster_is_active(c->nodes[i]->cluster))
+            return true;
+    return false;
+}
+
+/* Checks after each event that no node would accept a write. */
+static void expect_closed(struct local_nodes *c, enum cluster_role role)
+{
+    assert_false(sim_run_until(c->sim, 4 * CHECK_MS * ms, has_active_node, c));
+    assert_int_equal(status_of(c).role, role);
+    assert_int_equal(call(c, "createTopic", "{'name': 'stray'}"), ERR_NOT_PRIMARY);
+    assert_int_equal(call(c, "putQueue", "{'queue': 'stray'}"), ERR_NOT_PRIMARY);
+}
+
+static void open_known_standby(void)
+{
+    open_standby(&host, 1);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(status_of(&host).registration, REGISTRATION_UNCONFIRMED);
+    run_ms(&primary, SETTLE_MS);
+    run_ms(&host, SETTLE_MS);
+    assert_int_equal(status_of(&host).registration, REGISTRATION_CONFIRMED);
+}
+
+static void promote_host(void)
+{
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+}
+
+/* The primary dies before it sees the registration, and its cuts fill several pages of a listing. */
+static void test_restart_after_promotion_with_slow_bucket_accepts_nothing(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 110; i++) {
+        succeed(&primary, i % 2 == 0 ? "putExchange" : "deleteExchange",
+                i % 2 == 0 ? "{'exchange': 'e', 'type': 'fanout'}" : "{'exchange': 'e'}");
+        run_ms(&primary, INTERVAL_MS);
+    }
+    open_standby(&host, 1);
+    promote_host();
+    set_bucket(false, 2000);
+    restart(&primary);
+    expect_closed(&primary, ROLE_SUPERSEDED);
+    assert_int_equal(call(&primary, "acceptWrites", "{}"), ERR_CONFLICT);
+}
+
+static void test_restart_in_outage_without_standby_only_delays_requests(void **state)
+{
+    (void)state;
+    succeed(&primary, "putQueue", "{'queue': 'q'}");
+    set_bucket(true, 0);
+    static const char *const requests[][2] = {{"publishToQueue", "{'queue': 'q', 'value': 'v'}"},
+                                              {"receiveMessages", "{'queue': 'q'}"},
+                                              {"createTopic", "{'name': 'u'}"}};
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        restart(&primary);
+        assert_false(sim_run_until(primary.sim, (CHECK_MS - 1000) * ms, has_active_node, &primary));
+        succeed(&primary, requests[i][0], requests[i][1]);
+        assert_true(has_active_node(&primary));
+    }
+}
+
+static void test_restart_in_outage_with_standby_waits_for_bucket_or_command(void **state)
+{
+    (void)state;
+    open_known_standby();
+    for (int64_t i = 1; i <= 2; i++) {
+        set_bucket(true, 0);
+        restart(&primary);
+        expect_closed(&primary, ROLE_WAITING);
+        assert_int_equal(append(&primary, "early", 0), ERR_NOT_PRIMARY);
+        assert_true(local_nodes_metric(&primary, 0, "flotilla_backup_awaited") == 1);
+        if (i == 1)
+            succeed(&primary, "acceptWrites", "{}");
+        else
+            set_bucket(false, 0);
+        run_ms(&primary, i == 1 ? INTERVAL_MS : BUCKET_PATIENCE_MS);
+        assert_int_equal(append(&primary, "late", i * RECORDS), 0);
+    }
+}
+
+static void test_rolling_restart_in_outage_with_standby_continues(void **state)
+{
+    (void)state;
+    open_known_standby();
+    set_bucket(true, 0);
+    for (unsigned i = 0; i < primary.count; i++) {
+        local_nodes_stop_node(&primary, i, true);
+        start_again(&primary, i);
+        run_ms(&primary, SETTLE_MS);
+        assert_true(cluster_is_active(primary.nodes[i]->cluster));
+    }
+}
+
+static void test_node_that_outlives_promotion_clears_no_peer(void **state)
+{
+    (void)state;
+    kill_nodes(&primary, 1);
+    open_standby(&host, 1);
+    run_ms(&primary, SETTLE_MS);
+    promote_host();
+    set_bucket(false, 500);
+    start_nodes(&primary);
+    expect_closed(&primary, ROLE_SUPERSEDED);
+}
+
+static void test_site_that_thaws_after_promotion_accepts_nothing(void **state)
+{
+    (void)state;
+    open_known_standby();
+    sim_freeze_all(primary.sim);
+    run_ms(&primary, CHECK_MS);
+    promote_host();
+    sim_thaw_all(primary.sim);
+    expect_closed(&primary, ROLE_SUPERSEDED);
+}
+
+static void test_new_cluster_with_foreign_archive_stays_empty_until_command(void **state)
+{
+    (void)state;
+    open_cluster(&host, 3);
+    expect_closed(&host, ROLE_UNASSIGNED);
+    succeed(&host, "acceptWrites", "{}");
+    restart(&host);
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "createTopic", "{'name': 'u'}");
+}
+
+static void test_start_as_standby_follows_after_outage_and_ends_with_promotion(void **state)
+{
+    (void)state;
+    start_as = START_AS_STANDBY;
+    set_bucket(true, 0);
+    open_cluster(&host, 3);
+    expect_closed(&host, ROLE_UNASSIGNED);
+    set_bucket(false, 0);
+    await_phase(&host, RESTORE_FOLLOWING);
+    promote_host();
+    succeed(&host, "deleteTopic", "{'topic': 't'}");
+    restart(&host);
+    run_ms(&host, SETTLE_MS);
+    succeed(&host, "createTopic", "{'name': 'u'}");
+    set_bucket(true, 0);
+    restart(&host);
+    expect_closed(&host, ROLE_WAITING);
+}
+
+static void test_start_as_claims_no_empty_archive(void **state)
+{
+    (void)state;
+    close_cluster(&primary);
+    sim_bucket_destroy(store);
+    store = sim_bucket_create();
+    for (start_as = START_AS_STANDBY; start_as <= START_AS_RESTORE; start_as++) {
+        open_cluster(&host, 1);
+        expect_closed(&host, ROLE_UNASSIGNED);
+        assert_int_equal(sim_bucket_counts(store).puts, 0);
+        close_cluster(&host);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -905,6 +1106,15 @@ int main(void)
         TEST(test_stop_during_switch_completes_at_next_start),
         TEST(test_failed_restart_is_fatal_and_next_start_completes),
         TEST(test_users_of_host_that_change_meanwhile_survive),
+        TEST(test_restart_after_promotion_with_slow_bucket_accepts_nothing),
+        TEST(test_restart_in_outage_without_standby_only_delays_requests),
+        TEST(test_restart_in_outage_with_standby_waits_for_bucket_or_command),
+        TEST(test_rolling_restart_in_outage_with_standby_continues),
+        TEST(test_node_that_outlives_promotion_clears_no_peer),
+        TEST(test_site_that_thaws_after_promotion_accepts_nothing),
+        TEST(test_new_cluster_with_foreign_archive_stays_empty_until_command),
+        TEST(test_start_as_standby_follows_after_outage_and_ends_with_promotion),
+        TEST(test_start_as_claims_no_empty_archive),
         TEST(test_standby_lag_is_low_while_idle_and_grows_with_missing_object),
         TEST(test_planned_switchover_loses_nothing_and_continues_archive),
         TEST(test_promotion_wins_against_living_primary),

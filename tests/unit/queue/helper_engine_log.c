@@ -427,6 +427,11 @@ static void runtime_trip_breaker(void *data, uint64_t queue_id)
     ((struct rig *)data)->breaker_trips++;
 }
 
+static enum cluster_role runtime_role(void *data)
+{
+    return metadata_archive(runtime_metadata(data))->role;
+}
+
 static bool runtime_may_route(void *data)
 {
     return !((struct rig *)data)->metadata_is_stale;
@@ -547,6 +552,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                                .has_ended = host_has_ended,
                                                .send = rig_record_frame,
                                                .may_route = runtime_may_route,
+                                               .role = runtime_role,
                                                .served_time = runtime_served_time,
                                                .trip_breaker = runtime_trip_breaker,
                                                .delete_unused = runtime_delete_unused,

@@ -44,8 +44,8 @@ static const struct field session_fields[] = {
     STRING("host", REQUIRED, "The client's address, as ACLs see it."),
     STRING("listener", REQUIRED, "The listener that has accepted the request."),
     STRING("cluster_mode", OPTIONAL,
-           "Absent on an ordinary primary. Otherwise paused, restoring, standby, demoted, resuming or "
-           "superseded."),
+           "Absent on an ordinary primary. Otherwise paused, restoring, standby, demoted, resuming, "
+           "waiting, unassigned or superseded."),
     {0},
 };
 

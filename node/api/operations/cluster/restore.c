@@ -1,17 +1,20 @@
 /* The operations that restore a cluster, keep and promote a standby, and demote a primary. */
+#include "node/service/backup/restore.h"
 #include "node/api/operations.h"
 #include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/values.h"
-#include "node/service/backup/restore.h"
 
 static const struct field status_fields[] = {
-    STRING("cluster_mode", REQUIRED, "primary, demoted, resuming, superseded, restoring or standby."),
+    STRING("cluster_mode", REQUIRED,
+           "primary, waiting, unassigned, demoted, resuming, superseded, restoring or standby."),
     BOOLEAN("paused", REQUIRED, "True while a restored cluster runs no retention, expiry or webhooks."),
     STRING(
         "phase", REQUIRED,
         "none, following (a standby), claiming (its promotion takes over the archive), filling, switching, "
         "done or failed."),
     BOOLEAN("standby", REQUIRED, "True if the phase is that of a standby or its promotion."),
+    STRING("registration", OPTIONAL,
+           "Whether the primary has recorded that it has a standby: pending, confirmed or unconfirmed."),
     STRING("url", OPTIONAL, "The archive that is restored or followed."),
     INTEGER("restore_point_ms", OPTIONAL,
             "The restore point that is restored, that a standby has reached, or that a demoted cluster has "
@@ -65,6 +68,11 @@ static void get_restore(struct api_call *call)
         [RESTORE_FILLING] = "filling", [RESTORE_SWITCHING] = "switching", [RESTORE_DONE] = "done",
         [RESTORE_FAILED] = "failed",
     };
+    static const char *const registrations[] = {
+        [REGISTRATION_PENDING] = "pending",
+        [REGISTRATION_UNCONFIRMED] = "unconfirmed",
+        [REGISTRATION_CONFIRMED] = "confirmed",
+    };
     struct restore_status s;
     int rv = admin_restore_status(call->session, &s);
     if (rv != 0) {
@@ -76,6 +84,7 @@ static void get_restore(struct api_call *call)
                   "phase", phases[s.phase], "standby", s.is_standby, "final", s.is_final, "stale_partitions",
                   (json_int_t)s.stale_groups, "done_bytes", (json_int_t)s.done_bytes, "total_bytes",
                   (json_int_t)s.total_bytes, "stuck", s.is_stuck);
+    set_text(result, "registration", s.phase == RESTORE_FOLLOWING ? registrations[s.registration] : "");
     set_text(result, "url", s.url);
     set_integer(result, "restore_point_ms", s.restore_point_ms, s.restore_point_ms > 0);
     set_integer(result, "stale_ms", s.stale_ms, s.stale_ms > 0);
@@ -148,6 +157,11 @@ static void cancel_demotion(struct api_call *call)
     submit(call, STANDBY_RESUME);
 }
 
+static void accept_writes(struct api_call *call)
+{
+    submit(call, ACCEPT_WRITES);
+}
+
 #define URL_FIELD                                                                                            \
     STRING_IN("url", OPTIONAL, 1, RESTORE_URL_SIZE - 1, "The archive. The default is the setting archive.")
 #define SKIP_FIELD BOOLEAN("skip_damaged", OPTIONAL, "Leaves out the partitions that need a damaged object.")
@@ -190,5 +204,8 @@ const struct api_operation restore_operations[] = {
     {"cancelDemotion", "DELETE", "/v1/standby/demotion", "Accept writes again, unless a standby was promoted",
      "alter on the cluster", .result = status_fields, .status = 202, .gate = API_GATE_NONE,
      .run = cancel_demotion},
+    {"acceptWrites", "POST", "/v1/backup/accept-writes", "Make a waiting or unassigned cluster the primary",
+     "alter on the cluster", .result = status_fields, .is_idempotent = true, .gate = API_GATE_NONE,
+     .run = accept_writes},
     {0},
 };

@@ -1,5 +1,8 @@
 /* Stores struct archive_meta. */
+#include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -13,6 +16,35 @@ const struct archive_meta *metadata_archive(const struct metadata *m)
 int64_t metadata_restored_producer_id(const struct metadata *m)
 {
     return m->recovery.restored_producer_id;
+}
+
+static void count_topic(void *count, const struct topic_meta *topic)
+{
+    *(size_t *)count += !topic_name_is_internal(topic->name);
+}
+
+static void count_group(void *count, const char *group)
+{
+    (void)group;
+    ++*(size_t *)count;
+}
+
+struct cluster_contents metadata_contents(const struct metadata *m)
+{
+    struct definition_counts n = metadata_definition_counts(m);
+    struct cluster_contents contents = {.topics = metadata_running_clone_job(m) != NULL,
+                                        .queues = n.queues,
+                                        .others =
+                                            n.exchanges + n.bindings + metadata_schema_subject_count(m)};
+    metadata_each_topic(m, count_topic, &contents.topics);
+    metadata_each_configured_group(m, count_group, &contents.others);
+    return contents;
+}
+
+bool metadata_has_contents(const struct metadata *m)
+{
+    struct cluster_contents contents = metadata_contents(m);
+    return contents.topics + contents.queues + contents.others > 0;
 }
 
 static const struct {
@@ -30,6 +62,10 @@ static const struct {
                                      "flotilla restore status"},
     [ROLE_STANDBY] = {"standby", "this cluster is a standby and accepts no writes; use the primary, or run "
                                  "flotilla standby promote"},
+    [ROLE_WAITING] = {"waiting", "this cluster is waiting for its archive and accepts no writes, because its "
+                                 "standby may have been promoted; see flotilla standby status"},
+    [ROLE_UNASSIGNED] = {"unassigned", "this cluster is unassigned and accepts no writes; run flotilla "
+                                       "standby start, flotilla restore or flotilla backup accept-writes"},
 };
 
 const char *role_name(enum cluster_role role)
@@ -74,6 +110,8 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->is_taking_over = a->ownership.is_taking_over;
     record->is_releasing = a->ownership.is_releasing;
     record->role = a->role;
+    record->has_standby = a->has_standby;
+    record->is_assigned = a->is_assigned;
     record->is_paused = a->is_paused;
     record->paused_ms = a->paused_ms;
     record->is_frozen = a->is_frozen;
@@ -103,7 +141,7 @@ static struct archive_ownership decode_ownership(const Flotilla__ArchiveRecord *
 
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record)
 {
-    if (record->role >= CLUSTER_ROLES || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
+    if (record->role > ROLE_STANDBY || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
         record->remote.len > ARCHIVE_JOB_MAX_BYTES || record->integrity.len > ARCHIVE_JOB_MAX_BYTES)
         return ERR_INVALID_ARGUMENT;
     free(a->job.data);
@@ -113,6 +151,8 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .owner = record->owner,
                                .ownership = decode_ownership(record),
                                .role = (enum cluster_role)record->role,
+                               .has_standby = record->has_standby,
+                               .is_assigned = record->is_assigned,
                                .is_paused = record->is_paused,
                                .paused_ms = record->paused_ms,
                                .is_frozen = record->is_frozen,

@@ -12,6 +12,9 @@ enum cluster_role {
     ROLE_SUPERSEDED = 3, /* A standby has been promoted. */
     ROLE_RESTORING = 4,  /* It downloads one restore point, which then replaces its data. */
     ROLE_STANDBY = 5,    /* It downloads each new restore point. */
+    /* A node that starts can find these two roles in place of ROLE_PRIMARY. They are never stored. */
+    ROLE_WAITING = 6,    /* It cannot read whether its standby has been promoted. */
+    ROLE_UNASSIGNED = 7, /* It is empty, and is probably meant for a restore or a standby. */
     CLUSTER_ROLES
 };
 
@@ -40,6 +43,8 @@ struct archive_meta {
     uint64_t owner;
     struct archive_ownership ownership;
     enum cluster_role role;
+    bool has_standby;     /* The cluster has ever had a standby, or was one. */
+    bool is_assigned;     /* A restore, a promotion or the operator has ruled out ROLE_UNASSIGNED. */
     bool is_paused;       /* The cluster was restored, and runs no retention, expiry or webhooks yet. */
     int64_t paused_ms;    /* With is_paused, the time of the restore point. */
     bool is_frozen;       /* The nodes switch to restored data, so the metadata accepts no further command. */
@@ -63,6 +68,14 @@ const struct archive_meta *metadata_archive(const struct metadata *m);
 /* Returns the first producer id that was assigned after the last restore or promotion, or 0 if there was
  * none. It differs between two restores of one point, so it also identifies the cluster's history. */
 int64_t metadata_restored_producer_id(const struct metadata *m);
+
+/* The definitions that a restore into this cluster would destroy. Groups have no offsets without topics. */
+struct cluster_contents {
+    size_t topics, queues;
+    size_t others; /* Exchanges, bindings, schemas and settings of groups. */
+};
+struct cluster_contents metadata_contents(const struct metadata *m);
+bool metadata_has_contents(const struct metadata *m);
 
 /* Returns true if retention, expiry and webhooks may run. */
 static inline bool archive_is_active(const struct archive_meta *a)

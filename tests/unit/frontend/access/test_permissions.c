@@ -95,6 +95,7 @@ static const struct rule_row native_rows[] = {
     {CALL("promoteStandby", "{}"), {CLUSTER(ALTER)}, .result = ERR_CONFLICT},
     {CALL("demotePrimary", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("cancelDemotion", "{}"), {CLUSTER(ALTER)}},
+    {CALL("acceptWrites", "{}"), {CLUSTER(ALTER)}},
     {CALL("listOperations", "{}"), LOGIN_ONLY},
     {CALL("getOperation", "{'id': 'whoami'}"), LOGIN_ONLY},
     {CALL("getTopicHistory", "{'topic': '$TOPIC'}"), {TOPIC(DESCRIBE)}},

@@ -1,0 +1,391 @@
+/* Decides whether a node that starts may accept writes (decision 178). The metadata cannot show a promotion
+ * that happened while the cluster was down, so each node reads the newest cut, and asks its peers meanwhile.
+ * cluster/role.c enforces the result. All times come from env_uptime_ms, which includes a suspension. */
+#include "node/archive/backup/internal.h"
+#include "node/archive/catalog/registration.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/role.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+#include "proto/util/backoff.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    PATIENCE_MS = 5000, /* A check ends after this long without progress. The guide states this time. */
+    /* An outage of the cluster is an interruption once a standby could have been promoted during it. */
+    NO_MAJORITY_MS = 1000,
+    NO_CONTROLLER_MS = 3000,
+    CHECKING_REVIEW_MS = 50,
+    REVIEW_MS = 250,
+    ASK_TIMEOUT_MS = 1000,
+    RETRY_MS = 500,
+    /* A read starts over after a stall, so that one lost request does not use up the patience. */
+    STALL_MIN_MS = 1000,
+    STALL_MAX_MS = 120000,
+};
+
+/* What the node has learned since its start, or since the last interruption. */
+struct evidence {
+    int64_t deadline_ms;  /* 0 until the first read. */
+    int64_t next_read_ms; /* A read that is still pending then has stalled. */
+    unsigned reads, stalls;
+    unsigned responses, most_responses; /* In the current read, and in any. */
+    bool is_reading;
+    Flotilla__Archive__Header *newest; /* NULL unless the last complete read has succeeded. */
+    bool has_no_cut, has_unreadable_cut;
+    bool is_granted; /* By a peer or the operator. */
+    bool is_settled; /* The bucket has cleared the node, and the coordinator's rounds take over. */
+};
+
+struct clearance {
+    struct backup *backup;
+    struct env_timer timer;
+    struct role_finding finding;
+    struct evidence evidence;
+    int64_t reviewed_ms, majority_ms, controller_ms; /* When the node last ran, and had each of these. */
+    unsigned asked_peer;
+    struct bucket_req request;
+    struct history_req history;
+    /* The newest cut is in [low, high]. The pending listing begins after `probed`. */
+    uint64_t low, high, probed;
+    char failure[BUCKET_MESSAGE_SIZE];
+    struct metric metric;
+};
+
+static void review(struct env_timer *timer);
+
+static struct cluster *cluster_of(const struct clearance *c)
+{
+    return c->backup->options.cluster;
+}
+
+static const struct archive_meta *meta_of(const struct clearance *c)
+{
+    return metadata_archive(cluster_metadata(cluster_of(c)));
+}
+
+static int64_t now_ms(const struct clearance *c)
+{
+    return env_uptime_ms(c->backup->options.env);
+}
+
+static bool has_standby(const struct clearance *c)
+{
+    return c->backup->options.bucket != NULL && (meta_of(c)->has_standby || c->backup->has_seen_standby);
+}
+
+static bool is_cleared(const struct clearance *c)
+{
+    return c->finding.role == ROLE_PRIMARY && !c->finding.is_checking;
+}
+
+static bool has_controller(const struct clearance *c)
+{
+    return cluster_reaches_majority(cluster_of(c)) &&
+           cluster_node_alive(cluster_of(c), cluster_controller(cluster_of(c)));
+}
+
+/* ---- reading the newest cut ---- */
+
+/* A read that gets further than the earlier ones extends the deadline, because the bucket is only slow. */
+static void note_progress(struct clearance *c)
+{
+    struct evidence *e = &c->evidence;
+    e->next_read_ms = now_ms(c) + (int64_t)backoff_delay(STALL_MIN_MS, STALL_MAX_MS, 2 * e->stalls);
+    if (++e->responses > e->most_responses) {
+        e->most_responses = e->responses;
+        e->deadline_ms = now_ms(c) + PATIENCE_MS;
+    }
+}
+
+/* Only the first reads follow each other quickly, because each one may download a full cut. */
+static void end_read(struct clearance *c, int status, const char *message)
+{
+    struct evidence *e = &c->evidence;
+    archive_header_free(e->newest);
+    e->newest = status == 0 ? archive_header_copy(c->history.found) : NULL;
+    e->has_no_cut = status == ERR_NOT_FOUND;
+    e->has_unreadable_cut =
+        status == ERR_CORRUPT || status == ERR_WRONG_KEY || status == ERR_UNSUPPORTED_VERSION;
+    e->is_reading = false;
+    e->next_read_ms = now_ms(c) + (int64_t)backoff_delay(RETRY_MS, PATIENCE_MS, e->reads++);
+    snprintf(c->failure, sizeof c->failure, "%s", message);
+    review(&c->timer);
+}
+
+static void on_cut(struct history_req *req, int status)
+{
+    end_read(req->data, status, req->message);
+}
+
+/* The default window has 60 pages of cuts, so the search doubles and bisects their numbers. */
+static void on_cuts_listed(struct bucket_req *req, int status)
+{
+    struct clearance *c = req->data;
+    struct bucket *bucket = c->backup->options.bucket;
+    char name[BUCKET_NAME_SIZE];
+    uint64_t number, id;
+    if (status != 0) {
+        end_read(c, ERR_UNREACHABLE, req->message);
+        return;
+    }
+    note_progress(c);
+    for (size_t i = 0; i < req->name_count; i++)
+        if (archive_parse_name(req->names[i], &number, &id))
+            c->low = max_u64(c->low, number);
+    if (c->low <= c->probed || !req->has_more)
+        c->high = max_u64(c->low, c->probed);
+    if (c->low < c->high) {
+        c->probed = c->low + min_u64(c->low, (c->high - c->low) / 2);
+        bucket_list(bucket, req, ARCHIVE_CUTS, archive_cut_name(c->probed, name), on_cuts_listed);
+    } else if (c->low == 0) {
+        end_read(c, ERR_NOT_FOUND, "the archive has disappeared; check its mount");
+    } else {
+        history_load(&c->history, bucket, (struct history_query){.target = HISTORY_CUT, .number = c->low},
+                     NULL, on_cut);
+    }
+}
+
+static void on_registration_listed(struct bucket_req *req, int status)
+{
+    struct clearance *c = req->data;
+    if (status != 0) {
+        end_read(c, ERR_UNREACHABLE, req->message);
+        return;
+    }
+    note_progress(c);
+    c->backup->has_seen_standby |= registration_is_listed(req, REGISTRATION_REQUEST);
+    c->low = c->probed = 0;
+    c->high = UINT64_MAX;
+    bucket_list(c->backup->options.bucket, req, ARCHIVE_CUTS, "", on_cuts_listed);
+}
+
+static void stop_read(struct clearance *c)
+{
+    bucket_req_stop(&c->request);
+    history_close(&c->history);
+}
+
+static void start_read(struct clearance *c)
+{
+    stop_read(c);
+    c->evidence.stalls += c->evidence.is_reading;
+    c->evidence.is_reading = true;
+    c->evidence.responses = 0;
+    note_progress(c);
+    bucket_list(c->backup->options.bucket, &c->request, REGISTRATION_FOLDER, "", on_registration_listed);
+}
+
+/* ---- peers and the operator ---- */
+
+static void grant(struct clearance *c)
+{
+    c->evidence.is_granted = true;
+    if (env_timer_running(&c->timer))
+        review(&c->timer);
+}
+
+static void on_peer_response(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
+{
+    (void)node_id;
+    flotilla__archive__response__free_unpacked(response, NULL);
+    if (status == 0)
+        grant(data);
+}
+
+static void ask_next_peer(struct clearance *c)
+{
+    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    const struct cluster *cluster = cluster_of(c);
+    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_ASK_CLEARANCE;
+    for (unsigned i = 0; i < cluster_peer_count(cluster); i++) {
+        uint32_t id = cluster_peer_at(cluster, c->asked_peer++ % cluster_peer_count(cluster)).id;
+        if (id != cluster_self(cluster) && cluster_node_alive(cluster, id)) {
+            calls_send(c->backup, id, &request, ASK_TIMEOUT_MS, on_peer_response, c);
+            return;
+        }
+    }
+}
+
+bool clearance_serve(struct clearance *c, const Flotilla__Archive__Request *request,
+                     struct responder *responder)
+{
+    if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_GRANT_CLEARANCE)
+        grant(c);
+    else if (request->step_case != FLOTILLA__ARCHIVE__REQUEST__STEP_ASK_CLEARANCE)
+        return false;
+    bool accepts_writes = c->backup->options.bucket != NULL && cluster_metadata_loaded(cluster_of(c)) &&
+                          has_controller(c) && cluster_role(cluster_of(c)) == ROLE_PRIMARY &&
+                          !cluster_is_checking_role(cluster_of(c));
+    responder_send(responder, accepts_writes ? 0 : ERR_NOT_READY, NULL);
+    return true;
+}
+
+void backup_accept_writes(struct backup *b)
+{
+    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_GRANT_CLEARANCE;
+    for (unsigned i = 0; i < cluster_peer_count(b->options.cluster); i++)
+        calls_send(b, cluster_peer_at(b->options.cluster, i).id, &request, ASK_TIMEOUT_MS, NULL, NULL);
+}
+
+/* ---- deciding ---- */
+
+static bool is_new(const struct clearance *c)
+{
+    return !meta_of(c)->is_assigned && meta_of(c)->location == 0 &&
+           !metadata_has_contents(cluster_metadata(cluster_of(c)));
+}
+
+bool clearance_is_reserved(const struct clearance *c)
+{
+    return c->backup->options.config->start_as != START_AS_PRIMARY && !c->evidence.is_settled && is_new(c);
+}
+
+static void conclude(struct clearance *c, enum cluster_role role)
+{
+    c->finding = (struct role_finding){.role = role};
+}
+
+static void settle(struct clearance *c, enum cluster_role role)
+{
+    stop_read(c);
+    c->evidence.is_settled = true;
+    conclude(c, role);
+}
+
+static void judge_cut(struct clearance *c, const Flotilla__Archive__Header *h)
+{
+    uint64_t owner = meta_of(c)->owner;
+    if (archive_has_superseded(h, owner) && !env_sabotaged(c->backup->options.env, SABOTAGE_FENCE_IGNORED)) {
+        settle(c, ROLE_SUPERSEDED);
+    } else if (h->owner != owner && is_new(c)) {
+        conclude(c, ROLE_UNASSIGNED);
+    } else {
+        c->backup->has_seen_standby &= h->owner == owner;
+        settle(c, ROLE_PRIMARY);
+    }
+}
+
+/* The metadata must be current. Before it has an owner, the cut may be the controller's first one. */
+static void decide(struct clearance *c)
+{
+    const struct backup_options *o = &c->backup->options;
+    const struct evidence *e = &c->evidence;
+    bool is_overdue = e->deadline_ms != 0 && now_ms(c) >= e->deadline_ms;
+    if (clearance_is_reserved(c) || (e->has_unreadable_cut && is_overdue && is_new(c))) {
+        conclude(c, ROLE_UNASSIGNED);
+    } else if (o->bucket == NULL || (e->has_no_cut && !has_standby(c))) {
+        settle(c, ROLE_PRIMARY);
+    } else if (e->newest != NULL && (meta_of(c)->owner != 0 || is_overdue)) {
+        judge_cut(c, e->newest);
+    } else if (e->is_granted && (c->finding.role != ROLE_UNASSIGNED || !is_new(c))) {
+        conclude(c, ROLE_PRIMARY);
+    } else if (c->finding.is_checking && is_overdue) {
+        LOG(o->logger, LOG_WARN, "cannot read the archive to rule out a promotion", "accepts_writes=%s",
+            has_standby(c) ? "false" : "true");
+        conclude(c, has_standby(c) ? ROLE_WAITING : ROLE_PRIMARY);
+    }
+}
+
+static void discard_evidence(struct clearance *c)
+{
+    stop_read(c);
+    archive_header_free(c->evidence.newest);
+    c->evidence = (struct evidence){0};
+}
+
+/* Returns true during an outage of the cluster, and once after this process was frozen. */
+static bool is_interrupted(struct clearance *c)
+{
+    int64_t now = now_ms(c);
+    bool was_frozen = now - c->reviewed_ms >= NO_CONTROLLER_MS;
+    c->reviewed_ms = now;
+    if (cluster_reaches_majority(cluster_of(c)))
+        c->majority_ms = now;
+    if (has_controller(c))
+        c->controller_ms = now;
+    return was_frozen || now - c->majority_ms >= NO_MAJORITY_MS || now - c->controller_ms >= NO_CONTROLLER_MS;
+}
+
+static void advance(struct clearance *c)
+{
+    bool is_host = meta_of(c)->role == ROLE_RESTORING || meta_of(c)->role == ROLE_STANDBY;
+    if ((is_interrupted(c) && (has_standby(c) || !is_cleared(c))) || is_host) {
+        discard_evidence(c);
+        c->finding.is_checking = c->finding.role == ROLE_PRIMARY;
+        return;
+    }
+    if (!c->evidence.is_settled && cluster_metadata_current(cluster_of(c)))
+        decide(c);
+    if (c->evidence.is_settled || c->backup->options.bucket == NULL || clearance_is_reserved(c))
+        return;
+    if (now_ms(c) >= c->evidence.next_read_ms)
+        start_read(c);
+    if (!is_cleared(c) && !c->evidence.is_granted)
+        ask_next_peer(c);
+}
+
+static void review(struct env_timer *timer)
+{
+    struct clearance *c = container_of(timer, struct clearance, timer);
+    if (cluster_metadata_loaded(cluster_of(c))) {
+        advance(c);
+        /* A process that thaws may serve a request before this timer. */
+        c->finding.expires_ms = has_standby(c) ? c->reviewed_ms + NO_CONTROLLER_MS : 0;
+    } else {
+        c->reviewed_ms = now_ms(c);
+    }
+    cluster_set_role_finding(cluster_of(c), c->finding);
+    env_timer_start(c->backup->options.env, timer,
+                    (c->finding.is_checking ? CHECKING_REVIEW_MS : REVIEW_MS) * NS_PER_MS, review);
+}
+
+/* ---- status and life cycle ---- */
+
+bool backup_explain_role(const struct backup *b, char *message, size_t message_size)
+{
+    const struct clearance *c = b->clearance;
+    enum cluster_role role = cluster_role(b->options.cluster);
+    if (role == ROLE_WAITING)
+        snprintf(message, message_size,
+                 "a standby may have been promoted, and the archive cannot be read: %s",
+                 c->failure[0] != '\0' ? c->failure : "the bucket does not respond");
+    else if (role == ROLE_UNASSIGNED)
+        snprintf(message, message_size, "this cluster is empty, and %s",
+                 clearance_is_reserved(c) ? "the setting start-as reserves it"
+                                          : "its archive belongs to another cluster");
+    return role == ROLE_WAITING || role == ROLE_UNASSIGNED;
+}
+
+static double read_awaited(void *data)
+{
+    const struct clearance *c = data;
+    return c->finding.role == ROLE_WAITING && cluster_role(cluster_of(c)) == ROLE_WAITING;
+}
+
+struct clearance *clearance_create(struct backup *b)
+{
+    const struct backup_options *o = &b->options;
+    struct clearance *c = memory_zalloc(sizeof *c);
+    c->backup = b;
+    c->request.data = c->history.data = c;
+    c->finding.is_checking = !env_sabotaged(o->env, SABOTAGE_START_UNCHECKED);
+    metrics_add_gauge(o->metrics, &c->metric, "flotilla_backup_awaited",
+                      "1 if the node accepts no writes until it can read the archive.", "", read_awaited, c);
+    if (o->bucket != NULL || o->config->start_as != START_AS_PRIMARY)
+        review(&c->timer);
+    return c;
+}
+
+void clearance_destroy(struct clearance *c)
+{
+    env_timer_stop(c->backup->options.env, &c->timer);
+    metrics_remove(&c->metric);
+    discard_evidence(c);
+    free(c);
+}
