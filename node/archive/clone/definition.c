@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -213,7 +214,20 @@ static Flotilla__TopicRecord *define_partitions(struct clone_definition *d, cons
     return topic;
 }
 
-static int define_topic(struct clone_definition *d, const struct topic_meta *source)
+/* A topic that returns under its name meets clients that have seen its later records. */
+static int64_t offset_floor(const struct clone_definition *d, const struct topic_meta *source, int64_t now_ms)
+{
+    if (strcmp(source->name, d->query->name) != 0)
+        return 0;
+    int64_t highest = 0;
+    for (uint32_t i = 0; i < source->partition_count; i++) {
+        const struct catalog_group *g = catalog_group(d->catalog, source->partitions[i].raft_group_id);
+        highest = max_i64(highest, g != NULL ? g->end_offset : 0);
+    }
+    return offset_after_loss(now_ms, highest);
+}
+
+static int define_topic(struct clone_definition *d, const struct topic_meta *source, int64_t now_ms)
 {
     Flotilla__CloneJob *job = d->job;
     const struct topic_meta *coordinators = metadata_topic(d->archived, TRANSACTIONS_TOPIC);
@@ -226,6 +240,7 @@ static int define_topic(struct clone_definition *d, const struct topic_meta *sou
     if (source->queue_id != 0)
         return 0;
     job->topic->name = copy_text(d, d->query->name);
+    job->topic->offset_floor = offset_floor(d, source, now_ms);
     job->topic->owner = copy_text(d, source->owner);
     job->topic->management = define_management(d, source->name, &source->management);
     return define_topic_settings(d, source);
@@ -289,8 +304,9 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
     job->cut = catalog->header->number;
     job->cut_id = catalog->header->id;
     job->restore_point_ms = catalog->header->time_ms;
-    if (reason == NULL && (define_topic(&d, topic) != 0 ||
-                           (queue != NULL && define_queue(&d, queue, cluster_time_ms(o->cluster)) != 0)))
+    const int64_t now_ms = cluster_time_ms(o->cluster);
+    if (reason == NULL &&
+        (define_topic(&d, topic, now_ms) != 0 || (queue != NULL && define_queue(&d, queue, now_ms) != 0)))
         reason = "its settings exceed a limit";
     if (reason != NULL)
         snprintf(message, CLONE_MESSAGE_SIZE, "cannot restore %s: %s", query->source, reason);

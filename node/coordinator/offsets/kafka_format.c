@@ -199,7 +199,7 @@ int kafka_format_translate(const struct kafka_format *format, const unsigned cha
     struct batch_builder builder;
     struct batch_reader reader;
     struct record record;
-    if (batch_is_marker(header)) {
+    if (batch_is_marker(header) || header->record_count == 0) {
         bytes_append(out, batch, header->size);
         return 0;
     }

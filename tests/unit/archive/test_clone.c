@@ -5,6 +5,7 @@
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/skips.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/backup/clone.h"
 #include "node/service/queues/transactions/queue_transaction.h"
@@ -208,6 +209,23 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     restore(NULL, "t", "again", await_restore_point());
     assert_topic("again", expected);
     json_decref(expected);
+}
+
+static void test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that(void **state)
+{
+    (void)state;
+    uint8_t id[16];
+    create_topic(&admin, "t", 1, NODES, id);
+    write_records("t", 1, 3);
+    int64_t at_ms = await_restore_point();
+    assert_int_equal(client_run(&admin, NULL, "deleteTopic", "{'topic': 't', 'discard_messages': true}"), 0);
+    restore(NULL, "t", "t", at_ms);
+    write_records("t", 1, 2);
+    restore(NULL, "t", "copy", await_restore_point());
+    const int64_t end = partition_high_watermark(leading_replica("t", 0));
+    assert_true(end > UINT32_MAX);
+    assert_int_equal(partition_high_watermark(leading_replica("copy", 0)), end);
+    assert_int_equal(partition_count_offsets(leading_replica("copy", 0), 0, end), 5);
 }
 
 static void test_search_finds_a_brief_recent_name_and_a_lasting_older_one(void **state)
@@ -702,6 +720,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_deleted_topic_returns_without_its_retention_and_is_archived),
+        TEST(test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that),
         TEST(test_search_finds_a_brief_recent_name_and_a_lasting_older_one),
         TEST(test_open_transactions_end_as_their_coordinators_had_decided),
         TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),

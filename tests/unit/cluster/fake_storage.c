@@ -16,6 +16,14 @@ void journal_get(const struct journal *j, uint64_t group, struct journal_group *
     }
 }
 
+uint64_t journal_put_must_skip(struct journal *j, uint64_t group, bool must_skip)
+{
+    (void)j;
+    (void)group;
+    (void)must_skip;
+    return 0;
+}
+
 uint64_t journal_put_mark(struct journal *j, uint64_t group, enum journal_mark mark)
 {
     (void)j;

@@ -169,6 +169,16 @@ int64_t log_end_offset(const struct log *log)
     return end_offset((const struct fake_group *)log);
 }
 
+uint64_t log_last_term(const struct log *log)
+{
+    return ((const struct fake_group *)log)->term;
+}
+
+void raft_group_check_next_offset(struct raft_group *g)
+{
+    (void)g;
+}
+
 static int propose_status(const struct fake_group *g)
 {
     return g->propose_error != 0 || g->ready ? g->propose_error : ERR_NOT_LEADER;

@@ -1,6 +1,7 @@
 /* Tests the offsets that a log skips after a loss of records: readers pass them, and nothing counts them. */
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/offset_floor.h"
+#include "node/coordinator/offsets/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "tests/unit/app/removal/fixture.h"
 
@@ -132,6 +133,22 @@ static void test_lag_shift_and_last_records_omit_a_skip(void **state)
     close_cluster();
 }
 
+static void test_offsets_topic_that_ends_with_a_skip_can_be_translated(void **state)
+{
+    (void)state;
+    unsigned char batch[BATCH_HEADER_SIZE];
+    struct batch_header header;
+    struct bytes out = {0};
+    open_topic(8, SMALL_SEGMENTS);
+    batch_empty_encode(batch, 5, INT64_C(1) << 46, 1);
+    assert_int_equal(batch_header_decode(batch, sizeof batch, sizeof batch, &header), 0);
+    const struct kafka_format format = {.partition = replica(leader())};
+    assert_int_equal(kafka_format_translate(&format, batch, &header, &out), 0);
+    assert_memory_equal(out.data, batch, sizeof batch);
+    bytes_close(&out);
+    close_cluster();
+}
+
 static void test_attached_queues_count_exactly_across_skips(void **state)
 {
     (void)state;
@@ -223,6 +240,7 @@ int main(void)
         cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
+        cmocka_unit_test(test_offsets_topic_that_ends_with_a_skip_can_be_translated),
         cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
         cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
         cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
