@@ -6,6 +6,7 @@
 #include "tests/sim/backup/damage.h"
 #include "tests/sim/backup/disk_copy.h"
 #include "tests/sim/backup/phases.h"
+#include "tests/sim/backup/survivors.h"
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
@@ -47,6 +48,8 @@ void run_init_node_checks(struct run *r)
 
 void run_check_nodes(struct run *r)
 {
+    if (run_is_disaster(r->options))
+        ranks_update(&r->history.ranks);
     checks_step(&r->checks, r->nemesis.faulty_disk);
     time_checks_step(&r->time_checks);
     metadata_checks_step(&r->metadata_checks);
@@ -78,6 +81,7 @@ bool run_step(struct run *r)
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);
     protocol_workload_step(r->protocols);
+    survivors_step(r->survivors);
     archive_workload_step(r->archive);
     run_check_nodes(r);
     remote_workload_step(r->remote);

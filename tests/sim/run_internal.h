@@ -43,6 +43,7 @@ struct run {
     struct remote_workload *remote;         /* NULL if the run has no remote storage. */
     struct removal_workload *removals;      /* NULL if the run has none. */
     struct relay_workload *relay;           /* NULL if the run has none. */
+    struct survivors *survivors;            /* NULL unless the run is a disaster. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;
     struct nemesis nemesis;

@@ -1,8 +1,7 @@
 /* Each writer has its own partition, and repeats record N with the same idempotency key until it succeeds.
- * Record N must therefore have offset N, in every response and every event. The last partition stays empty,
+ * Record N must therefore have rank N, in every response and every event. The last partition stays empty,
  * for long polls. */
 #include "node/api/gather.h"
-#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"
@@ -61,7 +60,7 @@ static void check_produced(struct caller *c, unsigned status, json_t *body)
     struct writer *writer = &w->writers[c - w->callers];
     if (status >= 400)
         return;
-    if (row_integer(body, "offset") != writer->sent)
+    if (rank_of(w->clients->history, TOPIC, row_partition(body), row_integer(body, "offset")) != writer->sent)
         history_fail(w->clients->history, "idempotency key %" PRId64 " of " TOPIC "/%u has offset %" PRId64,
                      writer->sent, row_partition(body), row_integer(body, "offset"));
     counters_add(w->cluster->counters, "api_duplicates_dropped",
@@ -91,7 +90,7 @@ static void check_event(struct api_workload *w, json_t *record)
     int64_t offset = row_integer(record, "offset"),
             expected = partition < WRITERS ? w->followed[partition]++ : -1;
     const char *value = json_string_value(json_object_get(record, "value"));
-    if (offset != expected || atoll(value) != expected)
+    if (rank_of(w->clients->history, TOPIC, partition, offset) != expected || atoll(value) != expected)
         history_fail(w->clients->history,
                      "a stream expected record %" PRId64 " of " TOPIC
                      "/%u, and got record %s at offset %" PRId64,
@@ -105,11 +104,6 @@ static void check_followed(struct caller *c, unsigned status, json_t *body)
     struct api_workload *w = c->owner;
     json_t *event, *last = body;
     size_t i;
-    if (status == 404 && metadata_archive(cluster_newest_metadata(w->cluster))->recovery_epoch != 0) {
-        json_decref(w->last_event_id); /* It is from before the restore, so the follower starts again. */
-        w->last_event_id = NULL;
-        memset(w->followed, 0, sizeof w->followed);
-    }
     if (status >= 400)
         return;
     json_array_foreach(json_object_get(body, "events"), i, event)

@@ -10,6 +10,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/new_site.h"
+#include "tests/sim/backup/survivors.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
@@ -194,6 +195,7 @@ static void run_until_disaster(struct past *p)
     run_start(r);
     if (has_failed(r))
         return;
+    r->survivors = survivors_create(r);
     run_faults(p);
     bool is_planned = r->options->recovery == RUN_RECOVERY_SWITCHOVER;
     if (has_failed(r) || r->archive->is_at_target ||
@@ -372,6 +374,16 @@ static void await_new_work(struct run *r)
     producer_pause(producer);
 }
 
+static void await_survivors(struct run *r)
+{
+    const char *name;
+    for (uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS;
+         (name = survivors_find_waiting(r->survivors)) != NULL && run_step(r);)
+        if (run_now_ms(r) >= end_ms)
+            history_fail(&r->history, "no progress: a reader (%s) gets no record from after the restore",
+                         name);
+}
+
 static bool step_run(void *run)
 {
     return run_step(run);
@@ -432,10 +444,12 @@ static void continue_after_disaster(const struct past *p, struct run *r)
         cluster_use_bucket(&r->cluster, sim_bucket_create());
     run_note(r, "the clients continue");
     sim_thaw_all(r->sim);
+    survivors_resume(r->survivors, p->run->survivors);
     await_new_work(r);
     if (r->options->recovery == RUN_RECOVERY_RESTORE &&
         !site_submit(&r->cluster, &r->history, &(struct restore_req){.action = RESTORE_FINISH}, step_run, r))
         return;
+    await_survivors(r);
     if (draw(r, 2) == 0)
         run_inject_faults(r, draw(r, NEW_FAULTS_MAX_MS));
     run_settle(r);

@@ -40,11 +40,11 @@ void group_history_first(struct group_history *g, const char *member, unsigned t
 {
     const struct group_history_partition *p = &g->partitions[topic][partition];
     counters_add(g->history->counters, "member_resumed", offset > 0);
-    if (offset > p->prefix)
+    if (history_rank(g->history, topic, partition, offset) > p->prefix)
         history_fail(g->history,
                      "member %s of group %s starts at offset %" PRId64 " of topic%u/%u, but the group has "
                      "not processed offset %" PRId64,
-                     member, g->name, offset, topic, partition, p->prefix);
+                     member, g->name, offset, topic, partition, group_history_prefix(g, topic, partition));
     int64_t known = committed_after(p, known_commits);
     counters_add(g->history->counters, "member_starts_before_newer_commit",
                  offset >= known && offset < p->committed);
@@ -58,17 +58,18 @@ void group_history_first(struct group_history *g, const char *member, unsigned t
 void group_history_processed(struct group_history *g, unsigned topic, unsigned partition, int64_t offset)
 {
     struct group_history_partition *p = &g->partitions[topic][partition];
-    if (offset >= p->capacity) {
+    int64_t rank = history_rank(g->history, topic, partition, offset);
+    if (rank >= p->capacity) {
         int64_t capacity = p->capacity == 0 ? 1024 : p->capacity;
-        while (offset >= capacity)
+        while (rank >= capacity)
             capacity *= 2;
         p->processed = memory_realloc(p->processed, (size_t)capacity);
         memset(p->processed + p->capacity, 0, (size_t)(capacity - p->capacity));
         p->capacity = capacity;
     }
     counters_add(g->history->counters, "member_records", 1);
-    counters_add(g->history->counters, "member_records_again", p->processed[offset]);
-    p->processed[offset] = 1;
+    counters_add(g->history->counters, "member_records_again", p->processed[rank]);
+    p->processed[rank] = 1;
     while (p->prefix < p->capacity && p->processed[p->prefix])
         p->prefix++;
 }
@@ -90,11 +91,11 @@ void group_history_committed(struct group_history *g, const char *member, unsign
                      "group %s: a commit of topic%u/%u by member %s was accepted when a later owner had "
                      "committed already",
                      g->name, topic, partition, member);
-    if (offset > p->prefix)
+    if (history_rank(g->history, topic, partition, offset) > p->prefix)
         history_fail(g->history,
                      "group %s: member %s committed offset %" PRId64
                      " of topic%u/%u, but no member has processed offset %" PRId64,
-                     g->name, member, offset, topic, partition, p->prefix);
+                     g->name, member, offset, topic, partition, group_history_prefix(g, topic, partition));
     if (tenure >= p->committed_by && offset < p->committed)
         history_fail(g->history,
                      "group %s: the commit of topic%u/%u decreased from %" PRId64 " to %" PRId64
@@ -111,5 +112,7 @@ void group_history_committed(struct group_history *g, const char *member, unsign
 
 int64_t group_history_prefix(const struct group_history *g, unsigned topic, unsigned partition)
 {
-    return g->partitions[topic][partition].prefix;
+    char name[16];
+    history_topic_name(topic, name);
+    return rank_to_offset(g->history, name, partition, g->partitions[topic][partition].prefix);
 }

@@ -29,9 +29,9 @@ struct group_history {
             int64_t offset;
         } * advances; /* Every value of `committed`, oldest first. */
         size_t advance_count;
-        unsigned char *processed; /* One flag per offset, set once the record is processed. */
+        unsigned char *processed; /* One flag per rank, set once the record is processed. */
         int64_t capacity;
-        int64_t prefix; /* First offset that has not been processed. */
+        int64_t prefix; /* First rank that has not been processed. */
     } partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
 };
 

@@ -32,7 +32,7 @@ struct history_slot {
 };
 
 struct history_partition {
-    struct history_slot *slots; /* Indexed by offset. */
+    struct history_slot *slots; /* Indexed by rank. */
     int64_t end, capacity;
 };
 
@@ -165,17 +165,29 @@ uint32_t history_sent(struct history *h, unsigned producer, unsigned topic, unsi
 
 /* ---- offsets ---- */
 
-static struct history_slot *slot_at(struct history_partition *p, int64_t offset)
+int64_t history_rank(struct history *h, unsigned topic, unsigned partition, int64_t offset)
 {
-    if (offset >= p->capacity) {
+    char name[16];
+    history_topic_name(topic, name);
+    return rank_of(h, name, partition, offset);
+}
+
+bool history_is_same_position(struct history *h, unsigned topic, unsigned partition, int64_t a, int64_t b)
+{
+    return a == b || history_rank(h, topic, partition, a) == history_rank(h, topic, partition, b);
+}
+
+static struct history_slot *slot_at(struct history_partition *p, int64_t rank)
+{
+    if (rank >= p->capacity) {
         int64_t capacity = p->capacity == 0 ? 1024 : p->capacity;
-        while (offset >= capacity)
+        while (rank >= capacity)
             capacity *= 2;
         p->slots = memory_realloc(p->slots, (size_t)capacity * sizeof(*p->slots));
         memset(p->slots + p->capacity, 0, (size_t)(capacity - p->capacity) * sizeof(*p->slots));
         p->capacity = capacity;
     }
-    return &p->slots[offset];
+    return &p->slots[rank];
 }
 
 /* Records that a record is committed at `offset`, and fails the run if the offset held a different record
@@ -185,7 +197,7 @@ static struct history_slot *record_committed(struct history *h, const char *sour
                                              uint32_t sequence)
 {
     struct history_partition *p = h->partitions[topic][partition];
-    struct history_slot *slot = slot_at(p, offset);
+    struct history_slot *slot = slot_at(p, history_rank(h, topic, partition, offset));
     if (slot->producer == 0) {
         slot->producer = producer + 1;
         slot->sequence = sequence;
@@ -298,14 +310,15 @@ void history_first_from_time(struct history *h, const char *reader, unsigned top
                              int64_t offset, int64_t time_ms)
 {
     const struct history_partition *p = h->partitions[topic][partition];
-    for (int64_t at = 0; at < offset && at < p->capacity; at++) {
+    for (int64_t at = 0, end = history_rank(h, topic, partition, offset); at < end && at < p->capacity;
+         at++) {
         const struct history_slot *slot = &p->slots[at];
         if (slot->producer == 0 ||
             h->producers[slot->producer - 1]->records[slot->sequence].timestamp_ms < time_ms)
             continue;
         history_fail(h,
                      "%s reads topic%u/%u from time %" PRId64 " and starts at offset %" PRId64
-                     ", but offset %" PRId64 " is not older than that time",
+                     ", but rank %" PRId64 " is not older than that time",
                      reader, topic, partition, time_ms, offset, at);
         return;
     }
@@ -368,11 +381,14 @@ void history_check_complete(struct history *h, unsigned topic, unsigned partitio
                      topic, partition, end, p->end - 1);
     if (topic != HISTORY_RETAINED)
         check_acked_without_offset(h, topic, partition);
-    int64_t first = 0;
-    while (topic == HISTORY_RETAINED && first < p->end && !p->slots[first].read)
+    char name[16];
+    history_topic_name(topic, name);
+    int64_t first = 0, count = rank_of(h, name, partition, p->end);
+    while (topic == HISTORY_RETAINED && first < count && !p->slots[first].read)
         first++;
-    for (int64_t offset = first; offset < p->end; offset++) {
-        const struct history_slot *slot = &p->slots[offset];
+    for (int64_t rank = first; rank < count; rank++) {
+        const struct history_slot *slot = &p->slots[rank];
+        int64_t offset = rank_to_offset(h, name, partition, rank);
         if (topic == HISTORY_RETAINED && !slot->read)
             continue;
         if (!slot->read)

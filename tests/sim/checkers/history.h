@@ -18,6 +18,7 @@
 #ifndef SIM_CHECKERS_HISTORY_H
 #define SIM_CHECKERS_HISTORY_H
 
+#include "tests/sim/checkers/ranks.h"
 #include "tests/sim/counters.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -36,6 +37,7 @@ struct history {
     /* NULL unless the run judges pauses (pauses.h). The clients then cause no failures or stalls themselves.
      */
     struct pauses *pauses;
+    struct ranks ranks;
     struct history_partition *partitions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     struct history_producer *producers[HISTORY_PRODUCERS];
     unsigned producer_count;
@@ -46,6 +48,10 @@ void history_init(struct history *h, struct counters *counters);
 void history_clear(struct history *h);
 void history_topic_name(unsigned topic, char out[16]);
 int history_topic_index(const char *name); /* Returns -1 for a topic that the history does not track. */
+/* Returns rank_of for a topic of the history. */
+int64_t history_rank(struct history *h, unsigned topic, unsigned partition, int64_t offset);
+/* Returns true if the two offsets are equal, or if all between them were skipped. */
+bool history_is_same_position(struct history *h, unsigned topic, unsigned partition, int64_t a, int64_t b);
 
 void history_fail(struct history *h, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

@@ -53,15 +53,17 @@ static void subscribe(struct sim_consumer *c)
 
 static void check_group_start(struct sim_consumer *c, unsigned partition, int64_t offset)
 {
+    int64_t read = c->group->partitions[partition].read;
     counters_add(c->history->counters, "group_resumed", offset > 0);
     if (offset < c->initial_offsets[partition])
         history_fail(c->history,
                      "group %s resumes at offset %" PRId64 " of topic%u/%u, but had committed %" PRId64,
                      c->group->name, offset, c->topic, partition, c->initial_offsets[partition]);
-    if (offset > c->group->partitions[partition].read && c->topic != HISTORY_RETAINED)
+    if (offset > read && c->topic != HISTORY_RETAINED &&
+        !history_is_same_position(c->history, c->topic, partition, offset, read))
         history_fail(c->history,
                      "group %s resumes at offset %" PRId64 " of topic%u/%u, but had read to %" PRId64,
-                     c->group->name, offset, c->topic, partition, c->group->partitions[partition].read);
+                     c->group->name, offset, c->topic, partition, read);
 }
 
 static void check_first(struct sim_consumer *c, unsigned partition, const struct flotilla_record *r)
@@ -74,7 +76,7 @@ static void check_first(struct sim_consumer *c, unsigned partition, const struct
     case FLOTILLA_START_BEGINNING:
     case FLOTILLA_START_OFFSET:
         exact = exact && (c->start == FLOTILLA_START_BEGINNING || partition < c->partitions);
-        if (exact && r->offset != c->start_value)
+        if (exact && !history_is_same_position(c->history, c->topic, partition, r->offset, c->start_value))
             history_fail(c->history, "%s reads topic%u/%u from offset %" PRId64 ", but starts at %" PRId64,
                          c->name, c->topic, partition, c->start_value, r->offset);
         break;
@@ -107,7 +109,7 @@ static void take_record(struct sim_consumer *c, const struct flotilla_record *r)
     bool may_skip = c->topic == HISTORY_RETAINED && r->offset > *expected;
     if (*expected < 0)
         check_first(c, partition, r);
-    else if (r->offset != *expected && !may_skip)
+    else if (!may_skip && !history_is_same_position(c->history, c->topic, partition, r->offset, *expected))
         history_fail(c->history,
                      "%s: offset %" PRId64 " of topic%u/%u arrived, but offset %" PRId64 " was expected",
                      c->name, r->offset, c->topic, partition, *expected);

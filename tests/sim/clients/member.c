@@ -133,7 +133,8 @@ static void check_sequence(struct sim_member *m, const struct flotilla_batch *ba
     if (p->expected < 0)
         group_history_first(m->group, m->name, (unsigned)topic, partition, batch->first_offset,
                             m->known_commits);
-    else if (p->expected != batch->first_offset)
+    else if (!history_is_same_position(m->group->history, (unsigned)topic, partition, batch->first_offset,
+                                       p->expected))
         history_fail(m->group->history,
                      "member %s: offset %" PRId64 " of topic%d/%u arrived, but offset %" PRId64
                      " was expected",

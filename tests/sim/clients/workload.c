@@ -525,7 +525,8 @@ bool workload_audit_is_complete(const struct workload *w)
             /* The state entries of attached queues count against retention.bytes, and can displace all
              * records. */
             int64_t start = t == HISTORY_RETAINED ? w->retained_starts[p] : 0;
-            if (end < 0 || (at < 0 ? start : at) < end)
+            if (end < 0 ||
+                history_rank(w->history, t, p, at < 0 ? start : at) < history_rank(w->history, t, p, end))
                 return false;
         }
     }

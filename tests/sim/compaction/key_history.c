@@ -22,15 +22,20 @@ static bool is_tombstone(const struct keyed_record *r)
     return r->value_size < 0;
 }
 
-static struct key_slot *slot_at(struct key_history *h, int64_t offset)
+static int64_t rank_at(const struct key_history *h, int64_t offset)
 {
-    if (offset >= h->slot_count) {
-        int64_t count = 2 * offset + 256;
+    return rank_of(h->history, COMPACTED_TOPIC, 0, offset);
+}
+
+static struct key_slot *slot_at(struct key_history *h, int64_t rank)
+{
+    if (rank >= h->slot_count) {
+        int64_t count = 2 * rank + 256;
         h->slots = memory_realloc(h->slots, (size_t)count * sizeof(*h->slots));
         memset(h->slots + h->slot_count, 0, (size_t)(count - h->slot_count) * sizeof(*h->slots));
         h->slot_count = count;
     }
-    return &h->slots[offset];
+    return &h->slots[rank];
 }
 
 /* ---- records ---- */
@@ -86,7 +91,7 @@ static struct keyed_record *identify(const struct key_history *h, const struct r
 
 static void locate(struct key_history *h, struct keyed_record *r, int64_t offset)
 {
-    struct key_slot *slot = slot_at(h, offset);
+    struct key_slot *slot = slot_at(h, rank_at(h, offset));
     if (r->offset >= 0 && r->offset != offset)
         history_fail(h->history, RECORD_FORMAT " is also at offset %" PRId64, RECORD_ARGUMENTS(r), offset);
     if (slot->record != NULL && slot->record != r)
@@ -115,8 +120,8 @@ void key_history_fetched(struct key_history *h, const struct record *record, boo
 /* Orders the committed records of each key. All records below `offset` must be acknowledged. */
 static void link_below(struct key_history *h, int64_t offset)
 {
-    for (; h->linked_offset < offset; h->linked_offset++) {
-        struct keyed_record *r = slot_at(h, h->linked_offset)->record;
+    for (int64_t end = rank_at(h, offset); h->linked_rank < end; h->linked_rank++) {
+        struct keyed_record *r = slot_at(h, h->linked_rank)->record;
         if (r == NULL || r->is_aborted)
             continue;
         r->earlier = h->last[r->key];
@@ -214,7 +219,7 @@ static void verify_missing_record(struct key_history *h, const struct key_respon
 /* A marker is younger than any record before it. */
 static void verify_missing_marker(struct key_history *h, const struct key_response *response, int64_t offset)
 {
-    int64_t before = offset;
+    int64_t before = rank_at(h, offset);
     while (before > 0 && slot_at(h, before)->record == NULL)
         before--;
     const struct keyed_record *r = slot_at(h, before)->record;
@@ -224,7 +229,7 @@ static void verify_missing_marker(struct key_history *h, const struct key_respon
 
 static void verify_missing(struct key_history *h, const struct key_response *response, int64_t offset)
 {
-    struct key_slot *slot = slot_at(h, offset);
+    struct key_slot *slot = slot_at(h, rank_at(h, offset));
     struct keyed_record *r = slot->record;
     if (r == NULL && h->unlocated > 0 && offset < h->restored_end_offset)
         return; /* It need not be a marker. */
@@ -271,15 +276,17 @@ static void verify(struct key_history *h, const struct key_response *response)
     const int64_t *served = (const void *)response->offsets.data;
     size_t left = response->offsets.size / sizeof(*served);
     link_below(h, response->stable_offset);
-    for (int64_t offset = response->from_offset; offset < response->to_offset; offset++) {
+    for (int64_t end = rank_at(h, response->to_offset), rank = rank_at(h, response->from_offset); rank < end;
+         rank++) {
+        int64_t offset = rank_to_offset(h->history, COMPACTED_TOPIC, 0, rank);
         if (left == 0 || *served != offset) {
             verify_missing(h, response, offset);
             continue;
         }
         served++;
         left--;
-        if (slot_at(h, offset)->record != NULL)
-            verify_served(h, response, slot_at(h, offset)->record);
+        if (slot_at(h, rank)->record != NULL)
+            verify_served(h, response, slot_at(h, rank)->record);
     }
     if (response->to_offset >= response->stable_offset)
         verify_table(h, response);

@@ -77,11 +77,11 @@ struct key_history {
     int64_t restored_end_offset;
     int64_t site_lost_ms; /* Later requests go to a restored cluster. 0 once one of them is verified. */
 
-    int64_t end_offset;                /* Read-only. Follows the last acknowledged record. */
-    struct keyed_record **records;     /* Indexed by number. This and the following fields are private. */
-    uint32_t count, acknowledged;      /* All records below the number `acknowledged` are acknowledged. */
-    struct key_slot *slots;            /* Indexed by offset. */
-    int64_t slot_count, linked_offset; /* The records below `linked_offset` have their neighbors. */
+    int64_t end_offset;              /* Read-only. Follows the last acknowledged record. */
+    struct keyed_record **records;   /* Indexed by number. This and the following fields are private. */
+    uint32_t count, acknowledged;    /* All records below the number `acknowledged` are acknowledged. */
+    struct key_slot *slots;          /* Indexed by rank. */
+    int64_t slot_count, linked_rank; /* The records below `linked_rank` have their neighbors. */
     struct keyed_record *last[KEY_COUNT];
     unsigned doubt_count;
     int64_t

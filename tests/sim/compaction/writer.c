@@ -210,7 +210,7 @@ static void on_deleted(void *data, const void *response)
 static void delete_records(struct key_writer *w)
 {
     struct key_history *h = w->options.history;
-    h->deleted_offset += draw(w, 1 + (unsigned)(h->end_offset - h->deleted_offset));
+    h->deleted_offset += (int64_t)model_random(&w->client, 1 + (uint64_t)(h->end_offset - h->deleted_offset));
     struct kafka_delete_records_request_partition partition = {0, h->deleted_offset};
     struct kafka_delete_records_request_topic topic = {kafka_string_of(COMPACTED_TOPIC), {&partition, 1}};
     const struct kafka_delete_records_request request = {{&topic, 1}, (int32_t)w->client.request_timeout_ms};

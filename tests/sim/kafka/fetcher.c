@@ -88,7 +88,9 @@ static void on_list_offsets(void *data, const void *response)
     if (position != NULL) {
         if (position->offset == MODEL_LATEST)
             history_end_reported(c->options.history, r->topic, r->partition, r->known_end, result->offset);
-        else if (r->topic == HISTORY_RETAINED ? result->offset < position->out_of_range : result->offset != 0)
+        else if (r->topic == HISTORY_RETAINED
+                     ? result->offset < position->out_of_range
+                     : history_rank(c->options.history, r->topic, r->partition, result->offset) != 0)
             model_fail(c, "topic%u/%u starts at offset %" PRId64 ", but it should start at %" PRId64 "%s",
                        r->topic, r->partition, result->offset, position->out_of_range,
                        r->topic == HISTORY_RETAINED ? " or later" : "");
@@ -121,7 +123,10 @@ static void on_epoch_end(void *data, const void *response)
     if (position != NULL) {
         model_count(r->fetcher->client, "model_positions_validated");
         position->validated_epoch = r->leader_epoch;
-        if (result->leader_epoch < 0 || result->end_offset < position->offset)
+        /* As in KIP-320, a consumer that has read lost records continues where the logs diverge. */
+        if (result->leader_epoch >= 0 && result->end_offset < position->offset && r->fetcher->may_be_ahead)
+            position->offset = result->end_offset;
+        else if (result->leader_epoch < 0 || result->end_offset < position->offset)
             reset_position(r->fetcher, r->topic, r->partition, "appears truncated to OffsetForLeaderEpoch");
     }
     free(r);
@@ -156,7 +161,8 @@ static bool consume_batch(struct model_fetcher *f, unsigned topic, unsigned part
     while ((rv = batch_reader_next(&reader, &record)) > 0) {
         if (record.offset < position->offset) /* A batch may start before the requested offset. */
             continue;
-        if (record.offset > position->offset)
+        if (!history_is_same_position(f->client->options.history, topic, partition, record.offset,
+                                      position->offset))
             model_fail(f->client, "Fetch of topic%u/%u skips from offset %" PRId64 " to %" PRId64, topic,
                        partition, position->offset, record.offset);
         position->offset = record.offset + 1;
@@ -167,6 +173,11 @@ static bool consume_batch(struct model_fetcher *f, unsigned topic, unsigned part
             f->on_record(f->data, topic, partition, record.offset);
     }
     batch_reader_close(&reader);
+    if (header->record_count == 0 && history_is_same_position(f->client->options.history, topic, partition,
+                                                              batch_next_offset(header), position->offset)) {
+        position->offset = batch_next_offset(header);
+        position->last_epoch = header->leader_epoch;
+    }
     model_count(f->client, "model_batches_fetched");
     return rv == 0;
 }

@@ -98,7 +98,10 @@ static bool read_batch(struct lag_monitor *m, const unsigned char *data, const s
     struct batch_reader reader;
     struct record record;
     bool is_valid = true;
-    if (!batch_crc_ok(data, header) || header->base_offset > m->position)
+    struct history *h = m->client.options.history;
+    if (!batch_crc_ok(data, header) ||
+        (header->base_offset > m->position && rank_of(h, "__consumer_offsets", 0, header->base_offset) >
+                                                  rank_of(h, "__consumer_offsets", 0, m->position)))
         return false;
     if (!batch_is_marker(header)) {
         if (batch_reader_init(&reader, data, header->size, BATCH_MAX_SIZE) != 0)

@@ -85,7 +85,7 @@ struct amqp_clients {
     struct consumer workers[WORKERS], drains[2];
     struct subscriber subscribers[SUBSCRIBERS];
     struct stream_consumer stream_consumers[STREAM_READERS];
-    unsigned stream_numbers[MESSAGES_MAX]; /* By offset. */
+    unsigned stream_numbers[MESSAGES_MAX]; /* By rank. */
     int64_t stream_end;
 };
 
@@ -347,22 +347,25 @@ static void on_stream_message(struct amqp_session *s, const struct amqp_received
     struct stream_consumer *c = container_of(s, struct stream_consumer, session);
     struct message_history *h = s->socket.history;
     int64_t offset = message->stream_offset;
-    if (offset != c->next_offset || offset >= MESSAGES_MAX || ++c->held > PREFETCH) {
+    int64_t rank = rank_of(h->history, "journal", 0, offset);
+    if (rank != rank_of(h->history, "journal", 0, c->next_offset) || rank >= MESSAGES_MAX ||
+        ++c->held > PREFETCH) {
         message_history_fail(
             h, "a stream's consumer expects offset %" PRId64 ", but gets %" PRId64 " and holds %u",
             c->next_offset, offset, c->held);
         return;
     }
-    bool is_new = offset == c->all->stream_end;
+    bool is_new = rank == c->all->stream_end;
     unsigned number = message_history_receive(h, TO_STREAM, message->body.data, message->body.size, is_new);
     if (is_new)
         c->all->stream_numbers[c->all->stream_end++] = number;
-    if (c->all->stream_numbers[offset] != number)
+    if (c->all->stream_numbers[rank] != number)
         message_history_fail(h, "the stream has two messages at offset %" PRId64, offset);
     message_history_process(h, TO_STREAM, number);
     c->last_tag = message->tag;
+    c->next_offset = offset + 1;
     store_be64((unsigned char *)c->arguments + sizeof c->arguments - sizeof(int64_t),
-               (uint64_t)++c->next_offset);
+               (uint64_t)c->next_offset);
 }
 
 static void on_stream_consumer_ended(struct amqp_session *s, bool is_certain)

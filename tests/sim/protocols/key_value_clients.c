@@ -41,6 +41,17 @@ static unsigned draw(const struct key_value_clients *all, unsigned limit)
     return (unsigned)message_history_draw(all->shared, limit);
 }
 
+/* The history's revisions leave out the sequences that the stream has skipped. These two convert them. */
+static uint64_t revision_of(const struct key_value_clients *all, const char *stream, uint64_t sequence)
+{
+    return (uint64_t)rank_of(all->shared->history, stream, 0, (int64_t)sequence);
+}
+
+static uint64_t sequence_of(const struct key_value_clients *all, uint64_t revision)
+{
+    return (uint64_t)(rank_to_offset(all->shared->history, BUCKET_STREAM, 0, (int64_t)revision - 1) + 1);
+}
+
 /* ---- responses ---- */
 
 static uint64_t number_of(const json_t *object, const char *name)
@@ -65,7 +76,7 @@ static void on_written(struct client *c, unsigned number, const json_t *response
     struct key_value_clients *all = c->all;
     const json_t *error = json_object_get(response, "error");
     const struct kv_operation *write = &all->history.operations[number];
-    uint64_t revision = number_of(response, "seq");
+    uint64_t revision = revision_of(all, BUCKET_STREAM, number_of(response, "seq"));
     if (error == NULL && revision != 0) {
         kv_history_stored(&all->history, number, revision);
         all->has_late_write |= is_late(all, number);
@@ -74,6 +85,7 @@ static void on_written(struct client *c, unsigned number, const json_t *response
         const char *description = json_string_value(json_object_get(error, "description"));
         if (sscanf(description, "wrong last sequence: %" SCNu64, &revision) != 1)
             message_history_fail(all->shared, "a rejection names no revision: %s", description);
+        revision = revision_of(all, BUCKET_STREAM, revision);
         kv_history_rejected(&all->history, number, revision);
         message_history_count(all->shared, "key_value_conflicts");
     } else {
@@ -82,9 +94,10 @@ static void on_written(struct client *c, unsigned number, const json_t *response
     c->seen[write->key] = revision;
 }
 
-static void on_read(struct client *c, unsigned number, bool is_by_revision, uint64_t revision, unsigned value)
+static void on_read(struct client *c, unsigned number, bool is_by_revision, uint64_t sequence, unsigned value)
 {
     struct key_value_clients *all = c->all;
+    uint64_t revision = revision_of(all, BUCKET_STREAM, sequence);
     if (is_by_revision && revision != 0)
         kv_history_read_revision(&all->history, number, revision, value);
     if (is_by_revision)
@@ -122,11 +135,12 @@ static void on_api_response(struct client *c, unsigned number, bool is_by_revisi
 
 static void check_cap(struct key_value_clients *all, const json_t *state)
 {
-    uint64_t last = number_of(state, "last_seq"), messages = number_of(state, "messages");
+    uint64_t last = revision_of(all, CAPPED_STREAM, number_of(state, "last_seq")),
+             messages = number_of(state, "messages");
     if (last == 0)
         return;
     if (messages != (last < all->cap ? last : all->cap) ||
-        number_of(state, "first_seq") != last - messages + 1)
+        revision_of(all, CAPPED_STREAM, number_of(state, "first_seq")) != last - messages + 1)
         message_history_fail(
             all->shared, "a stream with max_msgs=%u has %" PRIu64 " messages from %" PRIu64 " to %" PRIu64,
             all->cap, messages, number_of(state, "first_seq"), last);
@@ -199,7 +213,7 @@ static void send_write(struct client *c, unsigned key)
     int size = snprintf(headers, sizeof headers, "%s", kinds[kind < 2 ? kind : 2]);
     if (write.is_conditional)
         snprintf(headers + size, sizeof headers - (size_t)size,
-                 "Nats-Expected-Last-Subject-Sequence: %" PRIu64 "\r\n", write.expected);
+                 "Nats-Expected-Last-Subject-Sequence: %" PRIu64 "\r\n", sequence_of(all, write.expected));
     snprintf(subject, sizeof subject, KEY_FORMAT, key);
     snprintf(value, sizeof value, "%-*u", (int)draw(all, VALUE_MAX), number);
     nats_connection_request(&c->connection, subject, "write", number, headers, value);
@@ -217,7 +231,7 @@ static void send_read(struct client *c, unsigned key)
     }
     bool is_by_revision = kind == 2 && c->seen[key] != 0;
     if (is_by_revision)
-        snprintf(text, sizeof text, "{\"seq\":%" PRIu64 "}", c->seen[key]);
+        snprintf(text, sizeof text, "{\"seq\":%" PRIu64 "}", sequence_of(c->all, c->seen[key]));
     else
         snprintf(text, sizeof text, "{\"last_by_subj\":\"" KEY_FORMAT "\"}", key);
     nats_connection_request(&c->connection, "$JS.API.STREAM.MSG.GET." BUCKET_STREAM,

@@ -23,7 +23,7 @@ struct kv_replicas {
     struct kv_history *history;
     uint64_t raft_group_id; /* 0 until a node has the topic. */
     bool is_settled;
-    /* For each offset, the lowest high watermark at which a replica had removed it, or 0. */
+    /* For each rank, the lowest high watermark at which a replica had removed it, or 0. */
     int64_t removed_at[KV_OPERATIONS_MAX];
     struct scan scans[CLUSTER_MAX_NODES];
 };
@@ -49,21 +49,26 @@ static struct partition *replica_of(const struct kv_replicas *r, const struct si
     return p != NULL && partition_group(p) != NULL ? p : NULL;
 }
 
+static int64_t rank_at(const struct kv_replicas *r, int64_t offset)
+{
+    return rank_of(r->history->history, BUCKET_STREAM, 0, offset);
+}
+
 static void check_record(struct scan *s, const struct record *record)
 {
     struct kv_replicas *r = s->replicas;
     char value[16];
     if (record->offset < s->offset || record->offset >= s->end_offset)
         return;
-    int64_t removed_at = r->removed_at[record->offset];
+    int64_t rank = rank_at(r, record->offset), removed_at = r->removed_at[rank];
     if (removed_at != 0 && removed_at < s->end_offset)
         history_fail(r->history->history,
                      "node %u returns offset %" PRId64 " of " BUCKET_STREAM " at the high watermark %" PRId64
                      ", but it was removed at %" PRId64,
                      s->node_id, record->offset, s->end_offset, removed_at);
     snprintf(value, sizeof value, "%.*s", (int)record->value_size, (const char *)record->value);
-    kv_history_stored(r->history, (unsigned)atoi(value), (uint64_t)record->offset + 1);
-    s->has_returned[record->offset] = true;
+    kv_history_stored(r->history, (unsigned)atoi(value), (uint64_t)rank + 1);
+    s->has_returned[rank] = true;
 }
 
 static void check_batches(struct scan *s, const struct slice *batches)
@@ -102,11 +107,13 @@ static void start_scan(struct kv_replicas *r, struct scan *s, const struct parti
     s->end_offset = partition_high_watermark(p);
     s->is_running = true;
     s->is_complete = false;
-    memset(s->has_returned, 0, (size_t)s->end_offset);
-    for (int64_t offset = 0; offset < s->end_offset; offset++)
-        if ((r->removed_at[offset] == 0 || r->removed_at[offset] > s->end_offset) &&
-            partition_is_removed(p, REMOVALS_COMMITTED, offset))
-            r->removed_at[offset] = s->end_offset;
+    int64_t count = rank_at(r, s->end_offset);
+    memset(s->has_returned, 0, (size_t)count);
+    for (int64_t rank = 0; rank < count; rank++)
+        if ((r->removed_at[rank] == 0 || r->removed_at[rank] > s->end_offset) &&
+            partition_is_removed(p, REMOVALS_COMMITTED,
+                                 rank_to_offset(r->history->history, BUCKET_STREAM, 0, rank)))
+            r->removed_at[rank] = s->end_offset;
 }
 
 static void continue_scan(struct kv_replicas *r, struct scan *s, struct partition *p)
@@ -176,7 +183,7 @@ bool kv_replicas_are_settled(struct kv_replicas *r, char *why, size_t why_size)
         if (replica_of(r, n) == NULL)
             continue;
         replicas++;
-        if (!s->is_complete || (uint64_t)s->end_offset != r->history->newest) {
+        if (!s->is_complete || (uint64_t)rank_at(r, s->end_offset) != r->history->newest) {
             snprintf(why, why_size, "the scan of " BUCKET_STREAM " on node %u is at %" PRId64 " of %" PRIu64,
                      n->id, s->offset, r->history->newest);
             return false;

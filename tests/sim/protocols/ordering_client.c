@@ -40,8 +40,15 @@ static int64_t number_in(const struct nats_message *m, const char *name)
     return at != NULL ? strtoll(at + strlen(name), NULL, 10) : 0;
 }
 
-static void on_step(struct ordering_client *c, const struct nats_message *m, int64_t sequence)
+/* Returns the sequence that a step would have if the stream had skipped none. The client uses only those. */
+static int64_t without_skips(const struct ordering_client *c, int64_t sequence)
 {
+    return rank_of(history_of(c)->history, "steps", 0, sequence);
+}
+
+static void on_step(struct ordering_client *c, const struct nats_message *m, int64_t stream_sequence)
+{
+    int64_t sequence = without_skips(c, stream_sequence);
     struct message_history *h = history_of(c);
     bool is_next =
         sequence == c->current + 1 && (c->current == 0 || c->steps[c->current].decision != UNDECIDED);
@@ -61,7 +68,7 @@ static void on_step(struct ordering_client *c, const struct nats_message *m, int
 
 static void on_advisory(struct ordering_client *c, const struct nats_message *m, int64_t own_sequence)
 {
-    int64_t sequence = number_in(m, "\"stream_seq\":");
+    int64_t sequence = without_skips(c, number_in(m, "\"stream_seq\":"));
     struct step *s = &c->steps[sequence > 0 && sequence <= c->current ? sequence : 0];
     if (s->decision != TERMINATED || (s->advisory != 0 && s->advisory != own_sequence))
         message_history_fail(history_of(c),
@@ -82,8 +89,9 @@ static void on_message(void *data, const struct nats_message *m)
         c->pulled_ms = 0;
     } else if (sscanf(m->subject, "order.pull.%u", &number) == 1 && number == c->pull) {
         c->pulled_ms = 0;
-    } else if (sscanf(m->subject, "order.sent.%u", &number) == 1 && number_in(m, "\"seq\":") > c->confirmed) {
-        c->confirmed = number_in(m, "\"seq\":");
+    } else if (sscanf(m->subject, "order.sent.%u", &number) == 1 &&
+               without_skips(c, number_in(m, "\"seq\":")) > c->confirmed) {
+        c->confirmed = without_skips(c, number_in(m, "\"seq\":"));
     } else if (sscanf(m->subject, "order.api.%u", &number) == 1 && is_success && number == c->set_up) {
         c->set_up++;
     }

@@ -61,6 +61,11 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     return w;
 }
 
+struct message_history *protocol_workload_history(struct protocol_workload *w)
+{
+    return &w->history;
+}
+
 bool protocol_workload_set_up(struct protocol_workload *w)
 {
     if (w == NULL || w->has_started)

@@ -17,4 +17,7 @@ void protocol_workload_end(struct protocol_workload *w);
 /* Returns true if every confirmed message is accounted for. Otherwise `why` describes one. */
 bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t why_size);
 
+/* Returns the history for further clients. `w` must not be NULL. */
+struct message_history *protocol_workload_history(struct protocol_workload *w);
+
 #endif

@@ -66,7 +66,7 @@ struct pulsar_clients {
     struct client clients[ROLES];
     struct arena arena;
     unsigned repetitions[MESSAGES_MAX], copies[MESSAGES_MAX];
-    struct bytes log; /* For each offset of OWN_TOPIC, one more than its message's number (u32), or 0. */
+    struct bytes log; /* For each rank of OWN_TOPIC, one more than its message's number (u32), or 0. */
 };
 
 static void send_command(struct client *c, Pulsar__Command__Type type, const void *body)
@@ -87,19 +87,25 @@ static void disconnect(struct client *c)
     c->has_greeted = c->is_ready = c->is_seeking = c->waiting.is_set = false;
 }
 
+static int64_t rank_at(const struct client *c, int64_t offset)
+{
+    return rank_of(c->all->history->history, OWN_TOPIC, 0, offset);
+}
+
 static void note_offset(struct client *c, unsigned number, int64_t offset)
 {
     struct pulsar_clients *all = c->all;
-    while (all->log.size <= 4 * (size_t)offset)
+    int64_t rank = rank_at(c, offset);
+    while (all->log.size <= 4 * (size_t)rank)
         bytes_put_u32(&all->log, 0);
-    uint32_t known = load_be32(all->log.data + 4 * offset);
+    uint32_t known = load_be32(all->log.data + 4 * rank);
     if (known != 0 && known != number + 1)
         message_history_fail(all->history, "Pulsar's messages %u and %u have the offset %" PRId64, known - 1,
                              number, offset);
     if (known == 0 && all->copies[number]++ > all->repetitions[number])
         message_history_fail(all->history, "Pulsar's message %u is stored more often than it was sent",
                              number);
-    store_be32(all->log.data + 4 * offset, number + 1);
+    store_be32(all->log.data + 4 * rank, number + 1);
 }
 
 /* ---- producers ---- */
@@ -293,7 +299,7 @@ static void on_delivery(struct client *c, const struct pulsar_frame *frame)
     if (delivery->epoch < c->epoch || c->is_seeking)
         return;
     process_waiting(c);
-    if (is_ordered(c) && offset > c->processed_end)
+    if (is_ordered(c) && rank_at(c, offset) > rank_at(c, c->processed_end))
         message_history_fail(h, "Pulsar's %s has got offset %" PRId64 " before %" PRId64,
                              c->role == READER ? "reader" : "consumer", offset, c->processed_end);
     uint64_t fate = h->has_ended || h->history->pauses != NULL ? UINT64_MAX : message_history_draw(h, 24);
@@ -337,7 +343,7 @@ static void read_prefetched(struct client *c)
         disconnect(c);
         return;
     }
-    if (c->prefetched[0] != c->processed_end)
+    if (rank_at(c, c->prefetched[0]) != rank_at(c, c->processed_end))
         message_history_fail(h, "Pulsar's reader for Go has got offset %" PRId64 " instead of %" PRId64,
                              c->prefetched[0], c->processed_end);
     c->start = c->processed_end = c->prefetched[0] + 1;

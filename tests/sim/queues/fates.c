@@ -24,7 +24,8 @@ static bool was_deleted_by_size(const struct queue_model *q, int64_t offset)
 static void check_key(struct queue_model *q, int64_t offset)
 {
     uint64_t key = replay_record(q->log, offset)->facts.key_hash;
-    for (int64_t earlier = q->unsettled_from; key != 0 && earlier < offset; earlier++)
+    for (int64_t earlier = q->unsettled_from; key != 0 && earlier < offset;
+         earlier = replay_next(q->log, earlier))
         if (replay_record(q->log, earlier)->facts.key_hash == key && replay_is_unsettled(q, earlier))
             replay_fail(q, offset, "is leased ahead of offset %" PRId64 ", which has the same key", earlier);
 }
@@ -75,7 +76,7 @@ static bool must_precede(struct queue_model *q, int64_t earlier, int64_t offset)
 static void check_affinity(struct queue_model *q, int64_t offset, const struct holder_id *holder)
 {
     uint64_t key = replay_record(q->log, offset)->facts.key_hash;
-    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other++) {
+    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other = replay_next(q->log, other)) {
         if (replay_record(q->log, other)->facts.key_hash != key || !replay_is_unsettled(q, other))
             continue;
         const struct copy *c = replay_copy(q, other);
@@ -137,7 +138,7 @@ static void check_priority(struct queue_model *q, int64_t offset, const struct r
     if (replay_copy(q, offset)->fate != FATE_BACKLOG || q->log->has_size_limit || q->had_affinity)
         return;
     struct worker_terms terms = terms_of(q, &lease->holder);
-    for (int64_t earlier = q->unsettled_from; earlier < offset; earlier++) {
+    for (int64_t earlier = q->unsettled_from; earlier < offset; earlier = replay_next(q->log, earlier)) {
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
             !r->is_relocated && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
@@ -157,7 +158,7 @@ static void check_turn(struct queue_model *q, int64_t offset, const struct range
     if (turn == 0 || terms.color >= 0 || terms.affinity != KEY_AFFINITY_NONE || q->had_affinity ||
         q->definition->settings.ordered_by_key)
         return;
-    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other++) {
+    for (int64_t other = q->unsettled_from; other < replay_end(q->log); other = replay_next(q->log, other)) {
         const struct copy *c = replay_copy(q, other);
         if (c->fate != MESSAGE_READY || c->turn == 0 || level_of(q, other) != lease->level)
             continue;
@@ -452,7 +453,7 @@ void fates_seek(struct queue_model *q, int64_t offset)
 {
     if (offset >= q->definition->seek_limit)
         replay_fail(q, offset, "is the target of a seek, but is above all requested offsets");
-    for (int64_t at = 0; at < replay_end(q->log); at++) {
+    for (int64_t at = 0; at < replay_end(q->log); at = replay_next(q->log, at)) {
         struct copy *c = replay_copy(q, at);
         q->settled[TOTAL_REMOVED + QUEUE_RULE_SEEK] += at < offset && replay_is_unsettled(q, at);
         if (c->deliveries > c->deliveries_before_seek)

@@ -16,7 +16,7 @@ struct part {
     int64_t end;
     bool is_current;    /* True if no deposed leader could respond with an older state. */
     int64_t next;       /* A tail has passed the offsets below it. */
-    struct bytes shown; /* For a search: one flag for each offset below `end`. */
+    struct bytes shown; /* For a search: one flag for each slot below `end`. */
 };
 
 struct observer {
@@ -66,7 +66,8 @@ static void add_part(struct observer *o, struct queue_model *q)
     struct part *p = &o->parts[o->part_count++];
     *p = (struct part){q, q->log->index, replay_stable_end(q->log),
                        .is_current = has_only_current_leader(o->verifier->cluster, q->log)};
-    memset(bytes_extend(&p->shown, (size_t)p->end + 1), 0, (size_t)p->end + 1);
+    memset(bytes_extend(&p->shown, replay_slot(p->queue->log, p->end) + 1), 0,
+           replay_slot(p->queue->log, p->end) + 1);
 }
 
 static bool begin(struct observer *o)
@@ -178,7 +179,8 @@ static void check_consumers(struct observer *o, const json_t *items)
             check_holder(p->queue, offset, item);
     }
     for (struct part *p = o->parts; p < o->parts + o->part_count; p++) {
-        for (int64_t offset = p->queue->unsettled_from; offset < p->end; offset++) {
+        for (int64_t offset = p->queue->unsettled_from; offset < p->end;
+             offset = replay_next(p->queue->log, offset)) {
             const struct copy *c = replay_copy(p->queue, offset);
             excess[host_of_node(c->holder.node_id)] -= c->fate == MESSAGE_LEASED;
             excess[0] -= c->fate == MESSAGE_MOVING;
@@ -227,8 +229,9 @@ static void check_search_is_complete(struct observer *o)
 {
     bool has_text = json_object_get(o->arguments, "search") != NULL;
     for (struct part *p = o->parts; p < o->parts + o->part_count; p++)
-        for (int64_t offset = p->queue->unsettled_from; p->is_current && offset < p->end; offset++)
-            if (!p->shown.data[offset] && must_be_shown(p->queue, offset) &&
+        for (int64_t offset = p->queue->unsettled_from; p->is_current && offset < p->end;
+             offset = replay_next(p->queue->log, offset))
+            if (!p->shown.data[replay_slot(p->queue->log, offset)] && must_be_shown(p->queue, offset) &&
                 (!has_text || replay_record(p->queue->log, offset)->has_searched_key))
                 replay_fail(p->queue, offset, "is missed by a search");
     verifier_count(o->verifier, "queue_searches_completed", 1);
@@ -245,7 +248,7 @@ static void on_page(struct caller *c, unsigned status, json_t *body)
         struct part *p = locate(o, json_array_get(messages, i), &offset);
         if (p == NULL)
             continue;
-        if (offset < p->end && p->shown.data[offset]++ > 0)
+        if (offset < p->end && p->shown.data[replay_slot(p->queue->log, offset)]++ > 0)
             replay_fail(p->queue, offset, "is found twice by a search");
         check_shown_holder(p->queue, offset, json_array_get(messages, i));
     }
@@ -278,7 +281,7 @@ static void check_event(struct observer *o, const json_t *message)
         replay_fail(p->queue, offset, "is shown by a tail that has reached %" PRId64, p->next);
     /* A tail starts at the oldest unsettled message, and a topic's records need not be the queue's. */
     bool shows_settled = p->next > 0 && p->queue->log->is_private;
-    for (; p->next < offset; p->next++) {
+    for (; p->next < offset; p->next = replay_next(p->queue->log, p->next)) {
         if (must_be_shown(p->queue, p->next))
             replay_fail(p->queue, p->next, "is missed by a tail");
         const struct record_model *r = replay_record(p->queue->log, p->next);

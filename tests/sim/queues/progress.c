@@ -8,7 +8,8 @@
 /* Returns the offset of the first unsettled message, or -1. */
 static int64_t first_unsettled(struct queue_model *q)
 {
-    for (int64_t offset = q->unsettled_from; offset < replay_end(q->log); offset++)
+    for (int64_t offset = q->unsettled_from; offset < replay_end(q->log);
+         offset = replay_next(q->log, offset))
         if (replay_is_unsettled(q, offset))
             return offset;
     return -1;

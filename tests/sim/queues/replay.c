@@ -59,9 +59,21 @@ struct queue_model *replay_queue_at(const struct queue_verifier *v, const struct
     return log != NULL ? replay_queue(log, d->id) : NULL;
 }
 
+size_t replay_slot(const struct log_model *log, int64_t offset)
+{
+    if (offset > log->skip_last)
+        return (size_t)(offset - (log->skip_last - log->skip_first));
+    return (size_t)(offset < log->skip_first ? offset : log->skip_first);
+}
+
+int64_t replay_next(const struct log_model *log, int64_t offset)
+{
+    return (offset >= log->skip_first && offset < log->skip_last ? log->skip_last : offset) + 1;
+}
+
 int64_t replay_end(const struct log_model *log)
 {
-    return (int64_t)(log->records.size / sizeof(struct record_model));
+    return (int64_t)(log->records.size / sizeof(struct record_model)) + log->skip_last - log->skip_first;
 }
 
 int64_t replay_stable_end(const struct log_model *log)
@@ -72,15 +84,15 @@ int64_t replay_stable_end(const struct log_model *log)
 
 const struct record_model *replay_record(const struct log_model *log, int64_t offset)
 {
-    return (const struct record_model *)log->records.data + offset;
+    return (const struct record_model *)log->records.data + replay_slot(log, offset);
 }
 
 struct copy *replay_copy(struct queue_model *q, int64_t offset)
 {
-    size_t missing = (size_t)replay_end(q->log) * sizeof(struct copy) - q->copies.size;
+    size_t missing = replay_slot(q->log, replay_end(q->log)) * sizeof(struct copy) - q->copies.size;
     if (missing > 0)
         memset(bytes_extend(&q->copies, missing), 0, missing);
-    return (struct copy *)q->copies.data + offset;
+    return (struct copy *)q->copies.data + replay_slot(q->log, offset);
 }
 
 bool replay_belongs(const struct queue_model *q, int64_t offset)
@@ -99,7 +111,7 @@ bool replay_is_unsettled(struct queue_model *q, int64_t offset)
 int64_t replay_oldest_record(struct queue_model *q)
 {
     int64_t oldest = replay_end(q->log), oldest_record = oldest;
-    for (int64_t offset = q->unsettled_from; offset < oldest_record; offset++) {
+    for (int64_t offset = q->unsettled_from; offset < oldest_record; offset = replay_next(q->log, offset)) {
         if (replay_is_unsettled(q, offset) && offset + replay_copy(q, offset)->relocated_by < oldest_record) {
             oldest = offset;
             oldest_record = offset + replay_copy(q, offset)->relocated_by;
@@ -131,7 +143,7 @@ void replay_fail(const struct queue_model *q, int64_t offset, const char *format
 static void pass_settled(struct queue_model *q)
 {
     const struct log_model *log = q->log;
-    for (; q->unsettled_from < replay_end(log); q->unsettled_from++) {
+    for (; q->unsettled_from < replay_end(log); q->unsettled_from = replay_next(q->log, q->unsettled_from)) {
         bool is_lost =
             log->has_size_limit && q->unsettled_from < log->start_offset &&
             replay_copy(q, q->unsettled_from)->fate == FATE_BACKLOG &&
@@ -184,7 +196,7 @@ void replay_check_cursors(struct queue_model *q)
         replay_fail(q, end, "is a cursor's position, beyond the end of the log");
         return;
     }
-    for (int64_t offset = from; offset < end; offset++) {
+    for (int64_t offset = from; offset < end; offset = replay_next(q->log, offset)) {
         int fate = replay_copy(q, offset)->fate;
         if (fate != FATE_BACKLOG && !is_taken_up(q, s, offset))
             replay_fail(q, offset, "is open or settled, but will be taken up again");
@@ -204,7 +216,8 @@ static void add_queue(struct log_model *log, const struct operation *op)
     *q = (struct queue_model){.log = log, .definition = d, .unsettled_from = op->create.offset};
     q->start_offset = op->create.offset;
     sorted_set_insert(&log->queues, &d->id, compare_queue, q);
-    if (log->is_private && op->create.offset != 0)
+    if (log->is_private && op->create.offset != 0 &&
+        (log->skip_first > 0 || log->skip_last == 0 || op->create.offset != log->skip_last + 1))
         replay_fail(q, op->create.offset, "is the start of a new private queue");
     if (d->settings.start_time_ms != QUEUE_NO_LIMIT)
         verifier_count(log->verifier, "queues_started_by_time", 1);
@@ -220,10 +233,10 @@ static bool is_committed(const struct queue_model *q, int64_t end)
 static void change_fates(struct queue_model *q, const struct operation *op)
 {
     if (op->type == OPERATION_PUT && is_committed(q, op->range.end)) {
-        for (int64_t offset = op->range.first; offset < op->range.end; offset++)
+        for (int64_t offset = op->range.first; offset < op->range.end; offset = replay_next(q->log, offset))
             fates_open(q, offset, &op->range);
     } else if (op->type == OPERATION_SETTLE && is_committed(q, op->settle.end)) {
-        for (int64_t offset = op->settle.first; offset < op->settle.end; offset++)
+        for (int64_t offset = op->settle.first; offset < op->settle.end; offset = replay_next(q->log, offset))
             fates_settle(q, offset, (enum queue_total)op->settle.total);
     } else if (op->type == OPERATION_RELOCATION && is_committed(q, op->relocation.end)) {
         if (needs_record_below(q, op->relocation.end))
@@ -231,7 +244,7 @@ static void change_fates(struct queue_model *q, const struct operation *op)
     } else if (op->type == OPERATION_SEEK && is_committed(q, op->offset)) {
         fates_seek(q, op->offset);
     } else if (op->type == OPERATION_PURGE && is_committed(q, op->offset)) {
-        for (int64_t offset = q->unsettled_from; offset < op->offset; offset++) {
+        for (int64_t offset = q->unsettled_from; offset < op->offset; offset = replay_next(q->log, offset)) {
             int fate = replay_copy(q, offset)->fate;
             if (replay_is_unsettled(q, offset) && fate != MESSAGE_LEASED && fate != MESSAGE_MOVING)
                 fates_settle(q, offset, TOTAL_REMOVED + QUEUE_RULE_PURGE);
@@ -368,7 +381,7 @@ static void decide_batch(struct log_model *log, struct undecided_batch *b, bool 
         if (commits)
             accept_record(log, &record, &b->arrival);
         else
-            ((struct record_model *)log->records.data)[record.offset].is_hole = true;
+            ((struct record_model *)log->records.data)[replay_slot(log, record.offset)].is_hole = true;
     }
     verifier_count(log->verifier, "queue_batches_aborted", !commits);
     batch_reader_close(&reader);
@@ -386,6 +399,18 @@ static void apply_marker(struct log_model *log, const struct marker *marker)
             batches[kept++] = batches[i];
     }
     log->undecided.size = kept * sizeof *batches;
+    bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
+}
+
+static void apply_skip(struct log_model *log, const struct batch_header *header)
+{
+    if (log->skip_last != 0) {
+        VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": the log skips a second time", log->name,
+                      log->index);
+        return;
+    }
+    log->skip_first = header->base_offset;
+    log->skip_last = batch_next_offset(header) - 1;
     bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
 }
 
@@ -417,6 +442,8 @@ void replay_apply_batch(struct log_model *log, uint64_t index, const struct slic
     struct marker marker;
     bool is_marker = batch_is_marker(&reader.header) && marker_decode(batch->data, batch->size, &marker) == 0;
     bool is_undecided = !is_marker && batch_is_transactional(&reader.header);
+    if (batch_is_skip(&reader.header))
+        apply_skip(log, &reader.header);
     if (is_marker)
         apply_marker(log, &marker);
     while (!is_marker && batch_reader_next(&reader, &record) == 1) {
@@ -444,7 +471,8 @@ const struct record_model *replay_any_dead_letter(struct queue_verifier *v, cons
         struct queue_model *q = log->is_private && log->queues.count > 0 ? log->queues.items[0] : NULL;
         if (q == NULL || q->definition->is_deleted)
             continue;
-        for (int64_t offset = q->unsettled_from; offset < replay_end(log); offset++) {
+        for (int64_t offset = q->unsettled_from; offset < replay_end(log);
+             offset = replay_next(q->log, offset)) {
             const struct record_model *r = replay_record(log, offset);
             if (!r->is_dead_letter || r->message == NULL || r->message->source == NULL ||
                 !replay_is_unsettled(q, offset) || replay_copy(q, offset)->fate == MESSAGE_LEASED ||

@@ -30,7 +30,7 @@ struct record_model {
     int color;
     bool is_dead_letter;
     bool is_relocated; /* True for the copy that a relocation has appended. */
-    bool is_hole;      /* A marker, or a record of an aborted transaction. */
+    bool is_hole;      /* A skip, a marker, or a record of an aborted transaction. */
     bool has_searched_key;
     uint64_t version; /* See message_version. */
 };
@@ -66,7 +66,7 @@ struct queue_model {
     int64_t start_offset;
     uint64_t settled[QUEUE_TOTALS]; /* The settled messages, by cause. */
     int64_t unsettled_from;         /* All records below it are settled or are not the queue's. */
-    struct bytes copies;            /* An array of struct copy, indexed by offset. */
+    struct bytes copies;            /* An array of struct copy, indexed by replay_slot. */
     struct bytes key_owners;        /* Private to fates.c. */
     bool had_affinity;              /* A key may keep a message, and those behind it, from any holder. */
     uint64_t bucket_term;           /* The term that the token bucket belongs to. */
@@ -92,8 +92,9 @@ struct log_model {
 
     uint64_t index; /* Of the last entry that was replayed. */
     struct bytes tied;
-    struct bytes records;   /* An array of struct record_model, indexed by offset. */
-    struct bytes undecided; /* For replay.c: the batches of open transactions. */
+    int64_t skip_first, skip_last; /* The offsets that a restore has skipped, or 0 and 0. */
+    struct bytes records;          /* An array of struct record_model, indexed by replay_slot. */
+    struct bytes undecided;        /* For replay.c: the batches of open transactions. */
     struct queue_table table;
     struct sorted_set queues; /* struct queue_model, by queue id. */
     struct holder_models holders;
@@ -117,6 +118,10 @@ void replay_check_start(struct log_model *log, int64_t offset);
 /* Compares the cursors and the timer with the fates of the records. */
 void replay_check_cursors(struct queue_model *q);
 
+/* Returns the offset's index in the model's arrays. All skipped offsets share one slot, which is a hole. */
+size_t replay_slot(const struct log_model *log, int64_t offset);
+/* Returns the first offset of the next slot. */
+int64_t replay_next(const struct log_model *log, int64_t offset);
 int64_t replay_end(const struct log_model *log);
 /* Returns the first offset of the oldest open transaction, or replay_end. */
 int64_t replay_stable_end(const struct log_model *log);

@@ -81,7 +81,8 @@ static void compare_backlog(const struct log_tap *t, const struct served_queue *
         end > replay_end(t->model))
         return;
     uint64_t ready = served->state->open.messages_in[MESSAGE_READY];
-    for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end; offset++)
+    for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end;
+         offset = replay_next(q->log, offset))
         ready += replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
                  replay_due_ms(q, offset) == 0;
     verifier_count(t->runtime->verifier, "queue_backlogs_compared", ready > 0);

@@ -42,7 +42,7 @@ void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *s
         stats->end_offset > replay_stable_end(q->log))
         return;
     uint64_t published = 0;
-    for (int64_t offset = q->start_offset; offset < stats->end_offset; offset++)
+    for (int64_t offset = q->start_offset; offset < stats->end_offset; offset = replay_next(q->log, offset))
         published += replay_belongs(q, offset) && !replay_record(q->log, offset)->is_relocated;
     expect(q, "published", stats->published, published);
     verifier_count(q->log->verifier, "queue_totals_compared", 1);

@@ -122,6 +122,7 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
     if (r->options->judges_pauses)
         r->history.pauses = pauses_create(r->sim, &r->history, r->options->verbose);
     cluster_init(&r->cluster, r->sim, &options, r->counters);
+    r->history.ranks.cluster = &r->cluster;
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
     r->events = (struct alert_events){.cluster = &r->cluster, .history = &r->history};
     workload_init(&r->workload, r->sim, &r->history,

@@ -84,7 +84,11 @@ static bool consume_batch(struct scan *s, const unsigned char *data, const struc
     struct txn_fetcher *f = s->fetcher;
     struct txn_partition from = txn_partitions[s->partition];
     int64_t *position = &f->offsets[s->partition], last = header->base_offset + header->last_offset_delta;
-    if (header->base_offset > *position || last < *position)
+    struct history *h = f->client->options.history;
+    const char *topic = txn_topic_names[from.topic];
+    if (rank_of(h, topic, (unsigned)from.index, header->base_offset) >
+            rank_of(h, topic, (unsigned)from.index, *position) ||
+        last < *position)
         model_fail(f->client, "Fetch of %s/%d at offset %" PRId64 " continues at %" PRId64,
                    txn_topic_names[from.topic], from.index, *position, header->base_offset);
     if (f->options.reads_committed && last >= s->result->last_stable_offset)
