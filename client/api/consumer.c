@@ -324,7 +324,7 @@ struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer
 static struct inbox_progress progress_of(struct flotilla_consumer *consumer, const char *topic,
                                          int32_t partition)
 {
-    struct inbox_progress progress = {-1, -1, -1};
+    struct inbox_progress progress = {-1, -1, -1, -1};
 
     if (client_check_process(consumer->client, NULL, 0) == 0)
         inbox_progress(consumer->inbox, topic, partition, &progress);
@@ -344,11 +344,7 @@ int64_t flotilla_consumer_high_watermark(struct flotilla_consumer *consumer, con
 
 int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
 {
-    struct inbox_progress progress = progress_of(consumer, topic, partition);
-
-    if (progress.position < 0 || progress.high_watermark < 0)
-        return -1;
-    return progress.high_watermark > progress.position ? progress.high_watermark - progress.position : 0;
+    return progress_of(consumer, topic, partition).lag;
 }
 
 int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const char *topic, int32_t partition)

@@ -614,7 +614,7 @@ int64_t flotilla_consumer_position(struct flotilla_consumer *consumer, const cha
 int64_t flotilla_consumer_high_watermark(struct flotilla_consumer *consumer, const char *topic,
                                          int32_t partition);
 /* Returns the high watermark minus the position: the committed records that the application has not
- * received. */
+ * received. Offsets that were skipped after a restore or a recovery do not count. */
 int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 /* Waits until this consumer has processed every record of the partition before `offset`, or returns
  * FLOTILLA_ERR_TIMED_OUT. Another thread must poll meanwhile. To read your own writes, pass a delivery

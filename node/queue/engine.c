@@ -512,6 +512,7 @@ static int screen_append(struct queue_engine *e, struct append *a, const struct 
     if (!has_conditions)
         return e->leader != NULL ? leader_admit(e->leader, header, batch, &a->screening) : 0;
     a->topic.offset = max_i64(e->replica.proposed_end, log->ops->high_watermark(log));
+    a->topic.skips = queue_log_skips(log);
     return screening_check_conditions(&a->screening, &a->topic);
 }
 

@@ -35,7 +35,7 @@ int screening_check_conditions(struct screening *s, struct topic_append *append)
         if (screen == NULL)
             return ERR_CORRUPT;
         while (!result->is_done)
-            screen_step(screen, &(struct screen_view){.end = append->offset});
+            screen_step(screen, &(struct screen_view){.end = append->offset, .skips = append->skips});
         screen_destroy(screen);
     }
     if (result->verdicts.size == 0)

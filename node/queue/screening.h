@@ -22,7 +22,8 @@ struct topic_append {
     struct append_screen screen; /* The index may have done it already. */
     struct slice batch;          /* As the router sent it. The partition may store a compressed copy. */
     int64_t offset;              /* The offset that the batch would get. */
-    bool is_rejected;            /* The verdicts are those of `screen`. */
+    const struct offset_set *skips;
+    bool is_rejected; /* The verdicts are those of `screen`. */
 };
 /* Returns 0, ERR_QUEUE_FULL with verdicts, or ERR_QUEUE_LOADING. */
 int screening_check_conditions(struct screening *s, struct topic_append *append);

@@ -1,5 +1,6 @@
 /* Finds the newest records of several partitions; see last_records.h. */
 #include "client/cli/topics/last_records.h"
+#include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
 
 #include <inttypes.h>
@@ -22,6 +23,8 @@ struct candidate {
 /* The search in one partition, which reads the offsets from `from` up to, not including, `end`. */
 struct range {
     int64_t log_start_offset, from, end;
+    int64_t length;        /* Without the skipped offsets. */
+    const json_t *skipped; /* The runs from listOffsets, or NULL. */
     int64_t time_ms;
     size_t found;
     bool is_reading;
@@ -83,6 +86,20 @@ static void add_candidate(struct search *s, struct range *range, const struct fl
     fclose(out);
 }
 
+/* A range that had to widen across the offsets that were skipped after a loss would cover the entire log. */
+static int64_t start_of(const struct range *r)
+{
+    int64_t from = r->end - r->length;
+    for (size_t i = json_array_size(r->skipped); i-- > 0;) {
+        const json_t *run = json_array_get(r->skipped, i);
+        int64_t end = cli_member_integer(run, "end_offset");
+        if (from < end && end <= r->end) {
+            from -= end - cli_member_integer(run, "start_offset");
+        }
+    }
+    return from > r->log_start_offset ? from : r->log_start_offset;
+}
+
 /* Extends each range that has too few records and can grow, and marks it for reading. Drops the candidates of
  * those ranges, because they are read again. Returns false if all ranges are complete. */
 static bool widen(struct search *s)
@@ -93,8 +110,8 @@ static bool widen(struct search *s)
         if (r->found >= s->query->count || r->from <= r->log_start_offset) {
             continue;
         }
-        int64_t length = r->from == r->end ? (int64_t)s->query->count : (r->end - r->from) * WIDENING_FACTOR;
-        r->from = r->end - r->log_start_offset > length ? r->end - length : r->log_start_offset;
+        r->length = r->from == r->end ? (int64_t)s->query->count : r->length * WIDENING_FACTOR;
+        r->from = start_of(r);
         r->found = 0;
         r->is_reading = true;
         s->reading++;
@@ -174,6 +191,22 @@ static int range_init(struct search *s, struct range *r, const struct flotilla_p
     return rc;
 }
 
+/* Returns the result of listOffsets, or NULL after an error, which only makes the search slower. */
+static json_t *list_offsets(const struct search *s)
+{
+    const struct last_records_query *q = s->query;
+    json_t *arguments = json_pack("{ss}", "topic", q->topics[s->topic]), *result = NULL;
+    char *request = json_dumps(arguments, 0);
+    const char *response;
+    if (flotilla_call_all(q->client, "listOffsets", request, q->timeout_ms, &response, NULL, 0) == 0) {
+        result = json_loads(response, 0, NULL);
+        flotilla_result_free(response);
+    }
+    free(request);
+    json_decref(arguments);
+    return result;
+}
+
 static int search_topic(struct search *s)
 {
     const struct last_records_query *q = s->query;
@@ -183,16 +216,20 @@ static int search_topic(struct search *s)
     if (rc != 0) {
         return rc;
     }
+    json_t *offsets = list_offsets(s);
     s->range_count = topic->partition_count;
     s->ranges = memory_zalloc((s->range_count + 1) * sizeof(*s->ranges));
     for (size_t i = 0; rc == 0 && i < s->range_count; i++) {
         if (q->partition < 0 || q->partition == (int64_t)i) {
             rc = range_init(s, &s->ranges[i], topic->partitions[i]);
+            s->ranges[i].skipped =
+                json_object_get(json_array_get(json_object_get(offsets, "items"), i), "skipped");
         }
     }
     while (rc == 0 && widen(s)) {
         rc = read_ranges(s);
     }
+    json_decref(offsets);
     free(s->ranges);
     flotilla_result_free(topic);
     return rc;

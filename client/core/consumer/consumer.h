@@ -57,11 +57,8 @@ struct core_consumer_partition {
     enum core_hold hold;             /* HOLD_NONE unless the consumer is a group member. */
     bool is_assigned;                /* The coordinator's latest assignment includes this partition. */
     int64_t position;                /* The next offset expected from the leader. */
-    int64_t last_offset; /* This field and the next describe the last batch, unless its epoch is 0. */
-    int32_t last_epoch;
-    bool rereads;                       /* The subscription begins at `last_offset`; see check_history. */
-    bool is_before_log_start;           /* Retention has moved a leader's log start offset past `position`. */
-    bool is_new_to_group;               /* The group has no committed offset for this partition. */
+    bool is_before_log_start;        /* Retention has moved a leader's log start offset past `position`. */
+    bool is_new_to_group;            /* The group has no committed offset for this partition. */
     uint8_t log_id[CORE_TOPIC_ID_SIZE]; /* Id of the topic to which `position` refers. */
     int64_t high_watermark;
     int64_t end_reported_at;

@@ -1,6 +1,7 @@
 /* Implements the inbox, which passes batches and rebalance events to application threads; see inbox.h. */
 #include "client/core/consumer/inbox_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 
 /* When the application has released all batches of a partition, and at least this many bytes, the core is
  * woken to grant credit. The leader then has enough credit for a large batch. */
@@ -372,12 +373,36 @@ bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool pau
     return p != NULL;
 }
 
+void inbox_set_skips(struct inbox *inbox, struct inbox_partition *p, const int64_t *bounds, size_t runs)
+{
+    size_t kept = min_size(runs, sizeof(p->skips) / sizeof(p->skips[0]));
+    pthread_mutex_lock(&inbox->lock);
+    memset(p->skips, 0, sizeof(p->skips));
+    if (kept > 0)
+        memcpy(p->skips, bounds + 2 * (runs - kept), kept * sizeof(p->skips[0]));
+    pthread_mutex_unlock(&inbox->lock);
+}
+
+static int64_t lag_of(const struct inbox_partition *p)
+{
+    if (p->position < 0 || p->high_watermark < 0)
+        return -1;
+    int64_t lag = max_i64(p->high_watermark - p->position, 0);
+    for (size_t i = 0; i < sizeof(p->skips) / sizeof(p->skips[0]); i++) {
+        int64_t first = max_i64(p->skips[i][0], p->position),
+                end = min_i64(p->skips[i][1], p->high_watermark);
+        if (first < end)
+            lag -= min_i64(end - first, lag);
+    }
+    return lag;
+}
+
 bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress)
 {
     pthread_mutex_lock(&inbox->lock);
     const struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p != NULL)
-        *progress = (struct inbox_progress){p->position, p->high_watermark, p->committed};
+        *progress = (struct inbox_progress){p->position, p->high_watermark, p->committed, lag_of(p)};
     pthread_mutex_unlock(&inbox->lock);
     return p != NULL;
 }

@@ -143,10 +143,14 @@ void inbox_release(struct flotilla_batch *batch);
 bool inbox_batch_is_current(struct flotilla_batch *batch);
 /* [app, io] Pauses or resumes a partition. Returns false if the partition is not known. */
 bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool paused);
+/* [io] Replaces the skipped offsets. `bounds` has the first offset and the end of each run, in ascending
+ * order. */
+void inbox_set_skips(struct inbox *inbox, struct inbox_partition *p, const int64_t *bounds, size_t runs);
 struct inbox_progress {
     int64_t position; /* Each field is -1 if its value is not known. */
     int64_t high_watermark;
     int64_t committed;
+    int64_t lag; /* Without skipped offsets. */
 };
 /* [app] Copies a partition's offsets to `progress`. Returns false if the partition is not known. */
 bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress);

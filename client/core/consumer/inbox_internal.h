@@ -28,6 +28,7 @@ struct inbox_partition {
     int64_t start_offset;  /* Where reading began or a transaction last committed, or -1. */
     int64_t position;      /* The offset after the last batch given to the application. */
     int64_t high_watermark;
+    int64_t skips[8][2]; /* The newest runs of inbox_set_skips. Unused ones are empty. */
     int64_t released_to; /* The offset after the last processed record of the released batches, or -1. */
     int64_t committing;  /* The highest offset that is committed or being committed. */
     int64_t committed;

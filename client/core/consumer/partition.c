@@ -130,12 +130,6 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
              error_name(status->error), message);
     if (status->error == ERR_REMOTE_UNAVAILABLE)
         partition_warn_about_bucket(p, message);
-    if (status->error == ERR_OFFSET_OUT_OF_RANGE && p->rereads && p->last_offset < log_start_offset) {
-        p->last_epoch = 0; /* Retention has deleted the batch, so only the position counts. */
-        p->rereads = false;
-        core_work_queue(core_of(p), &p->work);
-        return;
-    }
     if (status->error == ERR_OFFSET_OUT_OF_RANGE) {
         p->is_before_log_start = p->position < log_start_offset;
         partition_reset_position(p, message);
@@ -176,8 +170,6 @@ static void partition_found(struct core_consumer_partition *p, int64_t offset)
             inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
     }
     p->position = offset;
-    p->last_epoch = 0;
-    p->rereads = false;
     memcpy(p->log_id, p->topic->id, CORE_TOPIC_ID_SIZE);
     p->state = CONSUMER_SUBSCRIBING;
     core_work_queue(core_of(p), &p->work);
@@ -458,8 +450,6 @@ void core_consumer_partition_rewind(struct core_consumer_partition *p, int64_t o
         progress.committed < 0)
         inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
     p->position = offset;
-    p->last_epoch = 0;
-    p->rereads = false;
     p->end_reported_at = -1;
     p->is_before_log_start = false;
     p->state = CONSUMER_SUBSCRIBING;

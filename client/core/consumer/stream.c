@@ -6,8 +6,6 @@
 enum {
     MAX_CORRUPT = 3, /* Number of consecutive corrupt pushes after which the partition fails. */
     MIN_WINDOW = 64 * 1024,
-    /* A restore and a recovery from a lost majority raise the leader epoch by twice this much. */
-    NEW_HISTORY_EPOCHS = 2048
 };
 
 /* Queues an end event if the position has reached the high watermark. A position beyond it gets no event,
@@ -102,7 +100,7 @@ void core_consumer_stream_begin(struct core_consumer_partition *p, struct core_e
     m.topic_id.data = p->topic->id;
     m.topic_id.len = CORE_TOPIC_ID_SIZE;
     m.partition = p->index;
-    m.offset = p->rereads ? p->last_offset : p->position;
+    m.offset = p->position;
     m.credit_bytes = (uint64_t)p->credit;
     m.read_uncommitted = p->consumer->settings.read_uncommitted != 0;
     core_endpoint_request(e, &p->request, FRAME_SUBSCRIBE, &m.base, NULL);
@@ -134,6 +132,7 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
     p->access_error = 0;
     core_log(core, FLOTILLA_LOG_DEBUG, "msg=subscribed partition=%s/%u node=%u offset=%lld", p->topic->name,
              p->index, e->node_id, (long long)p->position);
+    inbox_set_skips(p->consumer->inbox, p->shared, m->skips, m->n_skips / 2);
     if (m->high_watermark >= p->high_watermark)
         partition_set_high_watermark(p, m->high_watermark);
     partition_report_end(p);
@@ -172,32 +171,7 @@ static void partition_deliver(struct core_consumer_partition *p, const struct ba
     batch->high_watermark = p->high_watermark;
     batch->leader_epoch = header->leader_epoch;
     p->position = batch->next_offset;
-    p->last_offset = batch->next_offset - 1;
-    p->last_epoch = header->leader_epoch;
-    p->rereads = false;
     inbox_push(p->consumer->inbox, p->shared, batch);
-}
-
-/* Returns false after ending the subscription. The first batch after a restore may follow others that have
- * reused offsets below the position. The partition therefore reads its last batch again, and fails if that
- * was replaced. */
-static bool check_history(struct core_consumer_partition *p, const struct batch_header *header)
-{
-    if (p->last_epoch <= 0 || (int64_t)header->leader_epoch - p->last_epoch < NEW_HISTORY_EPOCHS ||
-        (p->rereads && header->base_offset >= p->position))
-        return true;
-    core_consumer_stream_end(p, true);
-    p->state = CONSUMER_SUBSCRIBING;
-    p->rereads = header->base_offset >= p->position;
-    if (p->rereads) {
-        core_work_queue(p->consumer->core, &p->work);
-        return false;
-    }
-    Flotilla__Status status = FLOTILLA__STATUS__INIT;
-    status.error = ERR_OFFSET_OUT_OF_RANGE;
-    status.message = (char *)"the partition was restored, and new records have replaced some that were read";
-    core_consumer_partition_on_error(p, 0, &status, 0);
-    return false;
 }
 
 /* Validates the pushed batches and queues them. The first may begin before the position; batches entirely
@@ -213,8 +187,6 @@ static int partition_accept(struct core_consumer_partition *p, const uint8_t *da
             header.size > size || header.base_offset < 0 || header.last_offset_delta < -1 ||
             header.base_offset > INT64_MAX - INT32_MAX || !batch_crc_ok(data, &header))
             return ERR_CORRUPT;
-        if (!check_history(p, &header))
-            return 0;
         if (!batch_is_control(&header) && header.record_count != 0 &&
             batch_next_offset(&header) > p->position)
             partition_deliver(p, &header, data, buffer);

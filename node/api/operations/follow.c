@@ -7,7 +7,6 @@
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/records.h"
 #include "node/env/sabotage.h"
-#include "node/service/backup/backup_state.h"
 #include "node/service/data/search.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -26,8 +25,7 @@ enum {
 /* ---- event ids ---- */
 
 struct position {
-    /* Distinguishes the topic from a deleted one with the same name, and from its state before a restore,
-     * whose offsets may have other records now. */
+    /* Distinguishes the topic from a deleted one with the same name. */
     uint32_t topic_tag;
     uint32_t first, count;           /* The followed partitions. */
     int64_t offsets[PARTITIONS_MAX]; /* Indexed from `first`. An id omits those that are -1. */
@@ -299,7 +297,7 @@ static void follow(struct api_call *call)
     struct following *f = call->state = api_allocate(call, sizeof(*f));
     f->call = call;
     f->events = api_keep(call, json_array());
-    f->position.topic_tag = load_be32(topic->id) ^ (uint32_t)backup_state_recovery_epoch(call->service);
+    f->position.topic_tag = load_be32(topic->id);
     f->position.first = partition >= 0 ? (uint32_t)partition : 0;
     f->position.count = partition >= 0 ? 1 : topic->partition_count;
     for (uint32_t i = 0; i < f->position.count; i++)
@@ -307,8 +305,8 @@ static void follow(struct api_call *call)
     int rv = id[0] != '\0' ? parse_id(id, &f->position) : 0;
     if (rv != 0)
         api_fail(call, rv,
-                 "Last-Event-ID is from another stream, from a deleted topic, or from before a restore, a "
-                 "failover or a recovery; start again without it, at an offset or a time");
+                 "Last-Event-ID is from another stream or from a deleted topic; start again without it, at "
+                 "an offset or a time");
     else if (id[0] == '\0')
         find_start(f, topic);
     else if (call->is_relayed)

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20, RECOVERY_EPOCH_STEP_BITS = 44 };
+enum { LARGE_CLUSTER_VOTERS = 5, METADATA_SEGMENT_BYTES = 16 << 20 };
 
 enum { LEFT_OUT_NAMES_MAX = 1000 };
 
@@ -92,9 +92,6 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     ProtobufCBinaryData integrity = {0};
     if (job->restarted_ms == 0) /* The cluster continues the archive. */
         integrity = metadata_archive(p->archived)->integrity;
-    /* The step is random, so that two restores of one archive differ. */
-    uint64_t recovery_epoch_step =
-        job->is_final ? 0 : 1 + job->owner % (UINT64_C(1) << RECOVERY_EPOCH_STEP_BITS);
     /* The result continues either the archive of the promotion, or the one that the host has begun. */
     struct archive_ownership ownership = {0};
     memcpy(ownership.own_cuts, metadata_archive(p->host)->ownership.own_cuts, sizeof ownership.own_cuts);
@@ -110,8 +107,6 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
                                       .integrity = integrity,
-                                      .recovery_epoch =
-                                          metadata_archive(p->archived)->recovery_epoch + recovery_epoch_step,
                                       .job = {packed.size, (uint8_t *)(uintptr_t)packed.data},
                                       .remote = {location.size, (uint8_t *)(uintptr_t)location.data}};
     metadata_each_node(p->host, add_voter, p);

@@ -197,8 +197,6 @@ bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id
 bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id);
 /* Returns the first producer id that was assigned after the last such recovery, or 0 if there was none. */
 int64_t metadata_recovered_producer_id(const struct metadata *m);
-/* Returns a count that rises before any node opens a partition that --force-recover has marked. */
-uint64_t metadata_forced_recoveries(const struct metadata *m);
 const Flotilla__NodeRecord *metadata_node(const struct metadata *m, uint32_t id);
 /* Returns the record of the host's core 0. Returns NULL for the id of any other core. */
 const Flotilla__NodeRecord *metadata_host(const struct metadata *m, uint32_t host_id);

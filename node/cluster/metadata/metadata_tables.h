@@ -55,7 +55,6 @@ struct recovery_tables {
     uint32_t first_node_id;       /* Lower ids are not assigned any more. */
     int64_t first_producer_id;    /* See metadata_recovered_producer_id. */
     int64_t restored_producer_id; /* See metadata_restored_producer_id. */
-    uint64_t forced_count;        /* See metadata_forced_recoveries. */
     int64_t offset_floor;         /* That of new topics. */
 };
 

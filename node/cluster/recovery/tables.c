@@ -24,11 +24,6 @@ int64_t metadata_recovered_producer_id(const struct metadata *m)
     return m->recovery.first_producer_id;
 }
 
-uint64_t metadata_forced_recoveries(const struct metadata *m)
-{
-    return m->recovery.forced_count;
-}
-
 static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
 {
     r->skipped_group_ids =
@@ -105,7 +100,6 @@ int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message
         shorten(m, command->partitions[i]);
     if (command->skips_ids || command->n_partitions > 0)
         m->recovery.first_producer_id = m->next_producer_id;
-    m->recovery.forced_count += command->is_forced != 0;
     m->recovery.offset_floor = max_i64(m->recovery.offset_floor, command->offset_floor);
     if (command->raises_all_floors)
         offset_floor_raise_all(m, command->offset_floor);
@@ -123,10 +117,8 @@ Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
     record->first_node_id = r->first_node_id;
     record->first_producer_id = r->first_producer_id;
     record->restored_producer_id = r->restored_producer_id;
-    record->forced_count = r->forced_count;
     record->offset_floor = r->offset_floor;
-    return r->count > 0 || r->forced_count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 ||
-                   r->offset_floor > 0
+    return r->count > 0 || r->first_producer_id > 0 || r->restored_producer_id > 0 || r->offset_floor > 0
                ? record
                : NULL;
 }
@@ -140,7 +132,6 @@ int recovery_decode(struct recovery_tables *r, const Flotilla__RecoverySnapshot 
     r->first_node_id = record->first_node_id;
     r->first_producer_id = record->first_producer_id;
     r->restored_producer_id = record->restored_producer_id;
-    r->forced_count = record->forced_count;
     r->offset_floor = record->offset_floor;
     return 0;
 }

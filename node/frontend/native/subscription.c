@@ -2,6 +2,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/subscription.h"
 #include "node/service/data/cursor.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -179,6 +180,12 @@ static void on_opened(void *data, int error)
     response.status = &status;
     response.high_watermark = position->readable_end;
     response.log_start_offset = position->log_start_offset;
+    struct bytes skips = {0};
+    if (error == 0)
+        OFFSET_SET_FOR_EACH (run, position->skips, 0, INT64_MAX)
+            bytes_append(&skips, (int64_t[]){run.first, run.end}, 2 * sizeof(int64_t));
+    response.skips = (void *)skips.data;
+    response.n_skips = skips.size / sizeof(int64_t);
     native_frontend(r->server)->failed[FRAME_SUBSCRIBE] += error != 0;
     s->request = NULL;
     if (error != 0 || list_empty(&s->node))
@@ -186,6 +193,7 @@ static void on_opened(void *data, int error)
     else
         read_or_enqueue(s);
     request_respond(r, &response.base);
+    bytes_close(&skips);
 }
 
 static void on_readable(void *data)

@@ -1,7 +1,6 @@
 #include "node/frontend/pulsar/call.h"
 #include "node/frontend/pulsar/consumers/consumers.h"
 #include "node/service/addresses.h"
-#include "node/service/backup/backup_state.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -92,10 +91,9 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
                               call->topic.name, strlen(call->topic.name), topic);
 }
 
-uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic)
+uint64_t pulsar_ledger(const struct topic_meta *topic)
 {
-    return PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id +
-           backup_state_recovery_epoch(c->base.session.service);
+    return PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id;
 }
 
 /* ---- the last step ---- */
@@ -127,8 +125,7 @@ static void execute(struct pulsar_call *call)
         fail_on_topic(call, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE, NULL);
         return;
     }
-    call->topic.ledger = pulsar_ledger(c, topic);
-    call->topic.first_ledger = PULSAR_LEDGER_BASE + topic->partitions[0].raft_group_id;
+    call->topic.ledger = pulsar_ledger(topic);
     call->is_busy = true; /* The command may close the connection. */
     if (call->command->type == PULSAR__COMMAND__TYPE__PARTITIONS)
         send_partitions(call, topic);

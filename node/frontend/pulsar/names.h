@@ -16,9 +16,8 @@ enum { PULSAR_TOPIC_SIZE = 250, PULSAR_NAME_SIZE = 320 }; /* Both include the te
 struct pulsar_topic {
     char name[PULSAR_TOPIC_SIZE]; /* Ours. */
     uint32_t partition;
-    uint64_t ledger;       /* From pulsar_ledger, once the topic is found. */
-    uint64_t first_ledger; /* The topic has had no lower one. */
-    bool has_suffix;       /* False if the client has named no partition. `partition` is then 0. */
+    uint64_t ledger; /* From pulsar_ledger, once the topic is found. */
+    bool has_suffix; /* False if the client has named no partition. `partition` is then 0. */
     /* True if the client decodes values with the Avro schemas of the registry; see pulsar_send_delivery. */
     bool reads_avro;
 };
@@ -68,11 +67,11 @@ static inline int64_t pulsar_message_offset(const struct pulsar_topic *topic, co
     return id->ledger == INT64_MAX || entry == INT64_MAX ? INT64_MAX : entry / 2 + index;
 }
 
-/* Returns true if the id may be from another system, or from before a restore or a recovery, so that its
+/* Returns true if the id may be from another system or topic, so that its
  * place is unknown. The ids of a deleted topic are lower, and precede all messages. */
 static inline bool pulsar_message_id_is_lost(const struct pulsar_topic *topic, const Pulsar__MessageId *id)
 {
-    bool is_of_deleted_topic = id->ledger >= PULSAR_LEDGER_BASE && id->ledger < topic->first_ledger;
+    bool is_of_deleted_topic = id->ledger >= PULSAR_LEDGER_BASE && id->ledger < topic->ledger;
     return (int64_t)id->entry >= 0 && !is_of_deleted_topic && id->ledger < INT64_MAX &&
            id->ledger != topic->ledger;
 }

@@ -1,7 +1,6 @@
 /* The connection_protocol callbacks of Pulsar: frames, the dispatch of commands, and keep-alives. */
 #include "node/frontend/pulsar/call.h"
 #include "node/frontend/pulsar/consumers/consumers.h"
-#include "node/service/backup/backup_state.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"
@@ -37,17 +36,6 @@ void pulsar_finish(struct pulsar_connection *c)
     if (connection_is_open(&c->base))
         connection_finish(&c->base);
     pulsar_consumers_close(c);
-}
-
-bool pulsar_check_recovery_epoch(struct pulsar_connection *c)
-{
-    uint64_t recovery_epoch = backup_state_recovery_epoch(c->base.session.service);
-    if (c->producers == NULL && c->consumers == NULL)
-        c->recovery_epoch = recovery_epoch;
-    if (c->recovery_epoch == recovery_epoch)
-        return true;
-    pulsar_finish(c);
-    return false;
 }
 
 void pulsar_fail(struct pulsar_connection *c, const char *text)
@@ -234,7 +222,7 @@ static int next_frame(struct connection *base)
         pulsar_fail(c, "a command is malformed, too large or not supported");
     else if ((base->state == CONNECTION_NEW) != (command->type == PULSAR__COMMAND__TYPE__CONNECT))
         pulsar_fail(c, "CONNECT must be the first command, and only the first");
-    else if (pulsar_check_recovery_epoch(c))
+    else
         execute(c, command, bytes, size, rest);
     arena_reset(arena);
     return 1;

@@ -45,7 +45,6 @@ struct pulsar_connection {
     unsigned silent_intervals;
     uint64_t pings, pongs; /* Sent and received by the node. */
     bool refreshes_login;
-    uint64_t recovery_epoch; /* The backup_state_recovery_epoch on which its producers and consumers rely. */
 };
 
 /* Why the node has closed a producer or a consumer. The command that does so has no reason, so the client's
@@ -75,8 +74,6 @@ void pulsar_end_wait(struct pulsar_connection *c, enum pulsar_wait wait);
  * `text`. */
 void pulsar_finish(struct pulsar_connection *c);
 void pulsar_fail(struct pulsar_connection *c, const char *text);
-/* Finishes the connection and returns false if a recovery has changed the ledgers that it uses. */
-bool pulsar_check_recovery_epoch(struct pulsar_connection *c);
 
 /* ---- handshake.c ---- */
 
@@ -110,9 +107,8 @@ Pulsar__Code pulsar_code_of(int status);
 /* ---- call.c ---- */
 
 struct topic_meta;
-/* Returns the ledger of the topic's message ids. It rises when offsets are used again: in a new topic of the
- * name, and after a restore or a recovery that can lose records. */
-uint64_t pulsar_ledger(const struct pulsar_connection *c, const struct topic_meta *topic);
+/* Returns the ledger of the topic's message ids. A new topic of the same name has a higher one. */
+uint64_t pulsar_ledger(const struct topic_meta *topic);
 
 /* ---- export.c ---- */
 

@@ -115,6 +115,7 @@ enum step admission_step(struct stream_index *x)
         return decide(x, ERR_TOO_LARGE,
                       "a topic that discards new messages accepts compressed batches of up to 2 MiB");
     const struct screen_view view = {.end = offset,
+                                     .skips = x->log->skips,
                                      .config = x->config,
                                      .topic = partition_topic(x->partition),
                                      .messages = x->catalog.messages,
@@ -185,7 +186,8 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch)
         return ERR_OVERLOADED;
     struct append_screen result = {0};
     struct screen *screen = screen_create(batch->data, batch->size, DECOMPRESSED_BYTES_MAX, &result);
-    const struct screen_view view = {.config = x->config,
+    const struct screen_view view = {.skips = x->log->skips,
+                                     .config = x->config,
                                      .topic = partition_topic(x->partition),
                                      .messages = x->catalog.messages,
                                      .bytes = x->catalog.bytes,

@@ -2,6 +2,7 @@
 
 #include "node/base/hash.h"
 #include "node/env/sabotage.h"
+#include "node/partition/removal/offset_set.h"
 #include "proto/queue/message.h"
 #include "proto/schema/queue_peer.pb-c.h"
 #include "proto/util/memory.h"
@@ -184,6 +185,11 @@ static void note_accepted(struct screen *s, const struct screen_view *v, struct 
     t->end = v->end + (int64_t)s->count;
 }
 
+int64_t stream_last_sequence(const struct offset_set *skips, int64_t end_offset)
+{
+    return min_i64(offset_set_from(skips, end_offset - 1).first, end_offset);
+}
+
 /* Checks in the order of NATS. */
 static int decide(struct screen *s, const struct screen_view *v, int64_t *end)
 {
@@ -193,8 +199,9 @@ static int decide(struct screen *s, const struct screen_view *v, int64_t *end)
     struct touched *t;
     HASH_FIND(hh, s->subjects, s->derived.subject, s->derived.subject_size, t);
     int verdict = s->wanted.has_subject_end ? check_subject_end(s, v, t, end) : ACCEPTED;
-    if (verdict == ACCEPTED && s->wanted.has_end && s->wanted.end != v->end + (int64_t)s->count) {
-        *end = v->end;
+    if (verdict == ACCEPTED && s->wanted.has_end &&
+        s->wanted.end != stream_last_sequence(v->skips, v->end + (int64_t)s->count)) {
+        *end = stream_last_sequence(v->skips, v->end);
         verdict = reject_unless_dependent(s, REJECTED_END);
     }
     if (verdict == ACCEPTED && s->wanted.last_id != NULL)

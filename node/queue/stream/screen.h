@@ -31,6 +31,7 @@ struct subject_facts {
 /* The partition before the batch, including what is not committed. */
 struct screen_view {
     int64_t end;
+    const struct offset_set *skips;
     /* Without an index, the remaining fields are zero. */
     const struct topic_config *config;
     const char *topic;
@@ -44,6 +45,10 @@ struct screen_view {
     bool is_behind_transaction; /* Only `end`, `config` and `topic` are current. */
     bool ignores_batch;         /* A sabotage. */
 };
+
+/* Returns the last sequence of a log that ends at `end_offset`. Clients read that message, or expect it in a
+ * publish, so a skip at the end does not count. */
+int64_t stream_last_sequence(const struct offset_set *skips, int64_t end_offset);
 
 struct screen;
 

@@ -83,11 +83,12 @@ static enum step put_offset(struct index_search *s, int64_t offset)
     return STEP_TAKEN;
 }
 
-/* Returns true if every offset from the first message on has a message. */
+/* Returns true if every offset from the first message on has a message, or was skipped. */
 static bool is_dense(const struct stream_index *x)
 {
     return x->catalog.messages == 0 ||
-           x->catalog.messages == (uint64_t)(x->end_offset - x->catalog.first_offset);
+           x->catalog.messages ==
+               (uint64_t)queue_log_distance(x->log, x->catalog.first_offset, x->end_offset);
 }
 
 static void note_change(struct stream_index *x, struct index_search *s, uint64_t count)
@@ -110,7 +111,10 @@ static enum step purge_prefix(struct stream_index *x, struct index_search *s)
 {
     const struct stream_catalog *c = &x->catalog;
     if (c->messages > 0 && s->high > c->first_offset) {
-        note_change(x, s, s->high == x->end_offset ? c->messages : (uint64_t)(s->high - c->first_offset));
+        note_change(x, s,
+                    s->high == x->end_offset
+                        ? c->messages
+                        : (uint64_t)queue_log_distance(x->log, c->first_offset, s->high));
         index_remove_below(x, s->high);
     }
     return finish(s, 0);
@@ -120,7 +124,8 @@ static enum step pass_kept(struct stream_index *x, struct index_search *s)
 {
     struct indexed_message m;
     if (!has_filters(s) && is_dense(x)) {
-        s->high -= (int64_t)min_u64(s->request.keep - s->items, (uint64_t)s->high);
+        s->high = skips_move(x->log->skips, s->high,
+                             -(int64_t)min_u64(s->request.keep - s->items, (uint64_t)s->high));
         return purge_prefix(x, s);
     }
     if (s->items == s->request.keep) {
@@ -150,6 +155,7 @@ static enum step visit_message(struct stream_index *x, struct index_search *s)
 {
     struct indexed_message m;
     enum stream_action action = s->request.action;
+    s->low = offset_set_skip(x->log->skips, s->low);
     enum lookup lookup = stream_catalog_message_from(&x->catalog, s->low, &m);
     if (lookup == LOOKUP_PENDING)
         return STEP_BLOCKED;
@@ -348,7 +354,7 @@ static enum step count_all(struct stream_index *x, struct index_search *s)
         s->phase = SEARCH_MESSAGES;
         return STEP_TAKEN;
     }
-    s->result.count = min_u64(c->messages, (uint64_t)max_i64(x->end_offset - s->from, 0));
+    s->result.count = min_u64(c->messages, (uint64_t)queue_log_distance(x->log, s->from, x->end_offset));
     return finish(s, 0);
 }
 
@@ -400,13 +406,14 @@ static enum step start(struct stream_index *x, struct index_search *s)
 static struct stream_state state_of(const struct stream_index *x)
 {
     const struct stream_catalog *c = &x->catalog;
-    int64_t first = c->messages > 0 ? c->first_offset : x->end_offset;
+    int64_t end = stream_last_sequence(x->log->skips, x->end_offset),
+            first = c->messages > 0 ? c->first_offset : end;
     return (struct stream_state){.messages = c->messages,
                                  .bytes = c->bytes,
                                  .subjects = c->subjects,
-                                 .deleted = (uint64_t)(x->end_offset - first) - c->messages,
+                                 .deleted = (uint64_t)queue_log_distance(x->log, first, end) - c->messages,
                                  .first_offset = first,
-                                 .end_offset = x->end_offset,
+                                 .end_offset = end,
                                  .first_timestamp_ms = c->messages > 0 ? c->first_timestamp_ms : -1,
                                  .last_timestamp_ms = x->intake.last_timestamp_ms};
 }

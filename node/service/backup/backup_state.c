@@ -156,12 +156,3 @@ const char *backup_cluster_mode(const struct service *s)
     enum cluster_role role = cluster_role(s->cluster);
     return role != ROLE_PRIMARY ? role_name(role) : a->is_paused ? "paused" : NULL;
 }
-
-uint64_t backup_state_recovery_epoch(const struct service *s)
-{
-    const struct metadata *m = view_metadata(s);
-    /* Callers add Raft group ids, so the step exceeds those that lost metadata may have assigned. */
-    enum { FORCED_RECOVERY_STEP = 1000000 };
-    return metadata_archive(m)->recovery_epoch + (uint64_t)metadata_recovered_producer_id(m) +
-           FORCED_RECOVERY_STEP * metadata_forced_recoveries(m);
-}

@@ -23,10 +23,10 @@ enum backup_state {
 struct backup_report {
     enum backup_state state;
     const struct archive_config *config;
-    int64_t now_ms;                          /* The cluster's time. */
-    const Flotilla__Archive__Status *status; /* NULL unless the cluster writes the archive. */
+    int64_t now_ms;                                /* The cluster's time. */
+    const Flotilla__Archive__Status *status;       /* NULL unless the cluster writes the archive. */
     const Flotilla__Archive__Integrity *integrity; /* Likewise. */
-    int64_t lag_ms;                          /* -1 if it is unknown. */
+    int64_t lag_ms;                                /* -1 if it is unknown. */
 };
 
 /* Needs `describe` on the cluster. Returns 0, the denial, or ERR_LEADER_NOT_AVAILABLE while the node starts.
@@ -48,7 +48,5 @@ void backup_add_problems(const struct service *s, struct problem_list *list);
 /* Returns the name of the cluster's role, "paused" for a paused primary, or NULL for any other primary. Every
  * client may know it, because it explains why its requests are rejected. */
 const char *backup_cluster_mode(const struct service *s);
-/* Returns a number that rises whenever a restore or a recovery may give known offsets to other records. */
-uint64_t backup_state_recovery_epoch(const struct service *s);
 
 #endif

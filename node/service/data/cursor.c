@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
@@ -93,6 +94,7 @@ static int start_watching(struct cursor *c)
         return status;
     }
     c->partition = partition;
+    c->position.skips = partition_skips(partition);
     c->observer.changed = on_access_changed;
     access_add_observer(&c->call.service->sessions, &c->observer);
     return 0;

@@ -240,7 +240,7 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
 }
 
 /* The topic's random id keeps the ids of different clusters apart. The timestamp distinguishes the messages
- * that reuse offsets after a restore. */
+ * of two clusters that run on copies of the same disks. */
 static void post_message(struct hook *h, const struct queue_meta *q, const struct target *t,
                          const struct delivery *d)
 {

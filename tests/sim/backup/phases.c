@@ -360,20 +360,6 @@ static struct sim_producer *add_producer(struct run *r, struct history *history)
                            &options);
 }
 
-static void await_new_work(struct run *r)
-{
-    int64_t known_end = history_end(&r->history, 0, 0);
-    struct sim_producer *producer = add_producer(r, &r->history);
-    for (uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS;
-         history_end(&r->history, 0, 0) == known_end || producer_pending(producer) > 0;) {
-        if (!run_step(r))
-            break;
-        if (run_now_ms(r) >= end_ms || producer_is_broken(producer))
-            history_fail(&r->history, "the restored cluster accepts no records");
-    }
-    producer_pause(producer);
-}
-
 static void await_survivors(struct run *r)
 {
     const char *name;
@@ -382,6 +368,21 @@ static void await_survivors(struct run *r)
         if (run_now_ms(r) >= end_ms)
             history_fail(&r->history, "no progress: a reader (%s) gets no record from after the restore",
                          name);
+}
+
+static void await_new_work(struct run *r)
+{
+    int64_t known_end = history_end(&r->history, 0, 0);
+    struct sim_producer *producer = add_producer(r, &r->history);
+    await_survivors(r);
+    for (uint64_t end_ms = run_now_ms(r) + NEW_WORK_MS;
+         history_end(&r->history, 0, 0) == known_end || producer_pending(producer) > 0;) {
+        if (!run_step(r))
+            break;
+        if (run_now_ms(r) >= end_ms || producer_is_broken(producer))
+            history_fail(&r->history, "the restored cluster accepts no records");
+    }
+    producer_pause(producer);
 }
 
 static bool step_run(void *run)
@@ -449,7 +450,6 @@ static void continue_after_disaster(const struct past *p, struct run *r)
     if (r->options->recovery == RUN_RECOVERY_RESTORE &&
         !site_submit(&r->cluster, &r->history, &(struct restore_req){.action = RESTORE_FINISH}, step_run, r))
         return;
-    await_survivors(r);
     if (draw(r, 2) == 0)
         run_inject_faults(r, draw(r, NEW_FAULTS_MAX_MS));
     run_settle(r);

@@ -121,6 +121,18 @@ static void take_record(struct sim_consumer *c, const struct flotilla_record *r)
         c->group->partitions[partition].read = *expected;
 }
 
+static void check_lag(struct sim_consumer *c, const struct flotilla_batch *batch)
+{
+    struct inbox_progress p;
+    const char *topic = flotilla_batch_topic(batch);
+    unsigned index = (unsigned)flotilla_batch_partition(batch);
+    if (inbox_progress(c->inbox, topic, (int32_t)index, &p) && p.position >= 0 &&
+        p.position <= p.high_watermark &&
+        p.lag != rank_of(c->history, topic, index, p.high_watermark) -
+                     rank_of(c->history, topic, index, p.position))
+        history_fail(c->history, "%s has the wrong lag %" PRId64 " in %s/%u", c->name, p.lag, topic, index);
+}
+
 static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
 {
     const struct flotilla_record *r;
@@ -137,6 +149,7 @@ static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
     }
     while ((r = flotilla_batch_next(batch)) != NULL)
         take_record(c, r);
+    check_lag(c, batch);
     if (flotilla_batch_status(batch) != 0)
         history_fail(c->history, "%s received a corrupt batch: %s", c->name, flotilla_batch_message(batch));
     flotilla_batch_release(batch);

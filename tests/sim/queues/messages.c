@@ -156,7 +156,8 @@ static void check_duplicate(struct queue_verifier *v, struct tracked_message *m,
 
 static void check_topic_record(struct queue_verifier *v, struct tracked_message *m, int64_t offset)
 {
-    if (m->has_expected_offset && offset != m->expected_offset)
+    if (m->has_expected_offset && rank_of(v->history, DEDUP_TOPIC, 0, offset) !=
+                                      rank_of(v->history, DEDUP_TOPIC, 0, m->expected_offset))
         VERIFIER_FAIL(v, "message %" PRIx64 " is stored at offset %" PRId64 " instead of %" PRId64, m->id,
                       offset, m->expected_offset);
     if (strcmp(m->to.queue, DEDUP_TOPIC) == 0 && ++*tally(m->original, IN_DEDUP_TOPIC, 0, SHARED_STORE) > 1)

@@ -3,7 +3,6 @@
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
-#include "node/service/backup/backup_state.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -216,21 +215,6 @@ static void test_force_recover_has_no_further_effect_after_recovery(void **state
     local_nodes_kill_node(&cluster, SURVIVOR);
     /* The survivor is down, so these records come from the nodes that were wiped. */
     assert_records("kept", topic_id, 0, "kept");
-}
-
-/* Pulsar's message ids and the ids of HTTP events contain the recovery epoch. */
-static void test_force_recover_raises_the_recovery_epoch_once(void **state)
-{
-    (void)state;
-    uint64_t before = backup_state_recovery_epoch(&cluster.nodes[0]->service);
-    write_and_kill_all();
-    recover_from_survivor();
-    uint64_t after = backup_state_recovery_epoch(&cluster.nodes[0]->service);
-    assert_true(after > before);
-    for (unsigned i = 0; i < NODES; i++)
-        restart(i);
-    await_all_ready();
-    assert_int_equal(backup_state_recovery_epoch(&cluster.nodes[SURVIVOR]->service), after);
 }
 
 static void test_force_recover_waits_while_a_peer_is_down(void **state)
@@ -479,7 +463,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down),
         TEST(test_force_recover_has_no_further_effect_after_recovery),
-        TEST(test_force_recover_raises_the_recovery_epoch_once),
         TEST(test_force_recover_waits_while_a_peer_is_down),
         TEST(test_force_bootstrap_forms_cluster_while_a_peer_is_down),
         TEST(test_force_bootstrap_waits_if_a_peer_holds_data),

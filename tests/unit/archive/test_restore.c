@@ -763,7 +763,6 @@ static void test_planned_switchover_loses_nothing_and_continues_archive(void **s
     start_again(&host, controller);
     disturb_until_switched(&host);
     assert_true(status_of(&host).is_final);
-    assert_int_equal(metadata_archive(cluster_metadata(host.nodes[0]->cluster))->recovery_epoch, 0);
     assert_false(status_of(&host).is_paused);
     expect_last_batch(&host, "second", RECORDS);
     (void)call(&primary, "cancelDemotion", "{}");
@@ -775,8 +774,6 @@ static void test_planned_switchover_loses_nothing_and_continues_archive(void **s
     succeed(&other, "promoteStandby", "{}");
     await_switch(&other);
     assert_false(status_of(&other).is_final);
-    assert_in_range(metadata_archive(cluster_metadata(other.nodes[0]->cluster))->recovery_epoch, 1,
-                    UINT64_C(1) << 44);
     expect_last_batch(&other, "next", 2 * RECORDS);
 }
 

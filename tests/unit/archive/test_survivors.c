@@ -247,9 +247,10 @@ static void test_idempotent_producer_learns_of_lost_batch_and_continues(void **s
     int64_t at_ms = await_restore_point();
     assert_int_equal(produce_idempotently(id, 0, 1), 0);
     restore(at_ms);
+    int64_t end = partition_outcome(cluster, "t", 0).high_watermark;
     assert_int_equal(produce_idempotently(id, 0, 2), KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_int_equal(produce_idempotently(id, 1, 0), 0);
-    assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, 2);
+    assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, end + 1);
 }
 
 /* ---- consumers that keep their own positions ---- */
@@ -261,7 +262,7 @@ static void produce_plainly(unsigned count)
 }
 
 /* Restores a partition with one record, which had two and then grows to three. Returns the old epoch. */
-static int32_t restore_and_reuse_offset(void)
+static int32_t lose_one_record(void)
 {
     produce_plainly(1);
     int64_t at_ms = await_restore_point();
@@ -279,7 +280,7 @@ static void test_kafka_consumer_finds_where_its_epoch_was_cut_off(void **state)
 {
     struct kafka_client c;
     (void)state;
-    int32_t epoch = restore_and_reuse_offset();
+    int32_t epoch = lose_one_record();
     unsigned leader = await_partition_leader(cluster, "t", 0);
     kafka_client_open(&c, local_nodes_env(cluster, leader), node_kafka_port(cluster->nodes[leader]));
     const struct kafka_offset_for_leader_epoch_response *r = kafka_client_call_text(
@@ -289,16 +290,18 @@ static void test_kafka_consumer_finds_where_its_epoch_was_cut_off(void **state)
     kafka_client_close(&c);
 }
 
-static void test_event_id_from_before_restore_is_rejected(void **state)
+static void test_event_id_from_before_restore_stays_valid(void **state)
 {
-    json_t *result;
+    json_t *result, *later;
     (void)state;
     assert_int_equal(client_run(&client, &result, "followTopic", "{'topic': 't'}"), 0);
-    restore_and_reuse_offset();
-    assert_int_equal(client_run(&client, NULL, "followTopic",
+    lose_one_record();
+    assert_int_equal(client_run(&client, &later, "followTopic",
                                 "{'topic': 't', '" ARGUMENT_LAST_EVENT_ID "': '%s'}",
                                 json_string_value(json_object_get(result, "id"))),
-                     ERR_UNKNOWN_TOPIC);
+                     0);
+    assert_int_not_equal(json_array_size(json_object_get(later, "events")), 0);
+    json_decref(later);
     json_decref(result);
 }
 
@@ -368,7 +371,7 @@ static int settle(const char *receipt)
     return client_run(&client, NULL, "settleMessage", "{'queue': 'q', 'receipt': '%s'}", receipt);
 }
 
-static void test_receipt_of_lost_message_does_not_settle_the_one_at_its_offset(void **state)
+static void test_receipt_of_lost_message_does_not_settle_a_new_one(void **state)
 {
     char lost[65], current[65];
     (void)state;
@@ -411,9 +414,9 @@ int main(void)
         TEST(test_decided_transaction_commits_everywhere),
         TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
         TEST(test_kafka_consumer_finds_where_its_epoch_was_cut_off),
-        TEST(test_event_id_from_before_restore_is_rejected),
+        TEST(test_event_id_from_before_restore_stays_valid),
         TEST(test_member_must_join_again_and_finds_restored_offset),
-        TEST(test_receipt_of_lost_message_does_not_settle_the_one_at_its_offset),
+        TEST(test_receipt_of_lost_message_does_not_settle_a_new_one),
         TEST(test_leased_message_is_delivered_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -472,43 +472,6 @@ static void test_consumer_with_one_connection_left_opens_another(void **state)
     consumer_stop(c);
 }
 
-/* Reads 20 records. Then the log is restored to 10 or 20, and grows to 30 while the consumer is away. */
-static struct consumer *consume_across_restore(size_t restored_batches)
-{
-    static const char *const options[] = {"offset.reset", "error", NULL};
-    struct consumer *c = consumer_start(1, options);
-    struct broker_partition *p = &c->n.broker.partitions[0];
-    consumer_append(c, 0, 10);
-    consumer_append(c, 0, 10);
-    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
-    consumer_await(c, &c->count, 20);
-    network_kill_all(&c->n);
-    while (p->batch_count > restored_batches) {
-        bytes_close(&p->batches[--p->batch_count].bytes);
-        p->next_offset -= 10;
-    }
-    p->epoch += 4096;
-    while (p->next_offset < 30)
-        consumer_append(c, 0, 10);
-    network_revive_all(&c->n);
-    return c;
-}
-
-static void test_consumer_notices_only_restore_that_replaced_what_it_has_read(void **state)
-{
-    (void)state;
-    struct consumer *c = consume_across_restore(2);
-    consumer_await(c, &c->count, 30);
-    assert_int_equal(c->errors, 0);
-    consumer_stop(c);
-
-    c = consume_across_restore(1);
-    consumer_await(c, &c->errors, 1);
-    assert_int_equal(c->last_error, ERR_OFFSET_OUT_OF_RANGE);
-    assert_int_equal(c->count, 20);
-    consumer_stop(c);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -533,7 +496,6 @@ int main(void)
         cmocka_unit_test(test_consumer_waits_for_partition_missing_from_outdated_metadata),
         cmocka_unit_test(test_consumer_reports_error_instead_of_records_for_corrupt_batch),
         cmocka_unit_test(test_seek_drops_prefetched_batches),
-        cmocka_unit_test(test_consumer_notices_only_restore_that_replaced_what_it_has_read),
     };
     return cmocka_run_group_tests_name("client/consumer", tests, NULL, NULL);
 }

@@ -9,7 +9,6 @@
 #include "node/api/operations/browse/tail.h"
 #include "node/api/values.h"
 #include "node/env/sabotage.h"
-#include "node/service/backup/backup_state.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -28,7 +27,7 @@ enum {
 struct queue_tail {
     struct api_call *call;
     uint64_t queue_id;
-    uint32_t tag; /* Distinguishes the queue from a deleted one, and from its state before a restore. */
+    uint32_t tag; /* Distinguishes the queue from a deleted one. */
     struct scan_cursor logs[LOGS_MAX];
     size_t count;
     size_t current, steps;
@@ -161,14 +160,13 @@ static void on_queue_found(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     t->queue_id = req->queue_id;
-    t->tag = (uint32_t)(req->queue_id ^ (uint64_t)backup_state_recovery_epoch(call->service));
+    t->tag = (uint32_t)req->queue_id;
     t->finds_ends = id[0] == '\0';
     if (t->finds_ends) {
         t->count = 1;
     } else if (!parse_id(t, id)) {
         api_fail(call, ERR_INVALID_ARGUMENT,
-                 "Last-Event-ID is from another stream, from a deleted queue, or from before a restore or a "
-                 "failover; start again without it");
+                 "Last-Event-ID is from another stream or from a deleted queue; start again without it");
         return;
     }
     /* A random start keeps the backlog of one partition from starving the others. */

@@ -117,7 +117,6 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->is_frozen = a->is_frozen;
     record->restarted_ms = a->restarted_ms;
     record->location = a->location;
-    record->recovery_epoch = a->recovery_epoch;
     record->job = a->job;
     record->integrity = a->integrity;
     record->remote = a->remote;
@@ -158,7 +157,6 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .is_frozen = record->is_frozen,
                                .restarted_ms = record->restarted_ms,
                                .location = record->location,
-                               .recovery_epoch = record->recovery_epoch,
                                .job = copy_bytes(record->job),
                                .integrity = copy_bytes(record->integrity),
                                .remote = copy_bytes(record->remote)};

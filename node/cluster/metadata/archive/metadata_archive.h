@@ -52,9 +52,6 @@ struct archive_meta {
     /* Identifies the URL at which the cluster has seen a cut of its own since then, or 0. If that URL has no
      * cuts, they were lost, and the archive is not merely new. */
     uint64_t location;
-    /* Changes with each restore that can have lost records, whose offsets are then used again. A planned
-     * switchover keeps it. */
-    uint64_t recovery_epoch;
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
     ProtobufCBinaryData integrity; /* A packed flotilla.archive.Integrity, for node/archive/backup. */

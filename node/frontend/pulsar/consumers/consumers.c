@@ -24,7 +24,7 @@ enum {
 };
 
 #define LOST_ID                                                                                              \
-    "the message id is from another system, or from before a restore or a recovery, so its place is "        \
+    "the message id is from another system or topic, so its place is "                                       \
     "unknown; start at a time, or at the earliest message"
 
 struct pulsar_consumers {
@@ -287,7 +287,7 @@ static void on_opened(void *data)
     view_topic_by_name(&k->connection->base.session, ACL_DESCRIBE, k->topic.name, strlen(k->topic.name),
                        &topic);
     /* This node may have been behind. */
-    if (topic != NULL && pulsar_ledger(k->connection, topic) != k->topic.ledger) {
+    if (topic != NULL && pulsar_ledger(topic) != k->topic.ledger) {
         pulsar_send_error(k->connection, k->subscribe_request, PULSAR__CODE__NOT_READY,
                           "the topic has been created again or recovered; retry");
         destroy(k);
@@ -400,8 +400,6 @@ static void on_deliver(void *data, const struct record *record, uint32_t redeliv
 {
     struct consumer *k = data;
     struct pulsar_batch *batch = &k->first.batch;
-    if (!pulsar_check_recovery_epoch(k->connection))
-        return;
     if (k->first.is_undecided)
         find_first_batch(k, record);
     size_t index =

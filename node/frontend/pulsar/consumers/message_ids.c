@@ -79,7 +79,7 @@ static const char *check_acknowledged_id(const struct consumer *k, const Pulsar_
     if (batch >= 0 && id->batch_index < 0 && id->n_ack_set == 0 && !is_delivered)
         return "a producer's id names only a batch; acknowledge the id with which the message has arrived";
     if ((int64_t)id->entry >= 0 && pulsar_message_offset(&k->topic, id) < 0)
-        return "the id is from another topic, or from before a restore or a recovery; acknowledge the "
+        return "the id is from another topic; acknowledge the "
                "message when it arrives again";
     return NULL;
 }

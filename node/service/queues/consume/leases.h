@@ -87,7 +87,7 @@ struct lease_ref {
 };
 
 /* Converts a queue's id to the form that a client's receipt must have, or back. The form changes with each
- * restore, because new messages reuse the lost offsets, and an earlier receipt would settle one of them. */
+ * restore, because delivery numbers go back, and an earlier receipt would end another holder's lease. */
 uint64_t lease_scramble_queue_id(const struct service *s, uint64_t queue_id);
 /* A receipt is a reference as text, of hexadecimal digits and hyphens. It is not a secret. */
 void lease_receipt_format(struct lease_ref ref, char receipt[LEASE_RECEIPT_SIZE]);

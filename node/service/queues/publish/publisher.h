@@ -19,8 +19,8 @@ enum { PUBLISH_ANY_PARTITION = -1 };
 struct topic_destination {
     const char *name;
     int32_t partition; /* Or PUBLISH_ANY_PARTITION. */
-    /* If true, the message is stored only at `expected_offset`. A duplicate is reported as such
-     * regardless of the conditions. */
+    /* If true, the message is stored only at `expected_offset`, or after a skip from there. A duplicate is
+     * reported as such regardless of the conditions. */
     bool has_expected_offset;
     int64_t expected_offset;
     /* These two conditions need an indexed topic. See struct stream_conditions. */

@@ -1,6 +1,5 @@
 /* Tests how a seek, an unsubscribe and a new ledger move Pulsar's subscriptions. */
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/partition/internal.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
@@ -153,24 +152,21 @@ static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **st
     assert_int_equal(b->frame.command->send_receipt->id->ledger, ledger);
 }
 
-static void test_id_from_pulsar_or_from_before_a_restore_is_rejected(void **state)
+static void test_id_from_pulsar_is_rejected(void **state)
 {
     (void)state;
     publish(2);
-    Pulsar__MessageId old = id_of(1), foreign = old;
+    Pulsar__MessageId foreign = id_of(1);
     foreign.ledger = 7;
     assert_int_equal(rejection_of(b, reader_at(&foreign)), PULSAR__CODE__TOPIC_NOT_FOUND);
-    ((struct archive_meta *)metadata_archive(view_metadata(visitor.session.service)))->recovery_epoch++;
-    assert_int_equal(rejection_of(a, reader_at(&old)), PULSAR__CODE__TOPIC_NOT_FOUND);
     subscribe(a, reader_at(NULL), 10);
     EXPECT(a, 0, 1);
-    assert_true(ledger > old.ledger);
     Pulsar__Seek command = PULSAR__SEEK__INIT;
-    command.id = &old;
+    command.id = &foreign;
     assert_non_null(call(a, TYPE(SEEK), &command)->error);
 }
 
-static void test_recovery_raises_the_ledger_and_disconnects_its_clients(void **state)
+static void test_recovery_keeps_earlier_ids_valid(void **state)
 {
     struct recovery_report report = {0};
     struct cluster_op op = {0};
@@ -179,9 +175,6 @@ static void test_recovery_raises_the_ledger_and_disconnects_its_clients(void **s
     publish(2);
     EXPECT(a, 0, 1);
     Pulsar__MessageId old = id_of(1);
-    pulsar_client_close(b);
-    pulsar_client_open(b, cluster, (leader + 1) % 3);
-    subscribe(b, SUBSCRIPTION(EXCLUSIVE), 0);
     local_nodes_kill_node(cluster, leader);
     local_nodes_kill_node(cluster, (leader + 2) % 3);
     sim_run_for(cluster->sim, NS_PER_S);
@@ -191,15 +184,13 @@ static void test_recovery_raises_the_ledger_and_disconnects_its_clients(void **s
     AWAIT(op.data != NULL);
     recovery_report_clear(&report);
     publish(1);
-    assert_null(pulsar_client_receive(a));
-    pulsar_client_send(b, TYPE(PING), &(Pulsar__Empty)PULSAR__EMPTY__INIT);
-    assert_null(pulsar_client_receive(b));
     pulsar_client_close(a);
     pulsar_client_open(a, cluster, (leader + 1) % 3);
-    assert_int_equal(rejection_of(a, reader_at(&old)), PULSAR__CODE__TOPIC_NOT_FOUND);
-    subscribe(a, reader_at(NULL), 10);
-    EXPECT(a, 0, 1, 2);
-    assert_true(ledger > old.ledger);
+    subscribe(a, reader_at(&old), 10);
+    EXPECT(a, 1);
+    const Pulsar__MessageId *next = receive(a)->delivery->id;
+    assert_int_equal(next->ledger, old.ledger);
+    assert_true(next->entry > UINT32_MAX);
 }
 
 static int64_t held_offset_of_wide(void)
@@ -367,8 +358,8 @@ int main(void)
         TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect),
         TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
         TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
-        TEST(test_id_from_pulsar_or_from_before_a_restore_is_rejected),
-        TEST(test_recovery_raises_the_ledger_and_disconnects_its_clients),
+        TEST(test_id_from_pulsar_is_rejected),
+        TEST(test_recovery_keeps_earlier_ids_valid),
         TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew),
         TEST(test_seek_without_an_index_gets_the_batch_as_one_entry),
         TEST(test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch),
