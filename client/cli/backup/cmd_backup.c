@@ -170,14 +170,13 @@ static int list(const struct cli_command *self, int argc, char **argv)
     const char *at = NULL;
     int64_t count = 10, at_ms = 0;
     const struct cli_option options[] = {
-        {"at", 0, CLI_TEXT, &at, "TIME", "list the restore points up to this UTC time, or one such as -5m", 0,
-         0},
+        {"at", 0, CLI_TEXT, &at, "TIME",
+         "list the restore points up to this time (UTC, or with +HH:MM), or one such as -5m", 0, 0},
         {"count", 'n', CLI_NUMBER, &count, "N", "number of restore points to list", 1, 100},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (status < 0 && at != NULL && !position_parse_time(at, &at_ms)) {
-        cli_error(self, "--at takes a UTC time such as 2026-03-01T14:05:00, or one such as -5m, not \"%s\"",
-                  at);
+        cli_error(self, "--at takes " POSITION_TIME_HELP " or a time ago (-5m), not \"%s\"", at);
         return CLI_USAGE;
     }
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)

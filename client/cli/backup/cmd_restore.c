@@ -301,7 +301,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     char restore_point[DISPLAY_TEXT_SIZE];
     struct cli_option options[] = {
         {"at", 0, CLI_TEXT, &at, "TIME",
-         "the newest restore point at or before this UTC time, or time ago (-5m)", 0, 0},
+         "the newest restore point at or before this time (UTC, or with +HH:MM), or time ago (-5m)", 0, 0},
         {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
          "also accept a state in which partitions without a leader are older", 0, 0},
         {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
@@ -325,7 +325,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         return CLI_USAGE;
     }
     if (at != NULL && !position_parse_time(at, &at_ms)) {
-        cli_error(self, "--at takes a UTC time (2026-03-01T10:00:00) or a time ago (-5m), not \"%s\"", at);
+        cli_error(self, "--at takes " POSITION_TIME_HELP " or a time ago (-5m), not \"%s\"", at);
         return CLI_USAGE;
     }
     if ((rc = cli_open(self, &s)) >= 0)

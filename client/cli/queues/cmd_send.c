@@ -35,7 +35,7 @@ struct message_options {
     {"header", 'H', CLI_LIST, &(o).headers, "NAME=VALUE", "add a header; repeatable", 0, 0},                 \
     ENCODING_OPTIONS((o).encoding),                                                                          \
     {"delay", 0, CLI_DURATION, &(o).delay_ms, "TIME", "deliver after this long", 0, INT64_MAX},              \
-    {"at", 0, CLI_TEXT, &(o).at, "UTC_TIME", "deliver at this time, such as 2030-03-01T10:00:00", 0, 0},     \
+    {"at", 0, CLI_TEXT, &(o).at, "TIME", "deliver at this time, such as 2030-03-01T10:00:00Z", 0, 0},     \
     {"priority", 0, CLI_NUMBER, &(o).priority, "N", "higher is earlier, if the queue has priorities", 0,     \
      255},                                                                                                   \
     {"ttl", 0, CLI_DURATION, &(o).ttl_ms, "TIME", "expire after waiting this long", 1, INT64_MAX},           \
@@ -63,7 +63,7 @@ static bool prepare(const struct cli_command *self, const struct message_options
     else if (o->at != NULL && o->delay_ms > 0)
         cli_error(self, "give either --delay or --at");
     else if (o->at != NULL && !position_parse_time(o->at, &message->due_ms))
-        cli_error(self, "--at takes a UTC time such as 2030-03-01T10:00:00, not \"%s\"", o->at);
+        cli_error(self, "--at takes " POSITION_TIME_HELP ", not \"%s\"", o->at);
     else if (encoding_check(&o->encoding, self))
         message->headers = headers_parse(self, "--header", &o->headers, false);
     message->header_count = o->headers.count;

@@ -5,26 +5,47 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
+
+/* Parses the rest of a time: nothing, "Z", "UTC", or an offset such as "+02:00", "-0330" or "+02". Names such
+ * as "IST" are ambiguous, and strptime's %z also accepts offsets that no zone has. */
+static bool parse_zone(const char *text, int *east_minutes)
+{
+    int digits[4] = {0}, count = 0;
+    *east_minutes = 0;
+    text += text[0] == ' ';
+    if (text[0] != '+' && text[0] != '-')
+        return text[0] == 0 || strcasecmp(text, "Z") == 0 || strcasecmp(text, "UTC") == 0;
+    const char *at = text + 1;
+    while (count < 4 && isdigit((unsigned char)*at)) {
+        digits[count++] = *at++ - '0';
+        at += count == 2 && at[0] == ':' && at[1] != 0;
+    }
+    int hours = 10 * digits[0] + digits[1], minutes = 10 * digits[2] + digits[3];
+    *east_minutes = (text[0] == '-' ? -1 : 1) * (60 * hours + minutes);
+    return *at == 0 && (count == 2 || count == 4) && hours < 24 && minutes < 60;
+}
 
 bool position_parse_time(const char *text, int64_t *milliseconds)
 {
     static const char *const formats[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
-                                          "%Y-%m-%d"};
+                                          "%Y-%m-%d %H:%M", "%Y-%m-%d"};
     for (size_t i = 0; i < sizeof(formats) / sizeof(formats[0]); i++) {
         struct tm parts = {0};
         const char *end = strptime(text, formats[i], &parts);
-        int fraction_ms = 0;
+        int fraction_ms = 0, east_minutes;
         /* Only the first two formats have seconds. */
-        if (end != NULL && i < 2 && end[0] == '.' && isdigit((unsigned char)end[1])) {
+        if (end != NULL && i < 2 && (end[0] == '.' || end[0] == ',') && isdigit((unsigned char)end[1])) {
             end++;
             for (int unit_ms = 100; isdigit((unsigned char)*end); unit_ms /= 10) {
                 fraction_ms += (*end++ - '0') * unit_ms;
             }
         }
-        if (end != NULL && (*end == 0 || strcmp(end, "Z") == 0)) {
+        /* A date alone takes no offset, because "2026-03-01-10:00" is more likely a mistyped time. */
+        if (end != NULL && parse_zone(end, &east_minutes) && (i < 4 || east_minutes == 0)) {
             int month = parts.tm_mon;
-            *milliseconds = (int64_t)timegm(&parts) * 1000 + fraction_ms;
+            *milliseconds = ((int64_t)timegm(&parts) - 60 * east_minutes) * 1000 + fraction_ms;
             return parts.tm_mon == month; /* timegm turns February 31 into a day in March. */
         }
     }
@@ -59,7 +80,7 @@ bool position_parse(const struct cli_command *command, const char *option, const
     *value = strtoll(text, &end, 10);
     if (end == text || *end != 0 || *value < 0) {
         cli_error(command,
-                  "%s takes beginning, end, an offset, a UTC time (2026-03-01T10:00:00) or a time ago (-5m), "
+                  "%s takes beginning, end, an offset, " POSITION_TIME_HELP " or a time ago (-5m), "
                   "not \"%s\"",
                   option, text);
         return false;

@@ -5,9 +5,12 @@
 #include "client/cli/cli.h"
 #include "flotilla.h"
 
-/* Parses a UTC time, or a relative time such as "-5m", into ms since the epoch. */
+#define POSITION_TIME_HELP "a time (2026-03-01T10:00:00 in UTC, or 2026-03-01T11:00:00+01:00)"
+
+/* Parses a time, which is in UTC unless it has an offset, or a relative time such as "-5m", into ms since the
+ * epoch. */
 bool position_parse_time(const char *text, int64_t *milliseconds);
-/* Parses "earliest" (or "beginning"), "latest" (or "end"), an offset, a UTC time, or a relative time such as
+/* Parses "earliest" (or "beginning"), "latest" (or "end"), an offset, a time, or a relative time such as
  * "-5m". Returns false after printing an error that names `option`. */
 bool position_parse(const struct cli_command *command, const char *option, const char *text,
                     enum flotilla_start *start, int64_t *value);

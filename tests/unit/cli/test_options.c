@@ -1,5 +1,6 @@
 /* Tests option parsing, usage errors, the help text, and the formatting of numbers and tables. */
 #include "client/cli/cli.h"
+#include "client/cli/util/position.h"
 #include "proto/util/units.h"
 
 #include <setjmp.h>
@@ -224,6 +225,28 @@ static void test_table_columns_are_aligned(void **state)
     free(text);
 }
 
+static void test_time_with_zone_is_converted_to_utc(void **state)
+{
+    static const char *const same[] = {"2026-03-01",
+                                       "2026-03-01T00:00:00Z",
+                                       "2026-03-01 00:00 UTC",
+                                       "2026-03-01T05:45+05:45",
+                                       "2026-02-28 20:30:00 -0330",
+                                       "2026-03-01T14:00:00,000+14",
+                                       "2026-02-28T23:30:00.0-00:30"};
+    static const char *const invalid[] = {
+        "2026-03-01T00:00+24:00",  "2026-03-01T00:00+01:60", "2026-03-01T00:00+1",     "2026-03-01T00:00+01:",
+        "2026-03-01T00:00+01:000", "2026-03-01T00:00 IST",   "2026-02-29T00:00+01:00", "2026-03-01-10:00"};
+    int64_t time_ms;
+    (void)state;
+    for (size_t i = 0; i < CLI_COUNT(same); i++)
+        if (!position_parse_time(same[i], &time_ms) || time_ms != INT64_C(1772323200000))
+            fail_msg("%s", same[i]);
+    for (size_t i = 0; i < CLI_COUNT(invalid); i++)
+        if (position_parse_time(invalid[i], &time_ms))
+            fail_msg("%s", invalid[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +256,7 @@ int main(void)
         cmocka_unit_test(test_invalid_options_are_rejected_with_reason),
         cmocka_unit_test(test_help_shows_usage_and_defaults_within_80_columns),
         cmocka_unit_test(test_counts_and_sizes_are_formatted_readably),
+        cmocka_unit_test(test_time_with_zone_is_converted_to_utc),
         cmocka_unit_test(test_table_columns_are_aligned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
