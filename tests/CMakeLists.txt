@@ -537,6 +537,8 @@ target_link_libraries(avro_driver PRIVATE schema_avro)
 test(compat/avro LONG NEEDS avro_driver COMMAND compat/avro/run $<TARGET_FILE:avro_driver>)
 
 # Rules that the compiler cannot check.
+test(model/archive LONG COMMAND model/test_archive.sh)
+
 test(style/includes COMMAND style/test_includes.sh)
 test(style/globals COMMAND style/test_globals.sh)
 test(style/labels COMMAND style/test_labels.sh)
