@@ -1,9 +1,9 @@
 /* The import of definitions at the start; see definitions_file.h. */
+#include "node/app/definitions_file.h"
 #include "node/api/definitions/check.h"
 #include "node/api/definitions/file.h"
 #include "node/api/definitions/job.h"
 #include "node/api/operations.h"
-#include "node/app/definitions_file.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/role.h"
 #include "node/config/config.h"
@@ -179,6 +179,13 @@ static void on_applied(void *data, unsigned status, json_t *body)
     record_digest(f);
 }
 
+/* The pause counts too, because a small restore can end before this node has recorded its file. */
+static bool awaits_archive(const struct cluster *cluster)
+{
+    return cluster_role(cluster) == ROLE_STANDBY || cluster_role(cluster) == ROLE_RESTORING ||
+           cluster_paused_ms(cluster) != INT64_MAX;
+}
+
 static void on_caught_up(struct admin_req *req, int status)
 {
     struct definitions_file *f = req->data;
@@ -189,6 +196,11 @@ static void on_caught_up(struct admin_req *req, int status)
             f->digest);
         monitor_set_definitions_failure(f->monitoring->monitor, NULL);
         end_attempt(f, NULL);
+    } else if (awaits_archive(f->service->cluster)) {
+        LOG(f->service->logger, LOG_INFO,
+            "definitions-file is skipped, because the archive has the definitions", "digest=%s", f->digest);
+        monitor_set_definitions_failure(f->monitoring->monitor, NULL);
+        record_digest(f);
     } else {
         f->call = api_call_start(f->monitoring, operation_by_id("applyDefinitions"), &f->session,
                                  json_incref(f->arguments), TIMEOUT_MS, on_applied, f);
@@ -199,10 +211,11 @@ static void on_timer(struct env_timer *timer)
 {
     struct definitions_file *f = container_of(timer, struct definitions_file, timer);
     const struct cluster *cluster = f->service->cluster;
-    bool is_ready = access_is_ready(&f->service->sessions) && cluster_is_active(cluster);
+    bool is_ready =
+        access_is_ready(&f->service->sessions) && (cluster_is_active(cluster) || awaits_archive(cluster));
     f->waited_ms += is_ready ? POLL_MS : 0;
-    if (!is_ready ||
-        (cluster_controller(cluster) != cluster_self(cluster) && f->waited_ms < FOLLOWER_DELAY_MS)) {
+    bool defers = cluster_controller(cluster) != cluster_self(cluster) && !awaits_archive(cluster);
+    if (!is_ready || (defers && f->waited_ms < FOLLOWER_DELAY_MS)) {
         env_timer_start(f->service->env, timer, POLL_MS * NS_PER_MS, on_timer);
         return;
     }

@@ -93,6 +93,7 @@ enum problem_severity {
     X(DEFINITIONS_FAILED, "definitions_failed", UNHEALTHY,                                                   \
       "Correct definitions-file and restart the node, or remove the cause. The node tries again every "      \
       "minute.")                                                                                             \
+    X(HISTORY_KEPT, "history_kept", WARNING, "Raise the setting again, or run flotilla backup shorten.")     \
     X(CORES_LIMITED, "cores_limited", WARNING, "Lower the setting cores on this node or on others.")         \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
 

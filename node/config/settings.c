@@ -280,7 +280,7 @@ static const struct setting table[] = {
     {"archive-interval", SETTING_DURATION, FIELD(archive.interval_ms), 100, HOUR, "10s", NULL,
      "Interval between two restore points. The loss of the site costs the writes of about this long."},
     {"archive-window", SETTING_DURATION, FIELD(archive.window_ms), 1000, 3650ull * DAY, "7d", NULL,
-     "How far back the archive can be restored."},
+     "How far back the archive can be restored. A shorter value applies only after flotilla backup shorten."},
     {"retention-check", SETTING_DURATION, FIELD(retention_check_ms), 100, DAY, "1min", NULL,
      "Interval at which leaders apply the retention limits and replicas delete the segments below the log "
      "start offset."},
@@ -323,7 +323,7 @@ static const struct setting table[] = {
      "rejected."},
     {"offsets-retention", SETTING_DURATION, FIELD(offsets_retention_ms), SECOND, 365 * DAY, "168h", NULL,
      "How long the committed offsets of a group without members, or of a topic that no member subscribes to, "
-     "are kept."},
+     "are kept. With a backup, a shorter value applies only after flotilla backup shorten."},
     {"transaction-state-partitions", SETTING_NUMBER, FIELD(transaction_state_partitions), 1, 1000, "6", NULL,
      "Number of partitions of __transaction_state. It applies only when the first transactional producer "
      "makes the cluster create that topic."},

@@ -178,6 +178,7 @@
     X(OWNED_BY_TERM, "a copy of a cluster's disks takes the archive once its controller has a later term")   \
     X(CLAIM_IGNORED, "the backup deletes objects although another cluster claims the archive")               \
     X(START_UNCHECKED, "a cluster that starts accepts writes before it has read its archive")                \
+    X(SETTING_SHORTENS_WINDOW, "a shorter archive-window deletes restore points without a command")          \
     X(FENCE_IGNORED, "a cluster accepts writes after its standby has been promoted")                         \
     X(OFFSETS_REUSED, "a log gives the offsets of lost records to new ones")                                 \
     X(SWEPT_TOO_EARLY, "the backup deletes objects that a restore point in the window needs")                \

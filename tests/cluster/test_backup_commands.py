@@ -6,11 +6,13 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
+import time
 import unittest.mock
 
 sys.dont_write_bytecode = True
@@ -155,6 +157,58 @@ def test_window_moves_on():
         listed = result(c, "backup", "list")
         assert first_ms < listed["oldest_ms"] <= listed["newest_ms"], listed
         assert result(c, "backup", "verify")["state"] == "passed"
+
+
+def switch_over(primary, standby):
+    await_restore_point(primary)
+    standby.tool("standby", "start")
+    primary.tool("standby", "demote")
+    return standby.tool("standby", "promote", "--planned")
+
+
+def test_shorter_settings_of_a_standby_delete_nothing_until_a_command():
+    shorter = "--node-option=--archive-window=1s", "--node-option=--offsets-retention=1s", "--node-option=--retention-check=100ms"
+    with archived_cluster("--nodes", "1") as primary:
+        first_ms = add_restore_point(primary)
+        primary.tool("consume", "t", "--group", "idle", "--from", "beginning", "-n", "1")
+        with cluster("--nodes", "1", "--archive", primary.archive, OFTEN, *shorter) as c:
+            switch_over(primary, c)
+            for _ in range(4):
+                add_restore_point(c)
+                time.sleep(1)
+            assert result(c, "backup", "list")["oldest_ms"] <= first_ms and "idle" in c.tool("group", "list")
+            assert "history_kept" in run(c, "cluster", "status", "--json").stdout and "backup shorten" in c.tool("backup", "status")
+            c.tool("backup", "shorten")
+            eventually(lambda: add_restore_point(c) and backup(c)["oldest_ms"] > first_ms and "idle" not in c.tool("group", "list"))
+            fails(c, "apply already", "backup", "shorten")
+
+
+def test_archived_password_wins_unless_the_login_is_kept():
+    secure = "--nodes", "1", "--secure"
+    with archived_cluster(*secure) as primary:
+        await_restore_point(primary)
+        with cluster(*secure, "--archive-key", primary.archive + ".key") as c:
+            assert "restored the point" in c.tool("restore", primary.archive, "--keep-login")
+        with cluster(*secure, "--archive", primary.archive, OFTEN) as c:
+            assert "this login has ended" in switch_over(primary, c)
+            assert run(c, "user", "whoami").returncode != 0
+            shutil.copy(primary.environment["FLOTILLA_PASSWORD_FILE"], c.environment["FLOTILLA_PASSWORD_FILE"])
+            c.local("restart", "1")
+            assert result(c, "standby", "status")["phase"] == "done"
+
+
+def test_definitions_file_of_a_standby_applies_only_after_it_has_changed():
+    with archived_cluster("--nodes", "1") as primary, tempfile.NamedTemporaryFile("w") as file:
+        print("topics:\n  deleted: {partitions: 1}", file=file, flush=True)
+        await_restore_point(primary)
+        with cluster("--nodes", "1", "--archive", primary.archive, OFTEN, "--node-option=--definitions-file=" + file.name) as c:
+            switch_over(primary, c)
+            c.local("restart", "1")
+            add_restore_point(c)
+            assert "deleted" not in c.tool("topic", "list")
+            print("  added: {partitions: 1}", file=file, flush=True)
+            c.local("restart", "1")
+            eventually(lambda: "added" in c.tool("topic", "list"))
 
 
 def test_work_for_a_silent_bucket_is_limited_and_can_be_canceled():

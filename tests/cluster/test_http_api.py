@@ -927,6 +927,7 @@ def test_backup():
         api = Client(c.addresses[0])
         eventually(lambda: api("GET", "/backup")["state"] == "current")
         assert len(api("GET", "/backup/restore-points?limit=1")["items"]) == 1
+        api("POST", "/backup/shorten", {name: api("GET", "/backup")[name] for name in ("window_ms", "offsets_retention_ms")})
         api("POST", "/backup/verification", {})
         eventually(lambda: api("GET", "/backup/verification")["state"] == "passed")
         api("DELETE", "/backup/verification")

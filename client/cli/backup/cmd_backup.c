@@ -3,6 +3,7 @@
 #include "client/cli/backup/remote_copy.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"
@@ -62,6 +63,60 @@ static int end_and_print(const struct cli_command *self, struct cli_session *s, 
     return -1;
 }
 
+/* ---- the history ---- */
+
+static const char *duration_of(char out[DISPLAY_TEXT_SIZE], const json_t *object, const char *member)
+{
+    return cli_duration(out, DISPLAY_TEXT_SIZE, cli_member_integer(object, member));
+}
+
+static void print_shorter_settings(const json_t *r)
+{
+    char window[DISPLAY_TEXT_SIZE], offsets[DISPLAY_TEXT_SIZE];
+    const json_t *settings = cli_member(r, "shorter_settings");
+    if (settings == NULL)
+        return;
+    display_field("Keeps", "restore points for %s, and unused offsets for %s",
+                  duration_of(window, r, "window_ms"), duration_of(offsets, r, "offsets_retention_ms"));
+    display_field("Settings", "%s and %s, which apply only after `flotilla backup shorten`",
+                  duration_of(window, settings, "window_ms"),
+                  duration_of(offsets, settings, "offsets_retention_ms"));
+}
+
+/* The request has the confirmed durations, because it may reach a node with other settings. */
+static int shorten(const struct cli_command *self, int argc, char **argv)
+{
+    static const struct cli_operation operation = {
+        "shortenHistory", .text = "the settings apply now, and the cluster deletes the older history"};
+    struct cli_session s = CLI_SESSION;
+    char window[DISPLAY_TEXT_SIZE], offsets[DISPLAY_TEXT_SIZE];
+    bool yes = false;
+    json_t *backup;
+    const struct cli_option options[] = {YES_OPTION(yes), CLI_TARGET_OPTIONS(s.target)};
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
+    if (status >= 0)
+        return status;
+    if ((status = cli_call(&s, "getBackup", json_object(), &backup)) != 0)
+        return cli_end(self, &s, status);
+    json_t *settings = json_incref(json_object_get(backup, "shorter_settings"));
+    json_decref(backup);
+    if (settings == NULL) {
+        cli_error(self,
+                  "the settings apply already; first lower archive-window or offsets-retention on all nodes");
+        status = CLI_FAILED;
+    } else {
+        status =
+            deletion_confirm(self, &s.target, yes, "restore points older than %s and offsets unused for %s",
+                             duration_of(window, settings, "window_ms"),
+                             duration_of(offsets, settings, "offsets_retention_ms"));
+    }
+    if (status < 0)
+        return cli_finish_operation(self, &s, &operation, settings);
+    json_decref(settings);
+    (void)cli_end(self, &s, 0);
+    return status;
+}
+
 /* ---- status ---- */
 
 static void print_health(const json_t *r)
@@ -85,6 +140,7 @@ static void print_status(const json_t *r)
     char text[DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
     if (has_state(r, "off")) {
         display_field("State", "off: the node lacks the setting archive; see docs/how-to/back-up.md");
+        print_shorter_settings(r);
         remote_copy_print(r);
         return;
     }
@@ -104,6 +160,7 @@ static void print_status(const json_t *r)
     else
         display_field("Newest point", "none is known");
     print_window(r);
+    print_shorter_settings(r);
     if (has(r, "bytes"))
         display_field("Size", "%s", cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "bytes")));
     if (cli_member_integer(r, "remote_bytes") > 0)
@@ -346,6 +403,13 @@ const struct cli_command backup_commands[] = {
         .examples =
             "  flotilla backup list\n  flotilla backup list s3://backups/orders --at 2026-03-01T14:05",
         .run = list,
+    },
+    {
+        .name = "backup shorten",
+        .arguments = "",
+        .summary = "Apply a shorter archive-window or offsets-retention",
+        .examples = "  flotilla backup shorten",
+        .run = shorten,
     },
     {
         .name = "backup verify",

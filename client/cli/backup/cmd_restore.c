@@ -192,6 +192,22 @@ static void show_progress(struct cli_progress *progress, struct cli_obstacle *ob
                            downloads ? describe_download(text, sizeof(text), status) : "");
 }
 
+/* The switch replaces the users and rights, which may end those of this command. */
+static bool has_lost_login(int error, const json_t *last_status)
+{
+    return is_working(last_status) &&
+           (error == FLOTILLA_ERR_AUTHENTICATION_FAILED || error == FLOTILLA_ERR_CLUSTER_DENIED);
+}
+
+static void print_lost_login(const json_t *last_status)
+{
+    bool is_standby = cli_member_is_true(last_status, "standby");
+    printf("this login has ended, as it does when the cluster switches to the archive's users and rights\n"
+           "log in as on the old primary, and confirm the result with `flotilla %s status --wait`\n"
+           "without that password, see docs/how-to/back-up.md#what-the-new-site-keeps\n",
+           is_standby ? "standby" : "restore");
+}
+
 enum verdict { PENDING, REACHED, SET_BACK };
 
 /* Replaces `*status` until `judge` accepts it. Returns 0 or the error of the last call. */
@@ -218,7 +234,7 @@ static int await(struct cli_session *s, json_t **status, enum verdict (*judge)(c
             show_progress(&progress, &obstacle, next);
     }
     cli_progress_end(&progress);
-    if (error != 0)
+    if (error != 0 && !has_lost_login(error, *status))
         fprintf(stderr, "the cluster continues by itself; `flotilla restore status` shows how far it is\n");
     return error;
 }
@@ -250,6 +266,10 @@ static int follow_job(const struct cli_command *self, struct cli_session *s, int
 {
     if (error == 0)
         error = await(s, &status, judge_job);
+    if (has_lost_login(error, status)) {
+        json_object_set_new(status, "login_ended", json_true());
+        return conclude(self, s, 0, status, print_lost_login, NULL);
+    }
     const char *failure = is_in(status, "done")              ? NULL
                           : is_in(status, "failed")          ? cli_member_text(status, "obstacle")
                           : has(status, "promotion_failure") ? cli_member_text(status, "promotion_failure")
@@ -295,6 +315,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     const char *at = NULL;
     bool skips_damaged = false;
+    bool keeps_login = false;
     struct clone_choice clone = {0};
     bool allows_stale = false;
     int64_t at_ms = 0;
@@ -311,6 +332,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         {"queue", 0, CLI_TEXT, &clone.queue, "NAME", "restore only this queue, into the running cluster", 0,
          0},
         {"vhost", 0, CLI_TEXT, &clone.vhost, "VHOST", "the queue's virtual host (default: /)", 0, 0},
+        {"keep-login", 0, CLI_FLAG, &keeps_login, NULL,
+         "keep your present password, instead of the archived one", 0, 0},
         {"as", 0, CLI_TEXT, &clone.name, "NEW", "the name of the restored topic or queue", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
@@ -334,6 +357,8 @@ static int restore(const struct cli_command *self, int argc, char **argv)
                                      ? json_pack("{sb}", "allow_stale", allows_stale)
                                      : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue",
                                                  clone.queue, "vhost", clone.vhost, "name", clone.name);
+    if (keeps_login && clone.name == NULL)
+        json_object_set_new(arguments, "keep_login", json_true());
     if (at != NULL)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
     if (skips_damaged)

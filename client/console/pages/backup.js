@@ -284,12 +284,28 @@ const backupReport = (backup, { tone, text, runbook }) => html`
   </dl>
   ${backup.oldest_ms > 0 && restoreWindow(backup)}`;
 
+const describeHistory = ({ window_ms, offsets_retention_ms }) =>
+  `restore points for ${fmt.duration(window_ms)}, and the offsets of unused groups for ${fmt.duration(offsets_retention_ms)}`;
+
+const askToShorten = settings => ask({
+  title: 'Shorten the history?', action: 'Shorten', danger: true, retype: 'shorten',
+  text: `The cluster then keeps ${describeHistory(settings)}. It deletes the older ones.`,
+  submit: () => change('POST', 'backup/shorten', settings).then(() => 'Shortened the history.'),
+});
+
+const keptHistory = backup => html`
+  <p class="note warn">
+    The cluster keeps ${describeHistory(backup)}, although this node has a shorter setting.
+    <button class="danger" onclick=${() => askToShorten(backup.shorter_settings)}>Shorten the history</button>
+  </p>`;
+
 export const Backup = component(() => {
   const backup = resource(() => 'backup', { everyMs: 2000 });
   return () => html`
     ${pageHeader({ title: 'Backup', summary: backup.data?.url })}
     ${whenLoaded(backup, data => html`
       ${ClusterRestore()}
+      ${data.shorter_settings && keptHistory(data)}
       ${data.remote_copy && remoteCopyReport(data.remote_copy)}
       ${data.state === 'off' && !data.cluster_mode && emptyState('This cluster has no backup',
         html`Give all nodes this setting, and any recent point can be restored. <a href=${manualLink(GUIDE)}>Read the guide</a>.`,

@@ -80,19 +80,21 @@ static void on_backup_fatal(void *data, int status, const char *message)
 static int start_backup(struct module_start *s)
 {
     struct node *n = s->node;
-    n->service.backup = backup_create(&(struct backup_options){.env = n->env,
-                                                               .logger = n->logger,
-                                                               .metrics = &n->metrics,
-                                                               .rpc = n->rpc,
-                                                               .consensus = n->consensus,
-                                                               .cluster = n->cluster,
-                                                               .broker = n->broker,
-                                                               .remote = n->service.remote,
-                                                               .data_dir = n->config.data_dir,
-                                                               .config = &n->config.archive,
-                                                               .bucket = n->service.bucket,
-                                                               .fatal = on_backup_fatal,
-                                                               .data = n});
+    n->service.backup =
+        backup_create(&(struct backup_options){.env = n->env,
+                                               .logger = n->logger,
+                                               .metrics = &n->metrics,
+                                               .rpc = n->rpc,
+                                               .consensus = n->consensus,
+                                               .cluster = n->cluster,
+                                               .broker = n->broker,
+                                               .offsets_retention_ms = n->config.offsets_retention_ms,
+                                               .remote = n->service.remote,
+                                               .data_dir = n->config.data_dir,
+                                               .config = &n->config.archive,
+                                               .bucket = n->service.bucket,
+                                               .fatal = on_backup_fatal,
+                                               .data = n});
     return 0;
 }
 

@@ -47,6 +47,7 @@ struct backup_options {
     struct remote_store *remote;
     const char *data_dir; /* Must outlive the backup. */
     const struct archive_config *config;
+    uint64_t offsets_retention_ms;
     struct bucket *bucket; /* That of the setting `archive`, or NULL. It must outlive the backup. */
     /* Must stop the node, which has started with settings that do not fit the cluster's remote objects. */
     void (*fatal)(void *data, int status, const char *message);

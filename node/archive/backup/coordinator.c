@@ -201,6 +201,7 @@ void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryDa
         coordinator_end_round(c, 0);
         return;
     }
+    wanted.history = c->round.meta.history;
     wanted.owner = c->round.meta.owner;
     wanted.ownership = c->round.meta.ownership;
     wanted.role = c->round.meta.role;

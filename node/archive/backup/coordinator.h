@@ -136,6 +136,9 @@ void coordinator_release_claim(struct backup_coordinator *c);
 /* ---- coordinator_cut.c ---- */
 
 void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause);
+/* Raises `round.meta.history` to the settings, and to the window of `newest`. Returns true if it has changed.
+ */
+bool coordinator_extend_history(struct backup_coordinator *c, const Flotilla__Archive__Header *newest);
 /* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
 void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archive__Header *previous);
 /* Writes a cut that changes nothing, and so needs no partition's leader. It is not final, so it ends a

@@ -78,7 +78,8 @@ static void continue_archive(struct backup_coordinator *c, const Flotilla__Archi
     c->anchor_cut = newest->number;
     if (newest->restarted_ms != c->round.meta.restarted_ms) {
         coordinator_start_over(c, newest);
-    } else if (c->round.meta.location != backup_location(c->backup) ||
+    } else if (coordinator_extend_history(c, newest) ||
+               c->round.meta.location != backup_location(c->backup) ||
                c->round.meta.ownership.conflict != 0) {
         c->round.meta.ownership.conflict = 0;
         c->round.meta.ownership.is_taking_over = false;

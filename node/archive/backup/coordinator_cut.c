@@ -6,6 +6,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 
@@ -17,10 +18,29 @@ enum {
     GAPS_MAX = 32,
 };
 
+/* A cut knows more than metadata that has been rolled back, unless a command has followed that cut. */
+bool coordinator_extend_history(struct backup_coordinator *c, const Flotilla__Archive__Header *newest)
+{
+    struct kept_history *h = &c->round.meta.history, before = *h;
+    if (newest->shortenings >= h->shortenings) {
+        h->shortenings = newest->shortenings;
+        h->window_ms = max_u64(h->window_ms, newest->window_ms);
+    }
+    h->window_ms = max_u64(h->window_ms, options(c)->config->window_ms);
+    h->offsets_ms = max_u64(h->offsets_ms, options(c)->offsets_retention_ms);
+    return memcmp(h, &before, sizeof before) != 0;
+}
+
+static uint64_t window_ms(const struct backup_coordinator *c)
+{
+    return env_sabotaged(c->env, SABOTAGE_SETTING_SHORTENS_WINDOW) ? options(c)->config->window_ms
+                                                                   : c->round.meta.history.window_ms;
+}
+
 static uint64_t period_ms(const struct backup_coordinator *c)
 {
     const struct archive_config *config = options(c)->config;
-    return max_u64(min_u64(config->window_ms / PERIODS_PER_WINDOW, PERIOD_MAX_MS), config->interval_ms);
+    return max_u64(min_u64(window_ms(c) / PERIODS_PER_WINDOW, PERIOD_MAX_MS), config->interval_ms);
 }
 
 /* ---- completing a round ---- */
@@ -33,8 +53,7 @@ static void sweep_remote_objects(struct backup_coordinator *c)
         c->sweeper.is_running || (boundary == c->remote_boundary && now_ms < c->next_remote_sweep_ms))
         return;
     c->remote_boundary = boundary;
-    c->next_remote_sweep_ms =
-        now_ms + max_u64(period_ms(c), min_u64(options(c)->config->window_ms, PERIOD_MAX_MS));
+    c->next_remote_sweep_ms = now_ms + max_u64(period_ms(c), min_u64(window_ms(c), PERIOD_MAX_MS));
     c->remote_sweep = remote_sweep_start(
         &(struct remote_sweep_options){c->env, options(c)->logger, options(c)->bucket, boundary, &c->catalog,
                                        coordinator_stop_remote_sweep, c});
@@ -43,7 +62,9 @@ static void sweep_remote_objects(struct backup_coordinator *c)
 static void maintain_bucket(struct backup_coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
-    int64_t window_start_ms = now_ms - (int64_t)options(c)->config->window_ms;
+    int64_t window_start_ms = now_ms - (int64_t)window_ms(c);
+    /* A command may have shortened the period. */
+    c->next_period_ms = min_u64(c->next_period_ms, env_now_ms(c->env) + period_ms(c));
     if (env_now_ms(c->env) < c->next_period_ms)
         return;
     c->next_period_ms = env_now_ms(c->env) + period_ms(c);
@@ -173,6 +194,9 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
                                              const Flotilla__Archive__Header *previous)
 {
     Flotilla__Archive__Header h = *previous;
+    (void)coordinator_extend_history(c, previous);
+    h.window_ms = c->round.meta.history.window_ms;
+    h.shortenings = c->round.meta.history.shortenings;
     h.format = ARCHIVE_FORMAT;
     h.number++;
     h.previous_id = h.id;
@@ -228,7 +252,7 @@ static bool is_final(const struct backup_coordinator *c)
 static void make_restore_point(const struct backup_coordinator *c, Flotilla__Archive__Header *h,
                                Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
-    int64_t window_start_ms = h->time_ms - (int64_t)options(c)->config->window_ms;
+    int64_t window_start_ms = h->time_ms - (int64_t)window_ms(c);
     size_t count = 0;
     for (size_t i = h->n_gaps >= GAPS_MAX ? h->n_gaps - GAPS_MAX + 1 : 0; i < h->n_gaps; i++)
         if (h->gaps[i]->to_ms > window_start_ms)

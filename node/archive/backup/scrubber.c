@@ -290,9 +290,9 @@ static void note_events(struct archive_scrubber *s)
 static bool is_pass_due(const struct archive_scrubber *s)
 {
     const struct archive_config *config = s->backup->options.config;
-    uint64_t interval_ms = config->verify_interval_ms != 0
-                               ? config->verify_interval_ms
-                               : min_u64(DEFAULT_INTERVAL_MS, config->window_ms / 2);
+    uint64_t window_ms = metadata_archive(cluster_metadata(s->backup->options.cluster))->history.window_ms;
+    uint64_t interval_ms = config->verify_interval_ms != 0 ? config->verify_interval_ms
+                                                           : min_u64(DEFAULT_INTERVAL_MS, window_ms / 2);
     return s->is_due || time_ms(s) - s->began_ms >= (int64_t)interval_ms ||
            s->began_ms > time_ms(s) + FUTURE_MAX_MS;
 }

@@ -267,6 +267,8 @@ struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Arc
         h.restore_point = h.number;
     h.id = id;
     h.previous_id = newest->id;
+    h.window_ms = newest->window_ms;
+    h.shortenings = newest->shortenings;
     /* With an equal time, this cut would hide a stale one before it from every query. */
     h.time_ms = h.full_cut_ms = time_ms > newest->time_ms ? time_ms : newest->time_ms + 1;
     h.is_final = false;

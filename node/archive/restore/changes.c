@@ -298,6 +298,7 @@ static void store_start(struct restore_change *c, const cluster_job *active)
     const Flotilla__Archive__Header *h = c->history.found;
     cluster_job next = FLOTILLA__RESTORE__CLUSTER_JOB__INIT;
     next.url = c->url;
+    next.kept_user = c->asked.kept_user;
     next.is_standby = c->asked.action == STANDBY_START;
     next.step = active != NULL ? active->step : 0;
     next.former_owner = c->history.newest->owner;
@@ -338,7 +339,7 @@ static bool adds_skipping(const struct restore_change *c, const cluster_job *job
 static bool repeats(const struct restore_change *c, const cluster_job *job)
 {
     if (job == NULL || job_phase(job) == RESTORE_FAILED || strcmp(job->url, c->url) != 0 ||
-        adds_skipping(c, job))
+        adds_skipping(c, job) || strcmp(job->kept_user, c->asked.kept_user) != 0)
         return false;
     if (c->asked.action == STANDBY_START)
         return job->is_standby && job_phase(job) != RESTORE_DONE;

@@ -104,6 +104,7 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                       .has_standby = job->is_standby,
                                       .is_assigned = true,
                                       .is_paused = !job->is_standby,
+                                      .history = metadata_archive(p->archived)->history,
                                       .paused_ms = job->is_standby ? 0 : job->restore_point_ms,
                                       .restarted_ms = job->restarted_ms,
                                       .integrity = integrity,
@@ -118,7 +119,8 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     /* Only a promotion proves that no other cluster has continued a final cut. */
     if (!job->is_final || !job->is_standby)
         offset_floor_raise_all(p->archived, offset_after_loss(job->chosen_ms, p->highest_offset));
-    status = restored_snapshot(p->archived, p->host, &meta, &p->plan->snapshot, message, message_size);
+    status = restored_snapshot(p->archived, p->host, job->kept_user, &meta, &p->plan->snapshot, message,
+                               message_size);
     slice_unref(&packed);
     slice_unref(&location);
     return status;

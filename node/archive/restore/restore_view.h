@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/async.h"
+#include "proto/security/acl.h"
 
 enum { RESTORE_MESSAGE_SIZE = 800, RESTORE_URL_SIZE = 1024 };
 
@@ -24,7 +25,8 @@ struct restore_req {
     ASYNC_HEADER;
 
     enum restore_action action;
-    bool skips_damaged;            /* For RESTORE_START and STANDBY_PROMOTE: leave out damaged partitions. */
+    bool skips_damaged; /* For RESTORE_START and STANDBY_PROMOTE: leave out damaged partitions. */
+    char kept_user[USER_NAME_MAX + 1]; /* For RESTORE_START; see restored_snapshot. */
     const char *url;               /* For both starts; copied. NULL or "" selects the setting `archive`. */
     int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest restore point. */
     bool allows_stale;             /* Likewise. */

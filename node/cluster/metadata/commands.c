@@ -140,7 +140,8 @@ static const struct command_type command_types[] = {
                                 .in_any_role = true},
     ROW(ENCRYPT_SECRETS) = {COMMAND_PLANNED, command_encrypt_secrets, .demand = SPACE_EXEMPT,
                             .in_any_role = true},
-    ROW(RECORD_DEFINITIONS_FILE) = {COMMAND_AWAITED, command_record_definitions_file, .demand = SPACE_EXEMPT},
+    ROW(RECORD_DEFINITIONS_FILE) = {COMMAND_AWAITED, command_record_definitions_file, .demand = SPACE_EXEMPT,
+                                    .in_any_role = true},
     ROW(SET_DEFAULTS) = {COMMAND_PLANNED, command_set_defaults, .demand = SPACE_EXEMPT},
 
     /* Topics and schemas. */

@@ -276,13 +276,12 @@ int command_set_defaults(struct metadata *m, const Flotilla__MetadataCommand *me
 /* Nodes have different files during a rollout, and an old one must not undo its successor. */
 int command_record_definitions_file(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    enum { DIGESTS_KEPT = 16 };
-    char *digests[DIGESTS_KEPT] = {command->record_definitions_file};
+    char *digests[DEFINITIONS_FILES_KEPT] = {command->record_definitions_file};
     Flotilla__ClusterRecord record = *m->cluster;
     record.definitions_files = digests;
     record.n_definitions_files = 1;
-    for (size_t i = 0; i < m->cluster->n_definitions_files && record.n_definitions_files < DIGESTS_KEPT;
-         i++) {
+    for (size_t i = 0;
+         i < m->cluster->n_definitions_files && record.n_definitions_files < DEFINITIONS_FILES_KEPT; i++) {
         if (strcmp(m->cluster->definitions_files[i], digests[0]) != 0) {
             digests[record.n_definitions_files++] = m->cluster->definitions_files[i];
         }

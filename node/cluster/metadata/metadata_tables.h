@@ -14,6 +14,8 @@
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 
+enum { DEFINITIONS_FILES_KEPT = 16 };
+
 enum {
     NODE_TEXT_MAX = 255,
     PRODUCER_ID_BLOCK_MAX = 1000000,

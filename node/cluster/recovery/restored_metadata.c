@@ -1,9 +1,9 @@
 /* The definitions and the access tables are changed in a copy of the metadata, whose functions keep them
  * consistent. The nodes and the replicas are then exchanged in the snapshot message. */
+#include "node/cluster/recovery/restored_metadata.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/recovery/restored_metadata.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -109,9 +109,28 @@ void restored_expect_orphans(struct metadata *archived)
 
 /* ---- users and rights ---- */
 
-/* The operator must be able to log in as before, and the archived applications with their access keys.
- * Returns false if the user has too many of those. */
-static bool add_user(struct metadata *m, const Flotilla__UserRecord *of_host)
+/* The archive wins, and what it lacks may have been revoked. The host therefore adds only the users whose
+ * names the archived cluster has never had, with their own rights. */
+struct access_merge {
+    struct metadata *result;
+    const struct metadata *archived, *host;
+};
+
+static bool is_new_user(const struct access_merge *a, const char *name)
+{
+    return metadata_user(a->host, name) != NULL && metadata_user(a->archived, name) == NULL &&
+           !metadata_user_was_seeded(a->archived, name) &&
+           a->archived->access.seeded.count < SEEDED_NAMES_MAX;
+}
+
+/* An archive without any user or rule has decided nothing about rights. */
+static bool keeps_rights_of(const struct access_merge *a, const char *name)
+{
+    const struct access_tables *t = &a->archived->access;
+    return is_new_user(a, name) || t->users.count + t->seeded.count + acl_table_count(t->acls) == 0;
+}
+
+static void put_password(struct metadata *m, const Flotilla__UserRecord *of_host)
 {
     const Flotilla__UserRecord *archived = metadata_user(m, of_host->name);
     Flotilla__UserRecord user = archived != NULL ? *archived : *of_host;
@@ -122,53 +141,54 @@ static bool add_user(struct metadata *m, const Flotilla__UserRecord *of_host)
     if (archived == NULL)
         user.n_keys = 0;
     access_tables_put_user(&m->access, &user);
-    for (size_t i = 0; i < of_host->n_keys; i++)
-        if (metadata_access_key(m, of_host->keys[i]->id) == NULL &&
-            !access_tables_add_key(&m->access, of_host->name, of_host->keys[i]))
-            return false;
-    return true;
 }
 
-static void add_rule(void *acls, const struct acl *rule)
+static void add_rule(void *data, const struct acl *rule)
 {
-    (void)acl_table_add(acls, rule); /* Both clusters may have it. */
+    const struct access_merge *a = data;
+    if (keeps_rights_of(a, rule->principal + strlen(ACL_USER_PREFIX)))
+        (void)acl_table_add(a->result->access.acls, rule); /* Both clusters may have it. */
 }
 
-static void add_quota(void *access, const struct quota_meta *quota)
+static void add_quota(void *data, const struct quota_meta *quota)
 {
-    if (access_tables_quota(access, &quota->entity) == NULL)
-        access_tables_put_quota(access, quota);
+    const struct access_merge *a = data;
+    if (quota->entity.user != NULL && is_new_user(a, quota->entity.user) &&
+        access_tables_quota(&a->result->access, &quota->entity) == NULL)
+        access_tables_put_quota(&a->result->access, quota);
 }
 
-static int add_access(struct metadata *m, const struct metadata *host, char *message, size_t message_size)
+static void add_access(struct metadata *m, const struct metadata *archived, const struct metadata *host,
+                       const char *kept_user)
 {
-    /* A user that the host has deleted may return with the same version of its password, but its sessions
-     * must not. */
+    struct access_merge a = {m, archived, host};
+    /* A session of the host must not pass for one of an archived user with the same name. */
     for (size_t i = 0; i < m->access.users.count; i++)
         ((Flotilla__UserRecord *)m->access.users.items[i])->password_changed = m->version;
     for (size_t i = 0; i < host->access.users.count; i++) {
         const Flotilla__UserRecord *user = host->access.users.items[i];
-        if (add_user(m, user))
-            continue;
-        snprintf(message, message_size,
-                 "the user %s would have more than %d access keys; delete its keys in this cluster",
-                 user->name, USER_KEYS_MAX);
-        return ERR_TOO_LARGE;
+        bool is_new = is_new_user(&a, user->name);
+        if (is_new || strcmp(user->name, kept_user) == 0)
+            put_password(m, user);
+        for (size_t k = 0; is_new && k < user->n_keys; k++)
+            (void)access_tables_add_key(&m->access, user->name,
+                                        user->keys[k]); /* The archive may have the id. */
     }
     for (size_t i = 0; i < host->access.seeded.count; i++)
         access_tables_mark_seeded(&m->access, host->access.seeded.items[i]);
-    /* The host's permission replaces the archived one, as its password does. */
-    for (size_t i = 0; i < host->access.permissions.count; i++)
-        (void)permissions_put(&m->access, host->access.permissions.items[i]);
-    acl_table_each(host->access.acls, NULL, add_rule, m->access.acls);
-    metadata_each_quota(host, add_quota, &m->access);
+    for (size_t i = 0; i < host->access.permissions.count; i++) {
+        const Flotilla__PermissionRecord *permission = host->access.permissions.items[i];
+        if (keeps_rights_of(&a, permission->user))
+            (void)permissions_put(&m->access, permission);
+    }
+    acl_table_each(host->access.acls, NULL, add_rule, &a);
+    metadata_each_quota(host, add_quota, &a);
     /* The archive lacks the later logouts of its cluster, so only the host's sessions remain valid. */
     browser_sessions_copy(&m->access.sessions, &host->access.sessions);
     if (!m->access.has_salt_secret) {
         m->access.has_salt_secret = host->access.has_salt_secret;
         memcpy(m->access.salt_secret, host->access.salt_secret, SALT_SECRET_SIZE);
     }
-    return 0;
 }
 
 /* ---- ids ---- */
@@ -204,19 +224,22 @@ static void begin_history(struct metadata *m, const struct archive_meta *archive
 
 /* ---- the snapshot ---- */
 
-/* The archive's list of files describes the archived definitions, so it stays if there is one. */
+/* The definitions-files of both clusters count as applied, because either would undo later changes. */
 static void merge_cluster_record(struct metadata *m, const struct metadata *host)
 {
     Flotilla__ClusterRecord record = *m->cluster;
     record.balancer_paused = host->cluster->balancer_paused;
-    if (record.n_definitions_files == 0) {
-        record.definitions_files = host->cluster->definitions_files;
-        record.n_definitions_files = host->cluster->n_definitions_files;
-    }
+    char *digests[2 * DEFINITIONS_FILES_KEPT];
+    const Flotilla__ClusterRecord *sources[] = {host->cluster, m->cluster};
+    record.definitions_files = digests;
+    record.n_definitions_files = 0;
+    for (size_t s = 0; s < 2; s++)
+        for (size_t i = 0; i < sources[s]->n_definitions_files && i < DEFINITIONS_FILES_KEPT; i++)
+            digests[record.n_definitions_files++] = sources[s]->definitions_files[i];
     tables_put_cluster(m, &record);
 }
 
-static int adapt(struct metadata *m, const struct metadata *host, char *message, size_t message_size)
+static void adapt(struct metadata *m, const struct metadata *host)
 {
     while (m->queues.transient.count > 0)
         tables_remove_queue(m, m->queues.transient.items[m->queues.transient.count - 1], NULL);
@@ -226,7 +249,6 @@ static int adapt(struct metadata *m, const struct metadata *host, char *message,
     m->secrets.erase_below = 0; /* The new metadata log begins with this snapshot. */
     if (m->secrets.key_id == 0)
         m->secrets.key_id = host->secrets.key_id;
-    return add_access(m, host, message, message_size);
 }
 
 static Flotilla__MetadataSnapshot *message_of(const struct metadata *m, struct arena *arena)
@@ -271,7 +293,7 @@ static int load(struct metadata *m, const struct bytes *packed, size_t from, cha
     return status;
 }
 
-int restored_snapshot(const struct metadata *archived, const struct metadata *host,
+int restored_snapshot(const struct metadata *archived, const struct metadata *host, const char *kept_user,
                       const struct archive_meta *archive, struct bytes *out, char *message,
                       size_t message_size)
 {
@@ -288,9 +310,9 @@ int restored_snapshot(const struct metadata *archived, const struct metadata *ho
     metadata_snapshot(archived, out);
     int status = load(m, out, from, message, message_size);
     out->size = from;
-    if (status == 0)
-        status = adapt(m, host, message, message_size);
     if (status == 0) {
+        adapt(m, host);
+        add_access(m, archived, host, kept_user);
         begin_history(m, archive);
         pack_for_host(m, host, archive, out);
         status = load(m, out, from, message, message_size); /* No node could start with an invalid result. */

@@ -21,10 +21,11 @@ void restored_limit_start(struct metadata *archived, uint64_t raft_group_id, int
 void restored_expect_orphans(struct metadata *archived);
 
 /* Appends to `out` the snapshot with which the restored cluster starts. It is `archived` with the nodes of
- * `host` and the placement above, with the users and rights of `host` in addition, and with `archive` as its
- * struct archive_meta. It skips the ids that the archived cluster may have assigned later, and drops what
- * belonged to that cluster's processes. Returns 0, or an error and a message for the operator. */
-int restored_snapshot(const struct metadata *archived, const struct metadata *host,
+ * `host` and the placement above, with those users of `host` that the archive has never had, with the host's
+ * password for `kept_user` (which may be ""), and with `archive` as its struct archive_meta. It skips the ids
+ * that the archived cluster may have assigned later, and drops what belonged to that cluster's processes.
+ * Returns 0, or an error and a message for the operator. */
+int restored_snapshot(const struct metadata *archived, const struct metadata *host, const char *kept_user,
                       const struct archive_meta *archive, struct bytes *out, char *message,
                       size_t message_size);
 

@@ -10,6 +10,7 @@
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/recovery/recovery.h"
+#include "node/cluster/role.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
@@ -23,6 +24,7 @@
 #include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -539,6 +541,33 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
     body.paused = paused;
     cluster_submit(session->service->cluster, &req->op,
                    METADATA_COMMAND(PAUSE_BALANCER, .pause_balancer = &body), on_done);
+}
+
+void admin_shorten_history(const struct session *session, struct admin_req *req, uint64_t window_ms,
+                           uint64_t offsets_ms, admin_cb cb)
+{
+    struct service *s = session->service;
+    char detail[AUDITED_DETAIL_SIZE];
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    snprintf(detail, sizeof(detail), "window_ms=%" PRIu64 " offsets_retention_ms=%" PRIu64, window_ms,
+             offsets_ms);
+    audit_change(session, req, "shorten-history", "cluster", "", detail);
+    if (!view_is_loaded(s)) {
+        finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "");
+    } else if (cluster_write_rejection(s->cluster) != NULL) {
+        finish_locally(s, req, ERR_NOT_PRIMARY, cluster_write_rejection(s->cluster));
+    } else if (window_ms < s->config->archive.window_ms || offsets_ms < s->config->offsets_retention_ms) {
+        finish_locally(s, req, ERR_INVALID_ARGUMENT,
+                       "the history cannot be shorter than archive-window and offsets-retention; lower those "
+                       "settings on all nodes first");
+    } else {
+        struct archive_meta wanted = *metadata_archive(view_metadata(s));
+        wanted.history.window_ms = min_u64(wanted.history.window_ms, window_ms);
+        wanted.history.offsets_ms = min_u64(wanted.history.offsets_ms, offsets_ms);
+        wanted.history.shortenings++;
+        cluster_set_archive(s->cluster, &req->op, &wanted, on_done);
+    }
 }
 
 void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,

@@ -157,6 +157,10 @@ void admin_describe_balance(const struct session *session, struct admin_req *req
                             struct bytes *report, admin_cb cb);
 /* Pauses or resumes optional balancing. */
 void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
+/* Lowers the durations of struct kept_history to at most these. Fails with ERR_INVALID_ARGUMENT if one is
+ * below this node's setting, which would raise it again. */
+void admin_shorten_history(const struct session *session, struct admin_req *req, uint64_t window_ms,
+                           uint64_t offsets_ms, admin_cb cb);
 /* Records that the definitions-file with this digest has been applied. */
 void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
                                    admin_cb cb);

@@ -9,6 +9,7 @@
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -123,10 +124,31 @@ bool backup_describe_remote_copy(const struct service *s, struct remote_copy_rep
     return r->source_count > 0 || r->has_old_keys;
 }
 
+struct kept_history backup_kept_history(const struct service *s)
+{
+    struct kept_history h = metadata_archive(view_metadata(s))->history;
+    h.window_ms = max_u64(s->bucket != NULL ? h.window_ms : 0, s->config->archive.window_ms);
+    h.offsets_ms = max_u64(h.offsets_ms, s->config->offsets_retention_ms);
+    return h;
+}
+
+static void add_history_problem(const struct service *s, struct problem_list *list)
+{
+    if (!view_is_loaded(s))
+        return;
+    struct kept_history h = backup_kept_history(s);
+    bool is_window = h.window_ms > s->config->archive.window_ms;
+    if (is_window || h.offsets_ms > s->config->offsets_retention_ms)
+        problem_add(list, PROBLEM_HISTORY_KEPT,
+                    "the setting %s does not apply, because the backup has recorded a longer one",
+                    is_window ? "archive-window" : "offsets-retention");
+}
+
 void backup_add_problems(const struct service *s, struct problem_list *list)
 {
     add_damage_problems(s, list);
     add_role_problem(s, list);
+    add_history_problem(s, list);
     add_remote_problems(s, list);
     enum backup_state state = state_of(s);
     if (state != BACKUP_OFF && backup_is_claimed(s->backup))

@@ -33,6 +33,9 @@ struct backup_report {
  */
 int backup_describe(const struct session *session, struct backup_report *report);
 
+/* Returns the durations that apply, which are at least this node's settings. The metadata must be loaded. */
+struct kept_history backup_kept_history(const struct service *s);
+
 /* What the remote records still need besides the cluster's own archive and its current key. */
 struct remote_copy_report {
     char sources[4][CONFIG_PATH_SIZE]; /* The URLs of the inherited archives. */

@@ -8,6 +8,7 @@
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static int admit(const struct session *session, enum acl_operation operation)
 {
@@ -37,6 +38,9 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
         return rv;
     if (asked->action == RESTORE_START && asked->at_ms != INT64_MAX)
         snprintf(detail, sizeof detail, "at_ms=%" PRId64, asked->at_ms);
+    if (asked->kept_user[0] != '\0')
+        snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "%skeep_login=true",
+                 detail[0] != '\0' ? " " : "");
     req->cb = cb;
     req->change = access_change_begin(session, operations[asked->action], "cluster",
                                       asked->url != NULL ? asked->url : "", detail);

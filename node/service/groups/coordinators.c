@@ -1,12 +1,13 @@
 /* Configures the group coordinators and provides them with the list of topics. */
+#include "node/service/groups/coordinators.h"
 #include "node/cluster/clock/served_time.h"
 #include "node/cluster/role.h"
 #include "node/config/memory_budget.h"
-#include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/share_members.h"
 #include "node/session/authorize.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,9 +132,12 @@ static struct groups_role role(void *data)
                                 .history = cluster_restored_producer_id(cluster)};
 }
 
+/* `served_ms` is the setting offsets-retention, which cannot shorten what the backup has recorded. */
 static int64_t age_for_served(void *data, uint64_t served_ms)
 {
-    return cluster_age_for_served(((const struct coordinators *)data)->service->cluster, served_ms);
+    const struct service *s = ((const struct coordinators *)data)->service;
+    uint64_t kept_ms = metadata_archive(cluster_metadata(s->cluster))->history.offsets_ms;
+    return cluster_age_for_served(s->cluster, max_u64(served_ms, kept_ms));
 }
 
 /* ---- rights ---- */

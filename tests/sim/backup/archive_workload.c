@@ -1,10 +1,10 @@
 /* Draws the faults of the bucket, and records what the nodes' backups report to their probes. */
+#include "tests/sim/backup/archive_workload.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
-#include "tests/sim/backup/archive_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -36,6 +36,14 @@ static void on_instant(void *data, const struct backup *b, uint64_t round)
     a->is_at_target |= a->target != NULL && a->target->round == round && a->target->hash == instant.hash;
 }
 
+/* The archive has recorded its window by now, so the audit still expects all of it. */
+static void shorten_window_setting(struct archive_workload *a)
+{
+    CLUSTER_FOR_EACH_NODE (n, a->cluster)
+        if (n->node != NULL)
+            n->node->config.archive.window_ms = a->cluster->options.archive_window_ms / 8;
+}
+
 static void on_confirmed(void *data, uint64_t round, uint64_t restore_point_id)
 {
     struct archive_workload *a = data;
@@ -43,6 +51,7 @@ static void on_confirmed(void *data, uint64_t round, uint64_t restore_point_id)
     while (instant->round != round)
         instant--;
     instant->restore_point_id = restore_point_id;
+    shorten_window_setting(a);
     if (instant->at_ns > a->confirmed_ns)
         a->confirmed_ns = instant->at_ns;
     if (a->verbose)

@@ -662,7 +662,7 @@ static void assert_whole_restore_drops_job(void)
 {
     struct bytes snapshot = {0};
     struct metadata *restored = metadata_create();
-    assert_int_equal(restored_snapshot(metadata(), metadata(), metadata_archive(metadata()), &snapshot,
+    assert_int_equal(restored_snapshot(metadata(), metadata(), "", metadata_archive(metadata()), &snapshot,
                                        message, sizeof message),
                      0);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);

@@ -87,7 +87,7 @@ static struct metadata *restore(struct metadata *archived, struct metadata *host
     struct bytes packed;
     struct metadata *m = metadata_create();
     bytes_init(&packed);
-    if (restored_snapshot(archived, host, &paused, &packed, message, sizeof message) != 0)
+    if (restored_snapshot(archived, host, "kept", &paused, &packed, message, sizeof message) != 0)
         fail_msg("%s", message);
     assert_int_equal(metadata_restore(m, packed.data, packed.size), 0);
     bytes_close(&packed);
@@ -228,26 +228,48 @@ static void add_user(struct metadata *m, const char *name, const char *password,
     m->access.has_salt_secret = true;
 }
 
-static void test_users_of_both_clusters_stay_and_the_host_password_wins(void **state)
+static void test_host_adds_only_users_that_the_archive_never_had(void **state)
 {
+    static const struct {
+        const char *name, *password;
+        bool is_archived;
+    } users[] = {{"admin", "archived", true},
+                 {"kept", "of-host", true},
+                 {"deleted", NULL, true},
+                 {"operator", "of-host", false}};
     (void)state;
-    struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
-    add_user(m, "admin", "old", 'A');
-    add_user(m, "shop", "both", 'B');
-    add_user(host, "admin", "new", 'C');
-    add_user(host, "operator", "both", 'D');
-    m->secrets.key_id = 11;
-    host->secrets.key_id = 12;
-    const struct scram_verifier wanted = user_verifier(metadata_user(host, "admin"), SCRAM_SHA_256);
-    m = restore(m, host);
-    assert_int_equal(metadata_user_count(m), 3);
-    assert_memory_equal(user_verifier(metadata_user(m, "admin"), SCRAM_SHA_256).stored_key, wanted.stored_key,
-                        32);
-    assert_int_equal(metadata_user(m, "admin")->n_keys, 2);
-    assert_int_equal(metadata_user(m, "operator")->n_keys, 1);
-    assert_int_equal(acl_table_count(metadata_acls(m)), 3);
-    assert_int_equal(metadata_secrets(m)->key_id, 11);
-    metadata_destroy(m);
+    for (size_t i = 0; i < sizeof users / sizeof users[0]; i++) {
+        struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
+        const char *name = users[i].name;
+        char principal[32];
+        snprintf(principal, sizeof principal, "User:%s", name);
+        const struct acl rule = {ACL_TOPIC, ACL_LITERAL, "t", principal, "*", ACL_READ, ACL_ALLOW};
+        const struct quota_meta quota = {{.user_scope = QUOTA_NAMED, .user = name}, {1000}, 0};
+        add_user(m, users[i].is_archived ? name : "other", "archived", 'A');
+        if (users[i].password == NULL)
+            access_tables_put_user(&m->access, &(Flotilla__UserRecord){.name = (char *)name});
+        add_user(host, name, "of-host", 'B');
+        acl_table_add(host->access.acls, &rule);
+        access_tables_put_quota(&host->access, &quota);
+        const struct metadata *winner =
+            users[i].password != NULL && strcmp(users[i].password, "archived") == 0 ? m : host;
+        const struct scram_verifier wanted = user_verifier(metadata_user(winner, name), SCRAM_SHA_256);
+        m->secrets.key_id = 11;
+        host->secrets.key_id = 12;
+        m = restore(m, host);
+        assert_int_equal(metadata_secrets(m)->key_id, 11);
+        assert_int_equal(acl_table_count(metadata_acls(m)), 1 + !users[i].is_archived);
+        assert_int_equal(access_tables_quota(&m->access, &quota.entity) == NULL, users[i].is_archived);
+        const Flotilla__UserRecord *user = metadata_user(m, name);
+        assert_int_equal(user == NULL, users[i].password == NULL);
+        if (user != NULL) {
+            struct scram_verifier found = user_verifier(user, SCRAM_SHA_256);
+            assert_memory_equal(found.stored_key, wanted.stored_key, 32);
+            assert_int_equal(user->n_keys, 1);
+            assert_int_equal(user->keys[0]->id[ACCESS_KEY_ID_LENGTH - 1], users[i].is_archived ? 'A' : 'B');
+        }
+        metadata_destroy(m);
+    }
 }
 
 static struct acl rule_of_app(const char *queue)
@@ -310,10 +332,10 @@ static void test_hashes_permissions_and_policies_survive(void **state)
     import_app(m, "old", 'A');
     import_app(host, "new", 'B');
     set_permission(m, "a", "archived");
-    set_permission(m, "b", "replaced");
+    set_permission(m, "b", "contested");
     set_permission(host, "b", "of-host");
-    acl_table_add(host->access.acls, &by_hand);
-    set_permission(host, "c", "by-hand");
+    acl_table_add(m->access.acls, &by_hand);
+    set_permission(m, "c", "by-hand");
     Flotilla__VhostRecord vhost = FLOTILLA__VHOST_RECORD__INIT;
     vhost.name = "/";
     vhost.default_queue_type = "quorum";
@@ -324,22 +346,23 @@ static void test_hashes_permissions_and_policies_survive(void **state)
         for (int attempt = 0; attempt < 2; attempt++)
             apply(m, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = digest));
     apply(host, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = "of-host"));
-    const struct imported_password wanted = user_imported(metadata_user(host, "app"));
+    const struct imported_password wanted = user_imported(metadata_user(m, "app"));
     m = restore(m, host);
     assert_string_equal(metadata_vhost(m, "/")->default_queue_type, "quorum");
-    assert_int_equal(metadata_cluster(m)->n_definitions_files, 16);
-    assert_string_equal(metadata_cluster(m)->definitions_files[15], "k");
+    assert_int_equal(metadata_cluster(m)->n_definitions_files, 17);
+    assert_string_equal(metadata_cluster(m)->definitions_files[0], "of-host");
+    assert_string_equal(metadata_cluster(m)->definitions_files[16], "k");
     const Flotilla__UserRecord *app = metadata_user(m, "app");
-    assert_int_equal(app->n_keys, 2);
+    assert_int_equal(app->n_keys, 1);
     assert_int_equal(user_imported(app).algorithm, PASSWORD_SHA_256);
     assert_memory_equal(user_imported(app).salt, wanted.salt, sizeof wanted.salt);
     assert_memory_equal(user_imported(app).verifier.stored_key, wanted.verifier.stored_key, 32);
     assert_string_equal(metadata_permission(m, "app", PERMISSION_VHOST, "a", "")->read, "archived");
-    assert_true(app_reads(m, "archived") && app_reads(m, "of-host") && !app_reads(m, "replaced"));
+    assert_true(app_reads(m, "archived") && !app_reads(m, "of-host") && app_reads(m, "contested"));
     set_permission(m, "a", "");
     set_permission(m, "b", "");
     set_permission(m, "c", "");
-    assert_true(!app_reads(m, "archived") && !app_reads(m, "of-host") && app_reads(m, "by-hand"));
+    assert_true(!app_reads(m, "archived") && !app_reads(m, "contested") && app_reads(m, "by-hand"));
     policy.is_deleted = true; /* This fails unless the policy exists. */
     assert_int_equal(tables_put_policy(m, &policy), 0);
     metadata_destroy(m);
@@ -352,7 +375,7 @@ static void test_archive_of_a_higher_feature_level_is_rejected(void **state)
     struct bytes packed;
     bytes_init(&packed);
     m->feature_level = host->feature_level + 1;
-    assert_int_equal(restored_snapshot(m, host, &paused, &packed, message, sizeof message),
+    assert_int_equal(restored_snapshot(m, host, "kept", &paused, &packed, message, sizeof message),
                      ERR_UNSUPPORTED_VERSION);
     assert_non_null(strstr(message, "upgrade"));
     bytes_close(&packed);
@@ -417,7 +440,8 @@ static void replace_data(struct local_nodes *c, unsigned index, struct model *mo
     for (uint32_t id = 1; id <= c->count; id++)
         node_set_add(&log.voters, id);
     bytes_init(&snapshot);
-    assert_int_equal(restored_snapshot(archived, host, &paused, &snapshot, message, sizeof message), 0);
+    assert_int_equal(restored_snapshot(archived, host, "kept", &paused, &snapshot, message, sizeof message),
+                     0);
     model_node_open(&n, model, c->hosts[index], directory, index + 1, journal_owner);
     filler_fill(n.filler, targets, count, model_node_done, &n);
     assert_int_equal(model_node_await(&n), 0);
@@ -516,7 +540,7 @@ int main(void)
         cmocka_unit_test(test_placement_spans_racks_and_changes_little_with_a_new_node),
         cmocka_unit_test(test_nothing_refers_to_the_old_nodes),
         cmocka_unit_test(test_ids_skip_those_of_both_clusters),
-        cmocka_unit_test(test_users_of_both_clusters_stay_and_the_host_password_wins),
+        cmocka_unit_test(test_host_adds_only_users_that_the_archive_never_had),
         cmocka_unit_test(test_hashes_permissions_and_policies_survive),
         cmocka_unit_test(test_archive_of_a_higher_feature_level_is_rejected),
         cmocka_unit_test(test_ordinary_nodes_serve_the_sealed_logs),

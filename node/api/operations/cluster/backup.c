@@ -68,6 +68,31 @@ static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity)
     return list;
 }
 
+static const struct field kept_fields[] = {
+    INTEGER_IN("window_ms", REQUIRED, 1, INT64_MAX, "How long restore points are kept."),
+    INTEGER_IN("offsets_retention_ms", REQUIRED, 1, INT64_MAX,
+               "How long the offsets of unused groups are kept."),
+    {0},
+};
+
+static void set_history(const struct service *s, json_t *result)
+{
+    struct kept_history kept = backup_kept_history(s);
+    uint64_t window_ms = s->config->archive.window_ms, offsets_ms = s->config->offsets_retention_ms;
+    set_known(result, "window_ms", (int64_t)kept.window_ms);
+    set_known(result, "offsets_retention_ms", (int64_t)kept.offsets_ms);
+    if (window_ms < kept.window_ms || offsets_ms < kept.offsets_ms)
+        json_object_set_new(result, "shorter_settings",
+                            json_pack("{sI sI}", "window_ms", (json_int_t)window_ms, "offsets_retention_ms",
+                                      (json_int_t)offsets_ms));
+}
+
+static void shorten_history(struct api_call *call)
+{
+    admin_shorten_history(call->session, api_admin_req(call), (uint64_t)api_integer(call, "window_ms", 0),
+                          (uint64_t)api_integer(call, "offsets_retention_ms", 0), api_finish_admin);
+}
+
 static const struct field status_fields[] = {
     STRING("state", REQUIRED,
            "off, starting, current, damaged, behind, conflict, or inactive if the cluster's mode writes no "
@@ -76,7 +101,10 @@ static const struct field status_fields[] = {
     STRING("url", OPTIONAL, "The setting archive of the responding node."),
     INTEGER("time_ms", REQUIRED, "The cluster's time, in milliseconds since 1970."),
     INTEGER("interval_ms", REQUIRED, "The setting archive-interval."),
-    INTEGER("window_ms", REQUIRED, "The setting archive-window."),
+    INTEGER("window_ms", REQUIRED, "How long restore points are kept."),
+    INTEGER("offsets_retention_ms", REQUIRED, "How long the offsets of unused groups are kept."),
+    OBJECT("shorter_settings", OPTIONAL, kept_fields,
+           "The settings of the responding node, if one is shorter. shortenHistory applies them."),
     INTEGER("lag_ms", OPTIONAL, "For how long acknowledged writes may be missing from the archive."),
     INTEGER("newest_ms", OPTIONAL,
             "The newest restore point. An idle cluster adds none, so it can be older than the lag."),
@@ -108,9 +136,9 @@ static void get_backup(struct api_call *call)
         api_fail(call, status, NULL);
         return;
     }
-    json_t *result = json_pack("{ss sI sI sI s[]}", "state", states[r.state], "time_ms", (json_int_t)r.now_ms,
-                               "interval_ms", (json_int_t)r.config->interval_ms, "window_ms",
-                               (json_int_t)r.config->window_ms, "gaps");
+    json_t *result = json_pack("{ss sI sI s[]}", "state", states[r.state], "time_ms", (json_int_t)r.now_ms,
+                               "interval_ms", (json_int_t)r.config->interval_ms, "gaps");
+    set_history(call->service, result);
     set_text(result, "cluster_mode", backup_cluster_mode(call->service));
     set_text(result, "url", r.config->url);
     remote_copy_describe(call, result);
@@ -323,6 +351,9 @@ static void cancel_verification(struct api_call *call)
 const struct api_operation backup_operations[] = {
     {"getBackup", "GET", "/v1/backup", "Get the state, lag and window of the backup",
      "describe on the cluster", .result = status_fields, .gate = API_GATE_NONE, .run = get_backup},
+    {"shortenHistory", "POST", "/v1/backup/shorten",
+     "Keep restore points and unused offsets for a shorter time", "alter on the cluster", .body = kept_fields,
+     .is_idempotent = true, .run = shorten_history},
     {"listRestorePoints", "GET", "/v1/backup/restore-points", "List the restore points of an archive",
      "describe on the cluster; alter with a URL", list_parameters, .result = list_result,
      .gate = API_GATE_NONE, .run = list_restore_points},

@@ -115,6 +115,8 @@ static void submit(struct api_call *call, enum restore_action action)
                                     .at_ms = api_integer(call, "at_ms", INT64_MAX),
                                     .allows_stale = api_boolean(call, "allow_stale"),
                                     .is_planned = api_boolean(call, "planned")};
+    if (api_boolean(call, "keep_login"))
+        memcpy(req->req.kept_user, call->session->user, sizeof(req->req.kept_user));
     int rv = admin_restore(call->session, req, on_changed);
     if (rv != 0)
         api_fail(call, rv, NULL);
@@ -169,6 +171,7 @@ static void accept_writes(struct api_call *call)
 static const struct field restore_fields[] = {
     URL_FIELD,
     SKIP_FIELD,
+    BOOLEAN("keep_login", OPTIONAL, "The caller keeps its password, instead of the archived one."),
     INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
     BOOLEAN("allow_stale", OPTIONAL,
             "Also accepts a state in which some partitions are older than the rest."),

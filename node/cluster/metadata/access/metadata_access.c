@@ -66,6 +66,8 @@ void access_tables_put_user(struct access_tables *t, const Flotilla__UserRecord 
         free(sorted_set_remove(&t->keys, former->keys[i]->id, compare_key));
     if (user->n_verifiers == 0 && user->imported == NULL) {
         permissions_remove_user(t, user->name);
+        if (former != NULL && t->seeded.count < SEEDED_NAMES_MAX)
+            access_tables_mark_seeded(t, user->name);
     } else {
         Flotilla__UserRecord *copy = definition_copy(&user->base);
         sorted_set_insert(&t->users, copy->name, compare_user, copy);

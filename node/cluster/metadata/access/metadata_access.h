@@ -13,6 +13,7 @@
  * them, so a different value changes the format. */
 enum {
     USERS_MAX = 10000,
+    SEEDED_NAMES_MAX = 10000, /* Beyond this, the names of deleted users are not recorded. */
     USER_KEYS_MAX = 4,
     ACCESS_KEYS_MAX = 10000,
     ACLS_MAX = 100000,
@@ -42,8 +43,8 @@ struct user_key {
 };
 const struct user_key *metadata_access_key(const struct metadata *m, const char *id); /* NULL if unknown. */
 
-/* Returns true if a node has ever proposed this name as an initial user, even if the user existed already or
- * has been deleted since. Such a name is never seeded again. */
+/* Returns true if a node has ever proposed this name as an initial user, or if a user of this name has been
+ * deleted. Such a name is never seeded again. */
 bool metadata_user_was_seeded(const struct metadata *m, const char *name);
 
 enum { SALT_SECRET_SIZE = 32 };

@@ -112,6 +112,9 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->role = a->role;
     record->has_standby = a->has_standby;
     record->is_assigned = a->is_assigned;
+    record->window_ms = a->history.window_ms;
+    record->offsets_ms = a->history.offsets_ms;
+    record->shortenings = a->history.shortenings;
     record->is_paused = a->is_paused;
     record->paused_ms = a->paused_ms;
     record->is_frozen = a->is_frozen;
@@ -149,6 +152,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
     *a = (struct archive_meta){.revision = record->revision,
                                .owner = record->owner,
                                .ownership = decode_ownership(record),
+                               .history = {record->window_ms, record->offsets_ms, record->shortenings},
                                .role = (enum cluster_role)record->role,
                                .has_standby = record->has_standby,
                                .is_assigned = record->is_assigned,

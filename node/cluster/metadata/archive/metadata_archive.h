@@ -36,6 +36,13 @@ bool archive_is_own_cut(const struct archive_ownership *o, uint64_t id);
 /* Makes `id` the first of the own cuts, which may drop the last. */
 void archive_add_own_cut(struct archive_ownership *o, uint64_t id);
 
+/* How long a cluster with a backup keeps its history. A longer setting raises a duration, and only a command
+ * lowers it. A restore preserves them. */
+struct kept_history {
+    uint64_t window_ms, offsets_ms; /* The longest archive-window and offsets-retention, or 0. */
+    uint64_t shortenings;           /* Counts those commands. */
+};
+
 struct archive_meta {
     uint64_t revision; /* A random number that changes with any other field. */
     /* A random number that names this cluster in its cuts, or 0 before the first. The cluster id will not
@@ -52,6 +59,7 @@ struct archive_meta {
     /* Identifies the URL at which the cluster has seen a cut of its own since then, or 0. If that URL has no
      * cuts, they were lost, and the archive is not merely new. */
     uint64_t location;
+    struct kept_history history;
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
     ProtobufCBinaryData integrity; /* A packed flotilla.archive.Integrity, for node/archive/backup. */

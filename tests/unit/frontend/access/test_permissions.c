@@ -86,6 +86,7 @@ static const struct rule_row native_rows[] = {
     {CALL("cancelVerification", "{}"), {CLUSTER(ALTER)}},
     {CALL("takeOverBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("releaseBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
+    {CALL("shortenHistory", "{'window_ms': 1, 'offsets_retention_ms': 1}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_ARGUMENT},
     {CALL("restartBackup", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CONFIG},
     {CALL("getRestore", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("startRestore", "{}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_ARGUMENT},

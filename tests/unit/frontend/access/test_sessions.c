@@ -277,8 +277,9 @@ static struct metadata *copy_metadata(void)
 static struct metadata *restore(const struct metadata *archived, const struct metadata *host)
 {
     struct bytes snapshot = {0};
-    assert_int_equal(restored_snapshot(archived, host, &(struct archive_meta){.revision = 1, .owner = 1},
-                                       &snapshot, body, sizeof(body)),
+    assert_int_equal(restored_snapshot(archived, host, LOCAL_NODES_ADMIN,
+                                       &(struct archive_meta){.revision = 1, .owner = 1}, &snapshot, body,
+                                       sizeof(body)),
                      0);
     return unpack(&snapshot);
 }
