@@ -292,6 +292,37 @@ def check_queue(c):
     fails(c, "already exists", "restore", "--queue", "q", "--as", "q2")
 
 
+def test_partitions_of_every_kind_work_after_they_were_left_out():
+    def use(c, value):
+        c.tool("queue", "send", "q", input=value + "\n")
+        assert succeeds(c, "queue", "receive", "q") == value + "\n"
+        for topic in "t", "table":
+            c.tool("produce", topic, "--key-separator", ":", input=f"key:{value}\n")
+            assert succeeds(c, "consume", topic, "--group", "g", "--from", "beginning", "-n", "1") == value + "\n"
+        assert succeeds(c, "queue", "receive", "attached") == value + "\n"
+
+    with archived_cluster("--nodes", "1") as lost:
+        lost.tool("topic", "create", "table", "--partitions", "1", "--config", "cleanup.policy=compact")
+        lost.tool("queue", "create", "q", "--partitions", "1")
+        lost.tool("queue", "create", "attached", "--topic", "t")
+        use(lost, os.urandom(20000).hex())
+        await_restore_point(lost)
+        before = set(glob.glob(lost.archive + "/data/*"))
+        lost.tool("backup", "restart")  # All partitions then share one object.
+        await_restore_point(lost)
+        lost.tool("topic", "create", "intact", "--partitions", "1")
+        lost.tool("produce", "intact", input="kept\n")
+        await_restore_point(lost)
+        lost.local("destroy")
+        os.unlink(max(set(glob.glob(lost.archive + "/data/*")) - before, key=os.path.getsize))
+        with cluster("--nodes", "1", "--archive-key", lost.archive + ".key") as c:
+            fails(c, "--skip-damaged", "restore", lost.archive, status=4)
+            output = succeeds(c, "restore", lost.archive, "--skip-damaged")
+            assert all(name in output for name in (" t/0", "table/0", "queue q/0", "__consumer_offsets/")) and "intact" not in output, output
+            assert succeeds(c, "consume", "intact", "--from", "beginning", "-n", "1") == "kept\n"
+            use(c, "new")
+
+
 def test_restore_of_one_topic_or_queue():
     with archived_cluster() as c:
         check_deleted_topic(c)
