@@ -159,8 +159,6 @@ static void count_cut(struct archive_verify *v)
         r->newest_whole_restore_point = v->number;
         r->newest_whole_restore_point_ms = v->restore_point_ms;
     }
-    if (v->position != NULL && v->is_restore_point && !v->lacks_catalog)
-        v->position->cut = v->number;
     env_timer_start(v->env, &v->pause, pause_ms(v, v->cut_bytes) * NS_PER_MS, load_next_cut);
 }
 
@@ -223,6 +221,10 @@ static void on_remote_objects(void *data, int status, const char *message)
         return;
     }
     v->is_whole &= remote_check_is_intact(v->remote, &v->catalog);
+    if (v->position != NULL && v->is_restore_point && v->number > v->position->cut) {
+        v->position->cut = v->number;
+        v->position->remote_offset = 0;
+    }
     end_cut(v);
 }
 
@@ -299,6 +301,18 @@ static void on_fetched(struct fetch *f)
     fetch_destroy(f);
 }
 
+/* A resumed check begins at the last complete restore point, to learn which objects of the next one are new.
+ */
+static void skip_passed_remote_objects(struct archive_verify *v)
+{
+    const Flotilla__Archive__Position *p = v->position;
+    if (!v->has_resumed && p->cut != 0)
+        remote_check_skip(v->remote, &v->catalog, UINT64_MAX, 0);
+    else if (p->remote_offset != 0 && catalog_group(&v->catalog, p->remote_group) != NULL)
+        remote_check_skip(v->remote, &v->catalog, p->remote_group, p->remote_offset);
+    v->has_resumed = true;
+}
+
 static void read_objects(struct archive_verify *v)
 {
     while (v->next_extent < v->extent_count && v->fetch_count < (v->position != NULL ? 1 : FETCHES_MAX)) {
@@ -319,10 +333,8 @@ static void read_objects(struct archive_verify *v)
         return;
     if (v->damaged_objects.count > 0)
         each_extent(v, check_intact);
-    if (v->is_restore_point && v->position != NULL && !v->has_resumed) {
-        remote_check_resume(v->remote, &v->catalog, v->position);
-        v->has_resumed = true;
-    }
+    if (v->is_restore_point && v->position != NULL)
+        skip_passed_remote_objects(v);
     if (!v->is_restore_point || !remote_check_restore_point(v->remote, &v->catalog))
         on_remote_objects(v, 0, "");
 }

@@ -259,20 +259,16 @@ static void on_walked(struct remote_walk *w, int status)
     }
 }
 
-void remote_check_resume(struct remote_check *c, const struct catalog *catalog,
-                         const Flotilla__Archive__Position *position)
+void remote_check_skip(struct remote_check *c, const struct catalog *catalog, uint64_t raft_group_id,
+                       int64_t offset)
 {
-    if (position->cut == 0 &&
-        (position->remote_offset == 0 || catalog_group(catalog, position->remote_group) == NULL))
-        return;
     for (c->position = catalog->groups.next; c->position != &catalog->groups;
          c->position = c->position->next) {
-        if (position->cut == 0 && current(c)->id == position->remote_group) {
-            progress(c)->resumed_end = position->remote_offset;
-            return;
-        }
+        bool is_last = current(c)->id == raft_group_id;
         if (current(c)->remote.sequence != 0)
-            progress(c)->resumed_end = INT64_MAX;
+            progress(c)->resumed_end = is_last ? offset : INT64_MAX;
+        if (is_last)
+            return;
     }
 }
 

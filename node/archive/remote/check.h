@@ -27,9 +27,10 @@ void remote_check_destroy(struct remote_check *c); /* Accepts NULL. */
  * point. */
 void remote_check_follow_inheritance(struct remote_check *c, const struct bucket_options *options);
 
-/* Makes the check omit the objects of its first restore point that lie before the position. */
-void remote_check_resume(struct remote_check *c, const struct catalog *catalog,
-                         const Flotilla__Archive__Position *position);
+/* Makes the check omit the objects of its next restore point up to this offset of this Raft group, in the
+ * catalog's order. With a group that the catalog lacks, it omits all. */
+void remote_check_skip(struct remote_check *c, const struct catalog *catalog, uint64_t raft_group_id,
+                       int64_t offset);
 
 /* Starts to check a restore point, whose catalog must stay unchanged until `done`. Returns false, and does
  * not call `done`, if there is nothing to read. */

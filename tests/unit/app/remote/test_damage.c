@@ -209,7 +209,7 @@ static void test_slow_pass_ends_although_no_controller_lasts(void **state)
     CALL("restartBackup", "{}"); /* This begins a pass. */
     run(LIFETIME_MS);
     for (unsigned i = 0; backup_status(service(0)->backup)->verified_ms < began_ms + SETTLE_MS; i++) {
-        assert_true(i < 20);
+        assert_true(i < 10);
         restart_all();
         run(LIFETIME_MS);
     }
