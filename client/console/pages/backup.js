@@ -158,11 +158,17 @@ const askToPromote = ({ final, restore_point_ms }) => ask({
   submit: () => change('POST', 'standby/promote', { planned: final }).then(() => 'Started the promotion.'),
 });
 
+const askToSkipDamage = () => ask({
+  title: 'Leave out the damaged partitions?', action: 'Leave them out', danger: true, retype: 'lose',
+  text: 'The promotion continues without the archived records of each partition that needs a damaged object.',
+  submit: () => change('POST', 'standby/promote', { skip_damaged: true }).then(() => 'The promotion continues.'),
+});
+
 /** The restore or the standby that this cluster is, or results from. */
 const ClusterRestore = component(() => {
   const restore = resource(() => 'restore', { everyMs: 1000 });
   return () => {
-    const job = restore.data, phase = job && (PHASES[job.phase] ?? (job.paused && 'Paused'));
+    const job = restore.data, phase = job && (PHASES[job.phase] ?? (job.paused ? 'Paused' : job.left_out && 'Incomplete'));
     if (['waiting', 'unassigned'].includes(job?.cluster_mode)) return waitReport(job);
     return phase && html`
       <section class="stack ${restore.error && 'stale'}">
@@ -175,6 +181,8 @@ const ClusterRestore = component(() => {
           <p class="note ${job.stuck || job.phase === 'failed' ? 'bad' : 'warn'}">
             ${fmt.sentence(job.obstacle)}
             ${job.earlier_restore_point_ms > 0 && `The restore point ${fmt.time(job.earlier_restore_point_ms)} does not need that object.`}
+            ${job.standby && job.phase !== 'following' && job.obstacle.includes('--skip-damaged')
+              && html`<button class="danger" onclick=${askToSkipDamage}>Leave out</button>`}
           </p>`}
         ${job.promotion_failure && html`<p class="note bad">The last promotion did not happen: ${job.promotion_failure}.</p>`}
         <div class="card stack">

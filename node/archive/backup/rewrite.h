@@ -15,10 +15,10 @@ struct damaged_objects {
 };
 
 struct rewrite_policy {
-    struct damaged_objects damaged;
     uint64_t final_bytes;  /* An extent of this size is not merged. */
     unsigned merge_count;  /* This many extents of one level are merged. */
     struct id_map emptied; /* The ids of the objects whose extents move to new ones. */
+    struct damaged_objects damaged;
 };
 
 /* Replaces `emptied`. It selects the objects from before `settled_ms` that are less than half used, and those

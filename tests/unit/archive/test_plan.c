@@ -38,7 +38,9 @@ static int set_up(void **state)
 {
     static uint32_t voters[NODES] = {1, 2, 3};
     (void)state;
-    m = (struct model){.policy = {FINAL_BYTES, MERGE_COUNT, {0}}, .terms = {2, 2, 2}, .previous_term = 2};
+    m = (struct model){.policy = {.final_bytes = FINAL_BYTES, .merge_count = MERGE_COUNT},
+                       .terms = {2, 2, 2},
+                       .previous_term = 2};
     catalog_init(&m.catalog);
     flotilla__archive__image__init(&m.metadata);
     m.metadata.term = m.metadata.last_term = 2;
