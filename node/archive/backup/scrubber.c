@@ -220,17 +220,17 @@ static void read_next(struct env_timer *timer)
 
 /* ---- passes ---- */
 
-/* A slow pass meets many objects that the sweep has deleted. */
+/* A slow pass meets many objects that the sweep has deleted, which are no suspects. A listed one stays
+ * all the same, because the pass does not meet it again at the later cuts that may need it. */
 static void on_suspected(void *data, const archive_damage *d)
 {
     struct archive_scrubber *s = data;
     const struct backup_coordinator *c = s->coordinator;
-    if (d->witness_cut + 1 < c->sweeper.kept_from && !is_needed(&c->catalog, d))
-        return;
     const archive_damage *cover = damage_find_cover(&s->unmet, d);
     if (cover != NULL)
         damage_remove(&s->unmet, index_of(&s->unmet, cover));
-    damage_suspect(s->backup, d);
+    if (d->witness_cut + 1 >= c->sweeper.kept_from || is_needed(&c->catalog, d))
+        damage_suspect(s->backup, d);
 }
 
 static void on_verified(void *data)
@@ -239,6 +239,8 @@ static void on_verified(void *data)
     if (archive_verify_report(s->verify)->status == 0) {
         s->is_in_pass = false;
         s->verified_ms = time_ms(s);
+    } else {
+        clear(&s->unmet); /* A resumed pass can miss the objects of cuts that were swept meanwhile. */
     }
     archive_verify_destroy(s->verify);
     s->verify = NULL;
