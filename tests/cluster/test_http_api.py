@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -932,8 +933,26 @@ def test_backup():
         eventually(lambda: api("GET", "/backup/verification")["state"] == "passed")
         api("DELETE", "/backup/verification")
         api("POST", "/backup/take-over", status=409)
-        api("POST", "/backup/release")
         api("POST", "/backup/restart")
+
+        # The cluster returns to a copy of its disk that is behind the archive.
+        c.local("stop")
+        shutil.copytree(c.directory, directory + "/copy")
+        started_ms = time.time() * 1000
+        c.local("start")
+        eventually(lambda: api("GET", "/backup").get("newest_ms", 0) > started_ms)
+        c.local("stop")
+        shutil.rmtree(c.directory)
+        shutil.move(directory + "/copy", c.directory)
+        c.local("start")
+        eventually(lambda: "take-over" in api("GET", "/backup").get("failure", "") and api("GET", "/backup")["state"] == "conflict")
+        api("POST", "/backup/restart", status=409)
+        api("POST", "/backup/take-over")
+        eventually(lambda: api("GET", "/backup")["state"] == "current")
+        assert "Claimed" in c.tool("backup", "status")
+        c.tool("backup", "release")
+        eventually(lambda: "claimed" not in api("GET", "/backup"))
+        api("POST", "/backup/release")
 
 
 def await_switch(api):

@@ -391,8 +391,11 @@ void cluster_init_copy(struct sim_cluster *c, const struct sim_cluster *original
 {
     init_without_nodes(c, sim_create(sim_random(original->sim, UINT64_MAX)), &original->options,
                        original->counters);
-    for (unsigned i = 0; i < original->count; i++)
-        create_node(c)->config = original->nodes[i].config;
+    for (unsigned i = 0; i < original->count; i++) {
+        struct sim_node *n = create_node(c);
+        n->config = original->nodes[i].config;
+        n->config.webhook_hosts[0] = '\0'; /* The endpoint is in the other simulation. */
+    }
     for (const struct sim_node *n = original->nodes; n < original->nodes + original->count; n++) {
         struct sim_host *host = c->nodes[n->disk_of - 1].host;
         sim_host_kill(host);

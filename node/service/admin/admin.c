@@ -14,6 +14,7 @@
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
+#include "node/service/admin/admin_backup.h"
 #include "node/service/admin/control.h"
 #include "node/service/metadata_view.h"
 #include "node/service/removal/removal.h"

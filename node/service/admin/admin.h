@@ -11,7 +11,6 @@
 #ifndef SERVICE_ADMIN_ADMIN_H
 #define SERVICE_ADMIN_ADMIN_H
 
-#include "node/archive/backup/commands.h"
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
@@ -164,9 +163,6 @@ void admin_shorten_history(const struct session *session, struct admin_req *req,
 /* Records that the definitions-file with this digest has been applied. */
 void admin_record_definitions_file(const struct session *session, struct admin_req *req, const char *digest,
                                    admin_cb cb);
-/* Runs backup_submit. Fails with ERR_INVALID_CONFIG if the cluster writes no archive. */
-void admin_command_backup(const struct session *session, struct admin_req *req, enum backup_command command,
-                          admin_cb cb);
 
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);

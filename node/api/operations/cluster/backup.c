@@ -3,6 +3,7 @@
 #include "node/api/operations/cluster/remote_copy.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
+#include "node/service/admin/admin_backup.h"
 #include "node/service/backup/backup_state.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/metadata_view.h"
