@@ -57,6 +57,9 @@ struct backup_coordinator {
     /* The newest cut of the last listing if it was this cluster's, and otherwise 0. A successful write proves
      * less, because another owner's sweep frees old numbers. */
     uint64_t listed_cut;
+    bool must_skip;      /* The cluster may have lost records that the archive has, and has not skipped their
+                            offsets. */
+    int64_t takeover_ms; /* The restarted_ms of the last takeover that has set `must_skip`. */
     uint64_t revoking_cut_id;    /* A demotion ends once this cut has been listed. */
     bool is_claimed;             /* See Status. */
     uint64_t protected_until_ms; /* After a release, the env_now_ms by which a running claimant has claimed

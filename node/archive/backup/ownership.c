@@ -4,8 +4,11 @@
  * The controller commits the random id of each cut to the metadata log before it writes the cut. A cluster
  * continues the archive only if it knows the id of the newest cut. */
 #include "node/archive/backup/coordinator.h"
+#include "node/cluster/metadata/commands.h"
+#include "node/cluster/recovery/offset_floor.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 
 uint64_t backup_location(const struct backup *b)
@@ -82,6 +85,28 @@ void coordinator_release_claim(struct backup_coordinator *c)
     bucket_delete(options(c)->bucket, &c->request, ARCHIVE_CLAIM, on_claim_deleted);
 }
 
+/* ---- lost records ---- */
+
+static void on_skipped(struct backup_coordinator *c)
+{
+    c->must_skip = false;
+    coordinator_end_round(c, 0);
+}
+
+/* Clients may have read the records that only the other cluster has, so no new record may get their offsets.
+ */
+static void skip_offsets(struct backup_coordinator *c)
+{
+    Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
+    int64_t end_offset = 0;
+    LIST_FOR_EACH (node, &c->catalog.groups)
+        end_offset = max_i64(end_offset, LIST_ITEM(node, struct catalog_group, node)->end_offset);
+    body.offset_floor = offset_after_loss(cluster_time_ms(options(c)->cluster), end_offset);
+    body.raises_all_floors = true;
+    cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
+                   METADATA_COMMAND(RECOVER, .recover = &body), coordinator_on_changed);
+}
+
 /* ---- the newest cut ---- */
 
 static bool is_own(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
@@ -103,6 +128,7 @@ static bool may_take_over(const struct backup_coordinator *c, const Flotilla__Ar
 static void yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
 {
     struct archive_ownership *o = &c->round.meta.ownership;
+    bool has_owned_since_start = c->anchor_cut != 0; /* Its disks have then not been rolled back. */
     c->anchor_cut = 0;
     c->round.has_other_owner = h->owner != c->round.meta.owner;
     c->round.rival_restarted_ms = h->restarted_ms;
@@ -118,7 +144,10 @@ static void yield(struct backup_coordinator *c, const Flotilla__Archive__Header 
     } else if (o->conflict != backup_location(c->backup)) {
         o->conflict = backup_location(c->backup);
         o->is_taking_over = o->is_releasing = false;
+        c->must_skip = !c->round.has_other_owner && !has_owned_since_start;
         coordinator_store_meta(c);
+    } else if (c->must_skip) {
+        skip_offsets(c);
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
         write_claim(c);
     } else {
@@ -143,6 +172,10 @@ bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archi
         yield(c, h);
     } else if (!c->history.is_claimed) {
         write_claim(c); /* The claim protects the displaced cluster, which may be stopped. */
+    } else if (c->must_skip || c->takeover_ms != c->round.meta.restarted_ms) {
+        c->must_skip = true;
+        c->takeover_ms = c->round.meta.restarted_ms;
+        skip_offsets(c);
     } else {
         c->is_claimed = true;
         return true;

@@ -281,8 +281,8 @@ static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void 
     succeed(&host, "promoteStandby", "{}");
     await_switch(&host);
     struct client client;
-    connect_to_leader(&host, 0, &client);
-    assert_int_equal(read_back(&client, topic_id, 0, RECORDS, "copy"), RECORDS);
+    const struct offset_set *skips = connect_to_leader(&host, 0, &client);
+    assert_int_equal(read_back(&client, topic_id, 0, skips_move(skips, 0, RECORDS), "copy"), RECORDS);
     client_close(&client);
     run_ms(&primary, SETTLE_MS);
     assert_int_equal(append(&primary, "late", 0), ERR_NOT_PRIMARY);

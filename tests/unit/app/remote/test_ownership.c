@@ -157,6 +157,24 @@ static void test_takeover_deletes_nothing_until_release(void **state)
     WAIT_UNTIL(remote_objects() == 0);
 }
 
+static void test_outdated_copy_reuses_no_offset_of_original(void **state)
+{
+    (void)state;
+    add_history();
+    int64_t end = leading()->high_watermark;
+    switch_clusters();
+    assert_true(leading()->high_watermark > end);
+    assert_int_equal(command("takeOverBackup"), 0);
+    switch_clusters();
+    write_batches(1);
+    assert_int_equal(command("takeOverBackup"), 0);
+    switch_clusters();
+    end = leading()->high_watermark;
+    assert_int_equal(command("takeOverBackup"), 0);
+    assert_true(leading()->high_watermark > end);
+    assert_is_owner();
+}
+
 static void test_running_loser_renews_claim(void **state)
 {
     (void)state;
@@ -208,6 +226,7 @@ int main(void)
         TEST(test_copy_that_writes_first_keeps_records_of_original),
         TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
         TEST(test_takeover_deletes_nothing_until_release),
+        TEST(test_outdated_copy_reuses_no_offset_of_original),
         TEST(test_running_loser_renews_claim),
         TEST(test_copy_of_pending_takeover_cannot_repeat_it),
         TEST(test_conflict_judged_by_outdated_metadata_is_rejected),
