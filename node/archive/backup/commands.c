@@ -44,9 +44,7 @@ void backup_submit(struct backup *b, struct cluster_op *op, enum backup_command 
     }
     if (command == BACKUP_TAKE_OVER)
         wanted.ownership.conflict = 0;
-    /* The displaced owner may have deleted remote objects, so a takeover also starts the search for lost
-     * ones. */
-    if ((command == BACKUP_RESTART_WITH_LOSS || command == BACKUP_TAKE_OVER) && wanted.remote.len > 0) {
+    if (command == BACKUP_RESTART_WITH_LOSS && wanted.remote.len > 0) {
         packed = location_write_off(&wanted);
         wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
     }

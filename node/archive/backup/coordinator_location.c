@@ -85,8 +85,8 @@ bool coordinator_can_read_location(struct backup_coordinator *c)
 bool coordinator_would_lose_records(const struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
-    bool is_accepted = l->abandoned_ms != 0 && l->abandoned_ms == c->round.meta.restarted_ms &&
-                       c->round.meta.location == 0 && !c->round.meta.ownership.is_taking_over;
+    bool is_accepted =
+        l->abandoned_ms != 0 && l->abandoned_ms == c->round.meta.restarted_ms && c->round.meta.location == 0;
     location_free(l);
     return !is_accepted && coordinator_has_own_location(c) && location_is_wanted(metadata(c));
 }
