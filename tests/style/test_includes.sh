@@ -8,6 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 layers=(base selector env net storage config security bucket remote rpc consensus cluster partition coordinator transaction queue archive session service monitor api frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
+    node/archive/backup/commands.h
     node/archive/restore/restore_view.h
     node/cluster/cluster_op.h
     node/cluster/health.h

@@ -14,6 +14,7 @@
 #ifndef ARCHIVE_BACKUP_BACKUP_H
 #define ARCHIVE_BACKUP_BACKUP_H
 
+#include "node/archive/backup/commands.h"
 #include "node/bucket/bucket.h"
 #include "proto/schema/archive.pb-c.h"
 
@@ -32,6 +33,7 @@
 struct backup;
 struct broker;
 struct cluster;
+struct cluster_op;
 struct consensus;
 struct remote_store;
 struct rpc;
@@ -65,6 +67,11 @@ void backup_destroy(struct backup *b);
 void backup_accept_writes(struct backup *b);
 /* Returns true, and the cause, in ROLE_WAITING and ROLE_UNASSIGNED. */
 bool backup_explain_role(const struct backup *b, char *message, size_t message_size);
+
+/* Records the command, under the rules of the operations in cluster.h. backup_is_expected must hold. Fails
+ * with ERR_CONFLICT and a message if the state of the archive forbids the command. */
+void backup_submit(struct backup *b, struct cluster_op *op, enum backup_command command,
+                   void (*cb)(struct cluster_op *op));
 
 /* Returns the status that a controller has sent last, which is all zeros at first. It is valid until the next
  * loop iteration. */
