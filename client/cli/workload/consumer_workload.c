@@ -15,10 +15,10 @@ enum { STABLE_EVERY_MS = 2, DESCRIBE_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000
 
 /* ---- bookkeeping ---- */
 
-static void grow(struct consumer_workload_partition *p, uint64_t offset)
+static void grow(struct consumer_workload_partition *p, uint64_t index)
 {
     size_t capacity = p->capacity != 0 ? p->capacity : 4096;
-    while (capacity <= offset) {
+    while (capacity <= index) {
         capacity *= 2;
     }
     if (capacity == p->capacity) {
@@ -49,19 +49,21 @@ static void update_gap(struct consumer_workload_partition *p, int member, uint64
 
 void consumer_workload_record(struct consumer_workload *c, int member, int32_t partition, int64_t offset)
 {
-    if (partition < 0 || partition >= (int32_t)c->partitions || offset < 0) {
+    if (partition < 0 || partition >= (int32_t)c->partitions ||
+        offset < c->partition[partition].first_offset) {
         return;
     }
     pthread_mutex_lock(&c->lock);
     struct consumer_workload_partition *p = &c->partition[partition];
-    grow(p, (uint64_t)offset);
-    if (p->processed[offset] == 0) {
+    int64_t index = offset - p->first_offset;
+    grow(p, (uint64_t)index);
+    if (p->processed[index] == 0) {
         c->processed++;
     } else {
         c->duplicates++;
     }
-    if (p->processed[offset] < UINT8_MAX) {
-        p->processed[offset]++;
+    if (p->processed[index] < UINT8_MAX) {
+        p->processed[index]++;
     }
     update_gap(p, member, cli_now_ns());
     pthread_mutex_unlock(&c->lock);
@@ -78,8 +80,8 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     }
     pthread_mutex_lock(&c->lock);
     struct consumer_workload_partition *p = &c->partition[d->partition];
-    grow(p, (uint64_t)d->offset);
-    p->acknowledged[d->offset] = 1;
+    grow(p, (uint64_t)(d->offset - p->first_offset));
+    p->acknowledged[d->offset - p->first_offset] = 1;
     c->acknowledged++;
     pthread_mutex_unlock(&c->lock);
 }
@@ -126,6 +128,13 @@ bool consumer_workload_start(struct consumer_workload *c)
     }
     if (cli_client_create(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
+    }
+    for (uint32_t i = 0; i < c->partitions; i++) {
+        if (flotilla_offset_list(c->client, c->topic, (int32_t)i, FLOTILLA_OFFSET_END, FLUSH_TIMEOUT_MS,
+                                 &c->partition[i].first_offset, c->error, sizeof(c->error)) != 0) {
+            c->stop = true; /* There is no producer to join. */
+            return false;
+        }
     }
     return pthread_create(&c->producer, NULL, producer_main, c) == 0;
 }
@@ -216,8 +225,8 @@ static bool is_stable(struct consumer_workload *c, unsigned members)
 {
     json_t *group, *row;
     size_t assigned = 0;
-    if (cli_client_call(c->client, "getGroup", json_pack("{ss sb}", "group", c->group, "skip_lag", true), false,
-                        DESCRIBE_TIMEOUT_MS, &group, NULL, 0) != 0) {
+    if (cli_client_call(c->client, "getGroup", json_pack("{ss sb}", "group", c->group, "skip_lag", true),
+                        false, DESCRIBE_TIMEOUT_MS, &group, NULL, 0) != 0) {
         return false;
     }
     for (size_t i = 0; (row = json_array_get(cli_member(group, "partitions"), i)) != NULL; i++) {

@@ -38,7 +38,8 @@ struct consumer_workload_member {
 };
 
 struct consumer_workload_partition { /* All fields are protected by the workload's lock. */
-    uint8_t *processed;              /* How often each offset was processed, saturating at 255. */
+    int64_t first_offset; /* Of both arrays. In a restored cluster, new topics start far above 0. */
+    uint8_t *processed;   /* How often each offset was processed, saturating at 255. */
     uint8_t *acknowledged;
     size_t capacity;
     int reader;         /* The member that processed the last record, or CONSUMER_WORKLOAD_NO_MEMBER. */

@@ -90,9 +90,14 @@ struct epoch_search {
     bool has_block; /* True once the remote log has been asked for the block in which the epoch ends. */
 };
 
+/* The epoch of a skip is not known here. A consumer may have passed it in the wanted one, and would take an
+ * end before its position for a truncation. */
 static void end_search(struct epoch_search *search, int status)
 {
     search->call->end_offset = max_i64(search->from, search->end);
+    const struct partition *partition = status == 0 ? router_replica(&search->call->partition) : NULL;
+    if (partition != NULL)
+        search->call->end_offset = offset_set_skip(partition_skips(partition), search->call->end_offset);
     router_finish_later(&search->call->partition, status);
     free(search);
 }

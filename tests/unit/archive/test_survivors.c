@@ -261,7 +261,7 @@ static void produce_plainly(unsigned count)
         assert_int_equal(produce_idempotently(-1, -1, -1), 0);
 }
 
-/* Restores a partition with one record, which had two and then grows to three. Returns the old epoch. */
+/* Restores a partition with one record, which had two. Returns the old epoch. */
 static int32_t lose_one_record(void)
 {
     produce_plainly(1);
@@ -272,22 +272,30 @@ static int32_t lose_one_record(void)
     uint64_t epoch =
         partition_leader_term(broker_partition(leader->broker, topic->partitions[0].raft_group_id));
     restore(at_ms);
-    produce_plainly(2);
     return (int32_t)epoch;
 }
 
-static void test_kafka_consumer_finds_where_its_epoch_was_cut_off(void **state)
+static int64_t end_of_epoch(int32_t epoch)
 {
     struct kafka_client c;
-    (void)state;
-    int32_t epoch = lose_one_record();
     unsigned leader = await_partition_leader(cluster, "t", 0);
     kafka_client_open(&c, local_nodes_env(cluster, leader), node_kafka_port(cluster->nodes[leader]));
     const struct kafka_offset_for_leader_epoch_response *r = kafka_client_call_text(
         &c, KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 3, "topics.topic=t topics.partitions.leader_epoch=%d", epoch);
     assert_int_equal(r->topics.items[0].partitions.items[0].error_code, 0);
-    assert_int_equal(r->topics.items[0].partitions.items[0].end_offset, 1);
+    int64_t end = r->topics.items[0].partitions.items[0].end_offset;
     kafka_client_close(&c);
+    return end;
+}
+
+static void test_kafka_epoch_ends_at_the_first_new_offset(void **state)
+{
+    (void)state;
+    int32_t epoch = lose_one_record();
+    int64_t first_new = partition_outcome(cluster, "t", 0).high_watermark;
+    assert_int_equal(end_of_epoch(epoch), first_new);
+    produce_plainly(2);
+    assert_int_equal(end_of_epoch(epoch), first_new);
 }
 
 static void test_event_id_from_before_restore_stays_valid(void **state)
@@ -296,6 +304,7 @@ static void test_event_id_from_before_restore_stays_valid(void **state)
     (void)state;
     assert_int_equal(client_run(&client, &result, "followTopic", "{'topic': 't'}"), 0);
     lose_one_record();
+    produce_plainly(2);
     assert_int_equal(client_run(&client, &later, "followTopic",
                                 "{'topic': 't', '" ARGUMENT_LAST_EVENT_ID "': '%s'}",
                                 json_string_value(json_object_get(result, "id"))),
@@ -413,7 +422,7 @@ int main(void)
         TEST(test_producer_cannot_continue_transaction_that_began_after_the_restore_point),
         TEST(test_decided_transaction_commits_everywhere),
         TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
-        TEST(test_kafka_consumer_finds_where_its_epoch_was_cut_off),
+        TEST(test_kafka_epoch_ends_at_the_first_new_offset),
         TEST(test_event_id_from_before_restore_stays_valid),
         TEST(test_member_must_join_again_and_finds_restored_offset),
         TEST(test_receipt_of_lost_message_does_not_settle_a_new_one),

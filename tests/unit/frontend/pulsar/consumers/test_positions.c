@@ -175,6 +175,8 @@ static void test_recovery_keeps_earlier_ids_valid(void **state)
     publish(2);
     EXPECT(a, 0, 1);
     Pulsar__MessageId old = id_of(1);
+    pulsar_client_close(b);
+    pulsar_client_open(b, cluster, (leader + 1) % 3);
     local_nodes_kill_node(cluster, leader);
     local_nodes_kill_node(cluster, (leader + 2) % 3);
     sim_run_for(cluster->sim, NS_PER_S);
