@@ -131,6 +131,7 @@ void core_connected(struct core *core, uint32_t connection)
     e->state = ENDPOINT_HANDSHAKE;
     e->received_ns = core->now;
     e->view = 0;
+    e->is_in_cluster = false;
     core_input_begin(e);
     core_endpoint_await_handshake(e);
     hello.min_version = FRAME_PROTOCOL_MIN;

@@ -122,6 +122,7 @@ struct core_endpoint {
     /* Token that identifies the node's last metadata response, so the node can omit unchanged metadata. 0
      * requests a full response. */
     uint64_t view;
+    bool is_in_cluster;  /* This connection has sent metadata of the known cluster. */
     uint64_t generation; /* The value of core_metadata.generation at the last metadata request. */
 };
 

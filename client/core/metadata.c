@@ -395,13 +395,33 @@ static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
     contacts_choose(core);
 }
 
-/* Returns true if the node belongs to the same cluster as all earlier nodes. Otherwise closes the connection,
- * which protects against a bootstrap list that mixes clusters. */
-static bool cluster_accepts(struct core *core, struct core_endpoint *e, const char *cluster_id)
+/* Returns true if the known cluster is out of reach, and `m` is from one that was restored from it. Only a
+ * restore copies a topic's random id, and it raises the leader epochs, so the client never moves back. */
+static bool is_successor(struct core *core, const Flotilla__MetadataResponse *m)
 {
+    for (uint32_t i = 0; i < core->endpoint_count; i++)
+        if (core->endpoints[i]->state == ENDPOINT_READY && core->endpoints[i]->is_in_cluster)
+            return false;
+    for (size_t i = 0; i < m->n_topics; i++) {
+        const Flotilla__TopicInfo *info = m->topics[i];
+        const struct core_topic *topic = topic_find(core, info->name);
+        if (topic != NULL && info->id.len == CORE_TOPIC_ID_SIZE &&
+            memcmp(topic->id, info->id.data, CORE_TOPIC_ID_SIZE) == 0 && info->n_partitions > 0 &&
+            info->partitions[0]->index < topic->partition_count &&
+            info->partitions[0]->leader_epoch > topic->leaders[info->partitions[0]->index].epoch)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if the node belongs to the known cluster or to its successor. Otherwise closes the connection,
+ * which protects against a bootstrap list that mixes clusters. */
+static bool cluster_accepts(struct core *core, struct core_endpoint *e, const Flotilla__MetadataResponse *m)
+{
+    const char *cluster_id = m->cluster_id;
     char *known = core->metadata.cluster_id;
 
-    if (known[0] == '\0')
+    if (known[0] == '\0' || is_successor(core, m))
         snprintf(known, sizeof(core->metadata.cluster_id), "%s", cluster_id);
     if (strncmp(known, cluster_id, sizeof(core->metadata.cluster_id) - 1) == 0)
         return true;
@@ -421,8 +441,9 @@ static void metadata_apply(struct core *core, struct core_endpoint *e, const Flo
             topics_mark_refreshed(core);
         return;
     }
-    if (!cluster_accepts(core, e, m->cluster_id))
+    if (!cluster_accepts(core, e, m))
         return;
+    e->is_in_cluster = true;
     if (!is_old && m->n_nodes > 0)
         nodes_apply(core, m);
     if (!is_old)

@@ -189,7 +189,7 @@ static void test_recovery_keeps_earlier_ids_valid(void **state)
     pulsar_client_close(a);
     pulsar_client_open(a, cluster, (leader + 1) % 3);
     subscribe(a, reader_at(&old), 10);
-    EXPECT(a, 1);
+    assert_int_equal(receive(a)->delivery->id->entry, old.entry);
     const Pulsar__MessageId *next = receive(a)->delivery->id;
     assert_int_equal(next->ledger, old.ledger);
     assert_true(next->entry > UINT32_MAX);
