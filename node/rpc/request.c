@@ -124,7 +124,7 @@ static bool is_for_leader(enum rpc_request_type type)
 {
     return type == RPC_REQUEST_CONTROLLER || type == RPC_REQUEST_VERIFY_TRANSACTION ||
            type == RPC_REQUEST_WRITE_MARKERS || type == RPC_REQUEST_WATERMARKS ||
-           type == RPC_REQUEST_PARTITION || type == RPC_REQUEST_RELAY_TO_LEADER || type == RPC_REQUEST_BACKUP;
+           type == RPC_REQUEST_PARTITION || type == RPC_REQUEST_RELAY_TO_LEADER;
 }
 
 void request_expire_for_leader(struct rpc_peer *p)

@@ -124,6 +124,39 @@ def test_backup_is_behind_while_a_partition_has_no_leader():
         eventually(lambda: alerts(c) == [])
 
 
+def promote_on_terminal(c, answer):
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "wb") as screen:
+        keys.write(answer + b"\n")
+        return subprocess.run(["flotilla", "standby", "promote"], env=c.environment, stdin=screen, stderr=screen, stdout=subprocess.PIPE, text=True, timeout=120)
+
+
+def test_promotion_asks_before_it_drops_healthy_topics():
+    def records(c, topic):
+        return run(c, "consume", topic, "--from", "beginning", "--exit-at-end").stdout.split()
+
+    with archived_cluster() as c:
+        Client(c.addresses[0])("POST", "/topics", {"name": "lone", "assignment": [{"replicas": [3]}]})
+        add_restore_point(c)
+        with cluster("--nodes", "1", "--archive", c.archive, OFTEN) as standby:
+            standby.tool("standby", "start")
+            assert promote_on_terminal(standby, b"n").returncode == 1
+            c.local("kill", "3")
+            c.tool("produce", "t", input="late\n")
+            now_ms = backup(c)["time_ms"] + 50
+            eventually(lambda: (stale := backup(c).get("stale")) and stale["time_ms"] > now_ms and stale["count"] == 1)
+            fails(c, "lone/0, as of", "backup", "status", status=5)
+            c.tool("restore", "--topic", "t", "--as", "back")
+            assert "late" in records(c, "back")
+
+            preview = result(standby, "standby", "promote", "--dry-run")["preview"]
+            assert preview["restore_point_ms"] <= preview["stale"]["partitions"][0]["time_ms"] < preview["stale"]["time_ms"], preview
+            fails(standby, "--allow-stale", "standby", "promote", "--yes")
+            assert promote_on_terminal(standby, b"").returncode == 1
+            done = promote_on_terminal(standby, b"l")
+            assert done.returncode == 0 and "Later state" in done.stdout and "late" in records(standby, "t"), done
+
+
 def test_archive_outlives_its_cluster():
     with archived_cluster("--nodes", "1") as lost:
         newest_ms, url, key = add_restore_point(lost), "file://" + lost.archive, lost.archive + ".key"

@@ -1,6 +1,7 @@
 /* The `flotilla backup` commands, which show, list, verify and restart the continuous backup. */
 #include "client/cli/backup/archive_url.h"
 #include "client/cli/backup/remote_copy.h"
+#include "client/cli/backup/state_choice.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
@@ -166,8 +167,10 @@ static void print_status(const json_t *r)
     if (cli_member_integer(r, "remote_bytes") > 0)
         display_field("Remote size", "%s",
                       cli_bytes(text, sizeof(text), (uint64_t)cli_member_integer(r, "remote_bytes")));
-    if (cli_member_integer(r, "stale_partitions") > 0)
-        display_field("Stale", "%" PRId64 " partition(s)", cli_member_integer(r, "stale_partitions"));
+    state_choice_print_stale(r);
+    if (has(r, "stale") && has(r, "healthy_lag_ms"))
+        display_field("All others", "archived, with a lag of %s",
+                      cli_duration(text, sizeof(text), cli_member_integer(r, "healthy_lag_ms")));
     if (has(r, "failure"))
         display_field("Last failure", "%s", cli_member_text(r, "failure"));
     if (has(r, "claimed"))

@@ -3,8 +3,10 @@
 #include "client/cli/backup/archive_url.h"
 #include "client/cli/backup/remote_copy.h"
 #include "client/cli/backup/restore_clone.h"
+#include "client/cli/backup/state_choice.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/progress.h"
@@ -128,9 +130,7 @@ static void print_status(const json_t *status)
                           ? cli_duration(age, sizeof(age), cli_member_integer(status, "lag_ms"))
                           : "unknown until all nodes have a whole restore point",
                       has(status, "lag_ms") ? " behind the archive" : "");
-    if (cli_member_integer(status, "stale_partitions") > 0)
-        display_field("Stale", "%" PRId64 " partition(s) are older than the restore point",
-                      cli_member_integer(status, "stale_partitions"));
+    state_choice_print_stale(status);
     if (cli_member_integer(status, "total_bytes") > 0)
         display_field("Downloaded", "%s, on all nodes together",
                       describe_download(text, sizeof(text), status));
@@ -149,6 +149,7 @@ static void print_status(const json_t *status)
 static void print_outcome(const json_t *status)
 {
     char restore_point[DISPLAY_TEXT_SIZE];
+    state_choice_print_stale(status);
     if (has(status, "stale_ms"))
         printf("the archive has later records, from a time when some partitions had no leader; to get them, "
                "run\n"
@@ -294,12 +295,58 @@ static int call_start(struct cli_session *s, const char *operation, json_t *argu
     return error;
 }
 
+/* Shows the result of a dry run, and frees it. On a terminal, it asks for a missing choice or, if `confirms`,
+ * for a confirmation. Without one, the cluster rejects a missing choice. Returns -1 to continue, or an exit
+ * status after ending the session. */
+static int review(const struct cli_command *self, struct cli_session *s, int error, json_t *status,
+                  struct state_choice *choice, bool confirms)
+{
+    if (error != 0 || choice->is_dry_run)
+        return conclude(self, s, error, status, state_choice_print_preview, NULL);
+    const json_t *preview = json_object_get(status, "preview");
+    bool must_choose = json_object_get(preview, "stale") != NULL && !state_choice_is_made(choice);
+    if (preview != NULL && !s->target.json)
+        state_choice_print_preview(status);
+    fflush(stdout);
+    if (deletion_asks(s->target.json) &&
+        (must_choose ? !state_choice_ask(choice) : confirms && !deletion_continues()))
+        return conclude(self, s, 0, status, print_status, "nothing was changed");
+    json_decref(status);
+    return -1;
+}
+
+/* Frees `arguments`. Returns the exit status. */
+static int restore_cluster(const struct cli_command *self, struct cli_session *s, json_t *arguments,
+                           struct state_choice *choice)
+{
+    char restore_point[DISPLAY_TEXT_SIZE];
+    json_t *status = NULL;
+    int error = 0;
+    if (choice->is_dry_run || !state_choice_is_made(choice))
+        error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, true), &status);
+    int rc = review(self, s, error, status, choice, false);
+    if (rc < 0)
+        error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, false), &status);
+    json_decref(arguments);
+    if (rc >= 0)
+        return rc;
+    if (error == 0 && !s->target.json && is_working(status)) {
+        cli_line(stdout, "restoring the point %s of %s", restore_point_of(restore_point, status),
+                 cli_member_text(status, "url"));
+        if (cli_member_integer(status, "stale_partitions") > 0)
+            printf("%" PRId64 " partition(s) are older than that, so transactions may be split\n",
+                   cli_member_integer(status, "stale_partitions"));
+        cli_hint("the restore continues if you interrupt this command");
+    }
+    return follow_job(self, s, error, status);
+}
+
 struct clone_choice {
     const char *topic, *queue, *vhost, *name;
 };
 
 /* Returns the mistake in the options of `flotilla restore`, or NULL. */
-static const char *check_choice(const struct clone_choice *c, bool has_url, bool allows_stale)
+static const char *check_choice(const struct clone_choice *c, bool has_url, const struct state_choice *state)
 {
     if (c->topic == NULL && c->queue == NULL && c->name == NULL && c->vhost == NULL)
         return has_url ? NULL : "name the URL of an archive, or use --topic or --queue";
@@ -307,7 +354,9 @@ static const char *check_choice(const struct clone_choice *c, bool has_url, bool
         return "to restore one topic or queue, use either --topic or --queue, and name the clone with --as";
     if (c->topic != NULL && c->vhost != NULL)
         return "--vhost needs --queue";
-    return allows_stale ? "--allow-stale applies only to a whole cluster" : NULL;
+    return state_choice_is_made(state) || state->is_dry_run
+               ? "--allow-stale, --discard-later and --dry-run apply only to a whole cluster"
+               : NULL;
 }
 
 static int restore(const struct cli_command *self, int argc, char **argv)
@@ -317,14 +366,12 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     bool skips_damaged = false;
     bool keeps_login = false;
     struct clone_choice clone = {0};
-    bool allows_stale = false;
+    struct state_choice choice = {0};
     int64_t at_ms = 0;
-    char restore_point[DISPLAY_TEXT_SIZE];
     struct cli_option options[] = {
         {"at", 0, CLI_TEXT, &at, "TIME",
          "the newest restore point at or before this time (UTC, or with +HH:MM), or time ago (-5m)", 0, 0},
-        {"allow-stale", 0, CLI_FLAG, &allows_stale, NULL,
-         "also accept a state in which partitions without a leader are older", 0, 0},
+        STATE_CHOICE_OPTIONS(choice),
         {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
          "leave out the partitions that need a damaged object", 0, 0},
         {"topic", 0, CLI_TEXT, &clone.topic, "NAME", "restore only this topic, into the running cluster", 0,
@@ -340,7 +387,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (rc >= 0)
         return rc;
-    const char *mistake = check_choice(&clone, s.rest_count > 0, allows_stale);
+    const char *mistake = check_choice(&clone, s.rest_count > 0, &choice);
     if (mistake == NULL && skips_damaged && clone.name != NULL)
         mistake = "--skip-damaged applies only to a whole cluster";
     if (mistake != NULL) {
@@ -354,7 +401,7 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     if ((rc = cli_open(self, &s)) >= 0)
         return rc;
     json_t *status, *arguments = clone.name == NULL
-                                     ? json_pack("{sb}", "allow_stale", allows_stale)
+                                     ? json_object()
                                      : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue",
                                                  clone.queue, "vhost", clone.vhost, "name", clone.name);
     if (keeps_login && clone.name == NULL)
@@ -363,18 +410,10 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         json_object_set_new(arguments, "at_ms", json_integer(at_ms));
     if (skips_damaged)
         json_object_set_new(arguments, "skip_damaged", json_true());
-    int error = call_start(&s, clone.name != NULL ? "startClone" : "startRestore", arguments, &status);
-    if (clone.name != NULL)
-        return restore_clone_follow(self, &s, error, status);
-    if (error == 0 && !s.target.json && is_working(status)) {
-        cli_line(stdout, "restoring the point %s of %s", restore_point_of(restore_point, status),
-                 cli_member_text(status, "url"));
-        if (cli_member_integer(status, "stale_partitions") > 0)
-            printf("%" PRId64 " partition(s) are older than that, so transactions may be split\n",
-                   cli_member_integer(status, "stale_partitions"));
-        cli_hint("the restore continues if you interrupt this command");
-    }
-    return follow_job(self, &s, error, status);
+    if (clone.name == NULL)
+        return restore_cluster(self, &s, arguments, &choice);
+    int error = call_start(&s, "startClone", arguments, &status);
+    return restore_clone_follow(self, &s, error, status);
 }
 
 static int show_status(const struct cli_command *self, int argc, char **argv)
@@ -465,31 +504,43 @@ static enum verdict judge_final_restore_point(const json_t *status)
 static int promote(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool is_planned = false, skips_damaged = false;
+    struct state_choice choice = {0};
+    bool is_planned = false, skips_damaged = false, yes = false;
     struct cli_option options[] = {
         {"skip-damaged", 0, CLI_FLAG, &skips_damaged, NULL,
          "leave out the partitions that need a damaged object", 0, 0},
         {"planned", 0, CLI_FLAG, &is_planned, NULL, "wait until the primary is demoted, and so lose nothing",
          0, 0},
+        STATE_CHOICE_OPTIONS(choice),
+        {"yes", 'y', CLI_FLAG, &yes, NULL, "do not ask for a confirmation", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (rc >= 0)
         return rc;
     json_t *status = NULL;
-    int error = is_planned ? cli_call(&s, "getRestore", json_object(), &status) : 0;
-    if (error == 0 && is_planned && judge_final_restore_point(status) == PENDING) {
+    int error = cli_call(&s, "getRestore", json_object(), &status);
+    if (error == 0 && is_planned && !choice.is_dry_run && judge_final_restore_point(status) == PENDING) {
         fprintf(
             stderr,
             "waiting for the final restore point, which `flotilla standby demote` on the primary writes\n");
         error = await(&s, &status, judge_final_restore_point);
     }
+    bool may_lose = error == 0 && !is_planned && (is_in(status, "following") || is_in(status, "claiming"));
+    json_t *arguments = json_pack("{sb sb}", "planned", is_planned, "skip_damaged", skips_damaged);
     json_decref(status);
     status = NULL;
-    if (error == 0)
-        error = cli_call(&s, "promoteStandby",
-                         json_pack("{sb sb}", "planned", is_planned, "skip_damaged", skips_damaged), &status);
-    return follow_job(self, &s, error, status);
+    if (error == 0 && (may_lose || choice.is_dry_run))
+        error = call_start(&s, "promoteStandby", state_choice_arguments(&choice, arguments, true), &status);
+    if (error != 0 && may_lose && !choice.is_dry_run) {
+        /* A promotion waits for the bucket, and then enforces the choice itself. */
+        cli_line(stderr, "what will be lost is unknown: %s", s.error);
+        error = 0;
+    }
+    if ((rc = review(self, &s, error, status, &choice, may_lose && !yes)) < 0)
+        error = call_start(&s, "promoteStandby", state_choice_arguments(&choice, arguments, false), &status);
+    json_decref(arguments);
+    return rc >= 0 ? rc : follow_job(self, &s, error, status);
 }
 
 static enum verdict judge_demotion(const json_t *status)
@@ -590,7 +641,8 @@ const struct cli_command restore_commands[] = {
         .name = "standby promote",
         .arguments = "",
         .summary = "Make this standby the primary",
-        .examples = "  flotilla standby promote\n  flotilla standby promote --planned",
+        .examples = "  flotilla standby promote\n  flotilla standby promote --dry-run\n"
+                    "  flotilla standby promote --planned",
         .run = promote,
     },
     {

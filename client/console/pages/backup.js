@@ -149,14 +149,35 @@ const askToFinish = () => ask({
   submit: () => change('POST', 'restore/finish').then(() => 'Finished the restore.'),
 });
 
+const staleNames = ({ count, partitions }) => [
+  ...partitions.map(({ name, time_ms }) => `${name} (${time_ms ? `as of ${fmt.time(time_ms)}` : 'possibly empty'})`),
+  ...(count > partitions.length ? [`${fmt.count(count - partitions.length)} more`] : []),
+].join(', ');
+
+const stateChoice = ({ restore_point_ms, stale }) => ({
+  name: 'choice', label: 'State',
+  options: {
+    allow_stale: `The later state of ${fmt.time(stale.time_ms)}`,
+    ...(restore_point_ms && { discard_later: `The restore point of ${fmt.time(restore_point_ms)}, which loses ${fmt.duration(stale.time_ms - restore_point_ms)} more` }),
+  },
+  hint: `In the later state, these partitions are older, which can split transactions: ${staleNames(stale)}.`,
+});
+
 // If the primary was demoted, the promotion must not go ahead once that has been canceled.
-const askToPromote = ({ final, restore_point_ms }) => ask({
+const askToPromote = ({ final, restore_point_ms, stale }) => ask({
   title: 'Promote this standby?', action: 'Promote', danger: true, retype: 'promote',
   text: final ? 'The primary is demoted, and the archive has everything that it acknowledged.'
-    : `The primary is not demoted, so whatever it has acknowledged after its newest restore point is lost. This standby has reached ${fmt.time(restore_point_ms)}. `
+    : `The primary is not demoted, so whatever it has acknowledged after ${stale ? 'the state that you choose' : fmt.time(restore_point_ms)} is lost. `
       + 'A primary that cannot reach the bucket keeps accepting writes.',
-  submit: () => change('POST', 'standby/promote', { planned: final }).then(() => 'Started the promotion.'),
+  fields: stale ? [stateChoice({ restore_point_ms, stale })] : [],
+  submit: ({ choice }) => change('POST', 'standby/promote', { planned: final, ...(choice && { [choice]: true }) }).then(() => 'Started the promotion.'),
 });
+
+// Without a preview, the form offers no choice, and the cluster rejects a promotion that needs one.
+async function previewPromotion(job) {
+  const result = job.stale && await change('POST', 'standby/promote', { dry_run: true }).catch(() => null);
+  askToPromote(result?.preview ?? { ...job, stale: null });
+}
 
 const askToSkipDamage = () => ask({
   title: 'Leave out the damaged partitions?', action: 'Leave them out', danger: true, retype: 'lose',
@@ -175,7 +196,7 @@ const ClusterRestore = component(() => {
         <div class="section-header">
           <h2>${job.standby ? 'Standby' : 'Restore'} <span class="badge ${job.phase === 'failed' ? 'bad' : 'info'}">${phase}</span></h2>
           ${job.paused && html`<button class="primary" onclick=${askToFinish}>Finish restore</button>`}
-          ${job.phase === 'following' && html`<button class="danger" onclick=${() => askToPromote(job)}>Promote</button>`}
+          ${job.phase === 'following' && html`<button class="danger" onclick=${() => previewPromotion(job)}>Promote</button>`}
         </div>
         ${job.obstacle && html`
           <p class="note ${job.stuck || job.phase === 'failed' ? 'bad' : 'warn'}">
@@ -191,7 +212,7 @@ const ClusterRestore = component(() => {
             <dt>Archive</dt><dd>${job.url}</dd>
             <dt>Restore point</dt><dd>${fmt.time(job.restore_point_ms)} ${job.final && html`<span class="badge good">final</span>`}</dd>
             ${job.phase === 'following' && html`<dt>Behind the archive</dt><dd>${fmt.duration(job.lag_ms)}</dd>`}
-            ${job.stale_partitions > 0 && html`<dt>Stale partitions</dt><dd>${fmt.count(job.stale_partitions)}</dd>`}
+            ${job.stale_partitions > 0 && html`<dt>Stale partitions</dt><dd>${job.stale ? staleNames(job.stale) : fmt.count(job.stale_partitions)}</dd>`}
             ${job.left_out && html`<dt>Left out as damaged</dt><dd>${job.left_out.join(', ')}</dd>`}
             ${job.total_bytes > 0 && html`<dt>Downloaded</dt><dd>${fmt.bytes(job.done_bytes)} of ${fmt.bytes(job.total_bytes)}</dd>`}
           </dl>
@@ -281,6 +302,7 @@ const backupReport = (backup, { tone, text, runbook }) => html`
     <p class="note ${replaced_ms ? 'warn' : 'bad'}">
       ${fmt.sentence(message)} ${replaced_ms > 0 && `Only restore points before ${fmt.time(replaced_ms)} are affected.`}
     </p>`)}
+  ${backup.stale && html`<p class="note warn">These partitions are stale: ${staleNames(backup.stale)}. All others have a lag of ${fmt.duration(backup.healthy_lag_ms)}.</p>`}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
     ${keyFigure('Newest restore point', fmt.ago(backup.newest_ms))}

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { HOLD_MAX_MS = 1000, PLAN_TIMEOUT_MS = 10000 };
+enum { HOLD_MAX_MS = 2 * WAVE_MAX_MS, PLAN_TIMEOUT_MS = 10000 };
 
 struct group_image {
     struct list node;
@@ -29,7 +29,8 @@ struct agent {
     struct backup *backup;
     uint64_t round; /* 0 between two rounds. */
     bool is_holding;
-    struct list images;         /* Of struct group_image. */
+    struct slice report; /* The packed response to the step `collect`. It is empty if the hold has expired. */
+    struct list images;  /* Of struct group_image. */
     struct id_map images_by_id; /* The values are their struct raft_group_image. */
     struct env_timer timer;     /* Ends a round that the controller has abandoned. */
 
@@ -77,6 +78,7 @@ static void end_round(struct agent *a)
     }
     a->upload = NULL;
     a->request = NULL;
+    slice_unref(&a->report);
     a->round = 0;
     a->is_holding = false;
 }
@@ -146,6 +148,16 @@ static void describe_remote(const struct agent *a, Flotilla__Archive__Image *r, 
         r->remote = catalog_pack_remote(log);
 }
 
+static Flotilla__Archive__Tail *describe_tail(struct raft_group *g)
+{
+    Flotilla__Archive__Tail *tail = memory_alloc(sizeof *tail);
+    flotilla__archive__tail__init(tail);
+    tail->id = raft_group_id(g);
+    tail->last_index = log_last_index(raft_group_log(g));
+    tail->last_term = log_last_term(raft_group_log(g));
+    return tail;
+}
+
 static void report_group(void *data, struct raft_group *g)
 {
     struct reporter *r = data;
@@ -156,7 +168,10 @@ static void report_group(void *data, struct raft_group *g)
         report->group_ids = memory_realloc(report->group_ids, r->capacity * sizeof *report->group_ids);
         report->terms = memory_realloc(report->terms, r->capacity * sizeof *report->terms);
         report->images = memory_realloc(report->images, r->capacity * sizeof *report->images);
+        report->tails = memory_realloc(report->tails, r->capacity * sizeof *report->tails);
     }
+    if (raft_group_leader(g) == 0 && raft_group_log(g) != NULL)
+        report->tails[report->n_tails++] = describe_tail(g);
     report->group_ids[report->n_group_ids++] = raft_group_id(g);
     report->terms[report->n_terms++] = raft_group_term(g);
     report->is_read_only &= !raft_group_has_held_proposals(g);
@@ -173,23 +188,27 @@ static void report_group(void *data, struct raft_group *g)
         describe_remote(r->agent, &kept->record, partition_remote(p).log);
 }
 
-static void release(struct agent *a, struct responder *responder)
+static void release(struct agent *a)
 {
     const struct backup_options *o = &a->backup->options;
-    if (!consensus_is_holding(o->consensus) && !env_sabotaged(o->env, SABOTAGE_CUT_STAGGERED)) {
-        responder_send(responder, ERR_TIMED_OUT, NULL);
+    a->is_holding = false;
+    if (!consensus_is_holding(o->consensus) && !env_sabotaged(o->env, SABOTAGE_CUT_STAGGERED))
         return;
-    }
+    if (a->backup->coordinator != NULL)
+        coordinator_list_groups(a->backup->coordinator, a->round);
     struct reporter r = {.agent = a, .report = FLOTILLA__ARCHIVE__REPORT__INIT};
     Flotilla__Archive__Response response = FLOTILLA__ARCHIVE__RESPONSE__INIT;
     r.report.is_read_only = metadata_archive(cluster_metadata(o->cluster))->role == ROLE_DEMOTED;
     r.report.key_id = a->backup->access.keys.items[0];
     consensus_each_intact_group(o->consensus, report_group, &r);
     consensus_release(o->consensus);
-    a->is_holding = false;
+    env_timer_start(o->env, &a->timer, PLAN_TIMEOUT_MS * NS_PER_MS, on_abandoned);
     note_reported(a, &r.report);
     response.report = &r.report;
-    responder_send(responder, 0, &response);
+    a->report = archive_pack(&response.base);
+    for (size_t i = 0; i < r.report.n_tails; i++)
+        free(r.report.tails[i]);
+    free(r.report.tails);
     free(r.report.group_ids);
     free(r.report.terms);
     free(r.report.images);
@@ -306,6 +325,17 @@ static void hold(struct agent *a, const Flotilla__Archive__Request *request)
     env_timer_start(o->env, &a->timer, PLAN_TIMEOUT_MS * NS_PER_MS, on_abandoned);
 }
 
+/* The conductor's release and the controller's collection can arrive in either order. */
+static void end_hold(struct agent *a, bool sends_report, struct responder *responder)
+{
+    if (a->is_holding)
+        release(a);
+    if (a->report.size == 0)
+        responder_send(responder, ERR_TIMED_OUT, NULL);
+    else
+        responder_send_packed(responder, 0, sends_report ? slice_ref(a->report) : slice_none());
+}
+
 void agent_serve(struct agent *a, Flotilla__Archive__Request *request, struct responder responder)
 {
     bool is_current = request->round == a->round && a->round != 0 && a->request == NULL;
@@ -314,11 +344,16 @@ void agent_serve(struct agent *a, Flotilla__Archive__Request *request, struct re
         return;
     }
     if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_HOLD_MS) {
+        Flotilla__Archive__Response response = FLOTILLA__ARCHIVE__RESPONSE__INIT;
+        response.held_round = request->round;
         hold(a, request);
-        responder_send(&responder, 0, NULL);
-    } else if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_RELEASE && is_current &&
-               a->is_holding) {
-        release(a, &responder);
+        responder_send(&responder, 0, &response);
+    } else if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_CONDUCT) {
+        conductor_serve(a->backup->conductor, request, responder);
+    } else if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_RELEASE && is_current) {
+        end_hold(a, false, &responder);
+    } else if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_COLLECT && is_current) {
+        end_hold(a, true, &responder);
     } else if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_STATUS) {
         if (request->round == a->round)
             end_round(a);

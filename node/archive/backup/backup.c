@@ -27,9 +27,9 @@ void backup_set_status(struct backup *b, const Flotilla__Archive__Status *status
     slice_unref(&packed);
 }
 
-static int64_t unconfirmed_ms(const struct backup *b)
+static int64_t lag_since(const struct backup *b, int64_t confirmed_ms)
 {
-    int64_t confirmed_ms = b->status->confirmed_ms, now_ms = cluster_time_ms(b->options.cluster);
+    int64_t now_ms = cluster_time_ms(b->options.cluster);
     if (confirmed_ms <= 0 || confirmed_ms > now_ms + FUTURE_MAX_MS)
         return -1;
     return max_i64(now_ms - confirmed_ms, 0);
@@ -37,7 +37,14 @@ static int64_t unconfirmed_ms(const struct backup *b)
 
 int64_t backup_lag_ms(const struct backup *b)
 {
-    return damage_summarize(b).blocking == NULL ? unconfirmed_ms(b) : -1;
+    return damage_summarize(b).blocking == NULL ? lag_since(b, b->status->confirmed_ms) : -1;
+}
+
+int64_t backup_healthy_lag_ms(const struct backup *b)
+{
+    return b->status->stale != NULL && damage_summarize(b).blocking == NULL
+               ? lag_since(b, b->status->stale->time_ms)
+               : backup_lag_ms(b);
 }
 
 uint64_t backup_lag_limit_ms(const struct backup *b)
@@ -48,13 +55,13 @@ uint64_t backup_lag_limit_ms(const struct backup *b)
 bool backup_is_expected(const struct backup *b)
 {
     enum cluster_role role = metadata_archive(cluster_metadata(b->options.cluster))->role;
-    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) && role_writes_cuts(role) &&
-           !clearance_is_reserved(b->clearance);
+    return b->options.bucket != NULL && cluster_metadata_loaded(b->options.cluster) &&
+           role_writes_cuts(role) && !clearance_is_reserved(b->clearance);
 }
 
 bool backup_is_current(const struct backup *b)
 {
-    int64_t lag_ms = unconfirmed_ms(b);
+    int64_t lag_ms = lag_since(b, b->status->confirmed_ms);
     return lag_ms >= 0 && (uint64_t)lag_ms <= backup_lag_limit_ms(b);
 }
 
@@ -68,6 +75,17 @@ static double read_lag(void *data)
 {
     int64_t lag_ms = backup_lag_ms(data);
     return lag_ms >= 0 ? (double)lag_ms / 1000 : (double)NAN;
+}
+
+static double read_healthy_lag(void *data)
+{
+    int64_t lag_ms = backup_healthy_lag_ms(data);
+    return lag_ms >= 0 ? (double)lag_ms / 1000 : (double)NAN;
+}
+
+static double read_stale(void *data)
+{
+    return backup_healthy_lag_ms(data) >= 0 ? (double)backup_status(data)->stale_groups : (double)NAN;
 }
 
 static double read_behind(void *data)
@@ -119,6 +137,10 @@ static void add_metrics(struct backup *b)
     struct metrics *m = b->options.metrics;
     metrics_add_gauge(m, &b->metrics[0], "flotilla_backup_lag_seconds",
                       "How long acknowledged writes may be missing from the archive.", "", read_lag, b);
+    metrics_add_gauge(m, &b->metrics[11], "flotilla_backup_healthy_lag_seconds",
+                      "The lag of the partitions that are not stale.", "", read_healthy_lag, b);
+    metrics_add_gauge(m, &b->metrics[12], "flotilla_backup_stale_partitions",
+                      "Partitions that the last attempt could not archive.", "", read_stale, b);
     metrics_add_gauge(m, &b->metrics[1], "flotilla_backup_behind",
                       "1 if several intervals have passed without a restore point.", "", read_behind, b);
     metrics_add_gauge(m, &b->metrics[2], "flotilla_backup_window_seconds",
@@ -163,6 +185,7 @@ static void on_role_check(struct env_timer *timer)
     if (b->coordinator == NULL && term != 0)
         b->coordinator = coordinator_create(b, term);
     damage_keeper_poll(b->damage);
+    calls_expire(b);
     env_timer_start(b->options.env, timer, ROLE_CHECK_MS * NS_PER_MS, on_role_check);
 }
 
@@ -173,6 +196,7 @@ struct backup *backup_create(const struct backup_options *options)
     b->access = location_access_of(options->config, options->bucket);
     b->damage = damage_keeper_create(b);
     b->agent = agent_create(b);
+    b->conductor = conductor_create(b);
     b->guard = guard_create(b);
     b->adopter = adopter_create(&b->options);
     backup_set_status(b, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
@@ -198,6 +222,7 @@ void backup_destroy(struct backup *b)
     agent_destroy(b->agent);
     standby_watch_destroy(b->standby_watch);
     clearance_destroy(b->clearance);
+    conductor_destroy(b->conductor);
     calls_stop(b);
     if (b->options.bucket != NULL)
         bucket_set_guard(b->options.bucket, NULL, NULL);

@@ -79,6 +79,8 @@ const Flotilla__Archive__Status *backup_status(const struct backup *b);
 /* Returns for how long, in ms, acknowledged writes may be missing from the archive, or -1 if that is unknown
  * or the newest restore point cannot be restored. */
 int64_t backup_lag_ms(const struct backup *b);
+/* Returns the same for the partitions that are not stale. */
+int64_t backup_healthy_lag_ms(const struct backup *b);
 /* Returns true if the cluster should have a backup, and several intervals have passed without a restore
  * point. */
 bool backup_is_behind(const struct backup *b);

@@ -8,6 +8,7 @@ struct backup_call {
     struct list node;
     struct env *env;
     uint32_t node_id;
+    bool is_long;      /* Its timeout is too long to wait for a frozen node. */
     backup_call_cb cb; /* NULL if the call is abandoned. */
     void *data;
     struct rpc_request request;
@@ -43,10 +44,14 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
 
 void responder_send(struct responder *r, int status, const Flotilla__Archive__Response *response)
 {
-    struct slice payload = response != NULL ? archive_pack(&response->base) : slice_none();
+    responder_send_packed(r, status, response != NULL ? archive_pack(&response->base) : slice_none());
+}
+
+void responder_send_packed(struct responder *r, int status, struct slice payload)
+{
     if (r->remote != NULL) {
         rpc_respond(r->remote, status,
-                    &(struct rpc_body){.payload = &payload, .payload_count = response != NULL});
+                    &(struct rpc_body){.payload = &payload, .payload_count = payload.owner != NULL});
     } else if (r->local != NULL) {
         r->local->status = status;
         r->local->response = payload;
@@ -80,6 +85,7 @@ void calls_send(struct backup *b, uint32_t node_id, const Flotilla__Archive__Req
     struct backup_call *call = memory_alloc(sizeof *call);
     struct slice payload = archive_pack(&request->base);
     *call = (struct backup_call){.env = b->options.env, .node_id = node_id, .cb = cb, .data = data};
+    call->is_long = timeout_ms > REPORT_TIMEOUT_MS;
     list_push(&b->calls, &call->node);
     if (node_id == cluster_self(b->options.cluster)) {
         serve(b, &payload, (struct responder){.local = call});
@@ -93,12 +99,35 @@ void calls_send(struct backup *b, uint32_t node_id, const Flotilla__Archive__Req
         env_defer(call->env, &call->task, on_deferred);
 }
 
-void calls_stop_pending(struct backup *b)
+static struct backup_call *find_frozen(struct backup *b)
 {
-    while (!list_empty(&b->calls)) {
-        struct backup_call *call = LIST_ITEM(list_first(&b->calls), struct backup_call, node);
+    LIST_FOR_EACH (node, &b->calls) {
+        struct backup_call *call = LIST_ITEM(node, struct backup_call, node);
+        if (call->is_long && call->cb != NULL && rpc_peer_is_silent(b->options.rpc, call->node_id) &&
+            env_now_ms(call->env) - rpc_peer_received_ms(b->options.rpc, call->node_id) > WAVE_MAX_MS)
+            return call;
+    }
+    return NULL;
+}
+
+void calls_expire(struct backup *b)
+{
+    for (struct backup_call *call; (call = find_frozen(b)) != NULL;) {
+        backup_call_cb cb = call->cb;
         call->cb = NULL;
-        list_remove(&call->node);
+        cb(call->data, call->node_id, ERR_TIMED_OUT, NULL);
+    }
+}
+
+void calls_stop_pending(struct backup *b, const void *data)
+{
+    for (struct list *node = b->calls.next, *next; node != &b->calls; node = next) {
+        struct backup_call *call = LIST_ITEM(node, struct backup_call, node);
+        next = node->next;
+        if (data == NULL || call->data == data) {
+            call->cb = NULL;
+            list_remove(node);
+        }
     }
 }
 
@@ -110,6 +139,6 @@ void calls_start(struct backup *b)
 
 void calls_stop(struct backup *b)
 {
-    calls_stop_pending(b);
+    calls_stop_pending(b, NULL);
     rpc_set_request_handler(b->options.rpc, RPC_REQUEST_BACKUP, NULL, NULL);
 }

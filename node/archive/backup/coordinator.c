@@ -7,7 +7,6 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
-#include "node/env/sabotage.h"
 #include "node/remote/spare.h"
 #include "proto/node_id.h"
 #include "proto/util/backoff.h"
@@ -20,11 +19,8 @@
 #include <stdlib.h>
 
 enum {
-    /* The hold's limit doubles while nodes respond too late. It costs time only if one does. */
-    HOLD_MIN_MS = 20,
-    HOLD_MAX_MS = 640,
-    PAUSE_PER_HOLD = 20, /* A retry waits this many times the limit, so holds take little of the time. */
-    REPORT_TIMEOUT_MS = 3000,
+    CONDUCT_TIMEOUT_MS = 2 * WAVE_MAX_MS + REPORT_TIMEOUT_MS,
+    PROMPT_MS = 40, /* A controller that gets no response within this time counts as slow. */
     RETRY_MIN_MS = 250,
     FINAL_EXTENT_BYTES = 2 << 20,
     SMALL_FINAL_EXTENT_BYTES = 8 << 10,
@@ -74,11 +70,13 @@ void coordinator_publish_status(struct backup_coordinator *c)
         flotilla__archive__status__init(&status);
     } else if (h != NULL && archive_is_own_cut(&metadata_archive(metadata(c))->ownership, h->id)) {
         status.restore_point = h->restore_point;
-        status.restore_point_ms = h->restore_point_ms;
+        status.restore_point_ms = h->restore_point != 0 ? h->restore_point_ms : 0;
         /* Cuts keep the time of a clock that was ahead, which says nothing about the lag. */
         bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
         status.confirmed_ms = max_i64(c->confirmed_ms, is_past ? h->restore_point_ms : 0);
         status.oldest_ms = c->sweeper.oldest_ms != 0 ? c->sweeper.oldest_ms : h->first_restore_point_ms;
+        if (c->round.is_archived)
+            status.stale = c->stale_groups > 0 ? &c->round.stale.message : NULL;
         status.is_final = h->is_final;
         status.gaps = h->gaps;
         status.n_gaps = h->n_gaps;
@@ -92,6 +90,8 @@ void coordinator_publish_status(struct backup_coordinator *c)
     status.anchor_cut = c->anchor_cut;
     adopter_describe(c->backup->adopter, &status);
     status.stale_groups = c->stale_groups;
+    if (status.stale != NULL && (c->anchor_cut == 0 || status.stale->time_ms < status.confirmed_ms))
+        status.stale = NULL;
     status.is_claimed = c->is_claimed;
     status.rival_restarted_ms = c->round.rival_restarted_ms;
     status.has_other_owner = c->round.has_other_owner;
@@ -147,22 +147,27 @@ void coordinator_stop_remote_sweep(void *data)
     c->remote_sweep = NULL;
 }
 
-void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
+void coordinator_count_failure(struct backup_coordinator *c)
 {
     char quoted[3 * BUCKET_MESSAGE_SIZE];
-    coordinator_note_failure(c, "%s", reason);
     c->backup->failures++;
     c->failed_rounds++;
     /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's restore
-     * points have passed, and its new objects would then look like garbage. */
-    if (c->failed_rounds > LEADERLESS_ROUNDS)
+     * points have passed, and its new objects would then look like garbage. A stale cut names such
+     * partitions. */
+    if (c->failed_rounds > LEADERLESS_ROUNDS && !c->round.is_archived)
         coordinator_stop_remote_sweep(c);
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
         LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restore point", "attempts=%u reason=%s",
             c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
-    uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1);
+}
+
+void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
+{
+    coordinator_note_failure(c, "%s", reason);
+    coordinator_count_failure(c);
     coordinator_end_round(c,
-                          c->round.has_late_node ? max_u64(pause_ms, PAUSE_PER_HOLD * c->hold_ms) : pause_ms);
+                          backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1));
 }
 
 struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
@@ -258,19 +263,59 @@ static void start_uploads(struct backup_coordinator *c)
 
 /* ---- holding and releasing ---- */
 
+/* An election or a late node is soon over, and an attempt costs the other nodes little. */
+static void repeat_round(struct backup_coordinator *c)
+{
+    uint64_t limit_ms = min_u64(options(c)->config->interval_ms, WAVE_MAX_MS);
+    if (c->round.first_peer == 0 || c->leaderless_rounds >= LEADERLESS_ROUNDS)
+        c->conductor_id = cluster_self(options(c)->cluster);
+    coordinator_count_failure(c);
+    coordinator_end_round(c, backoff_delay(RETRY_MIN_MS, limit_ms, c->leaderless_rounds++));
+}
+
+/* All nodes hold for a round trip to the conductor. If several hosts seem slow and none fast, the cause is
+ * probably this node, so another one conducts. */
+static void choose_conductor(struct backup_coordinator *c)
+{
+    uint32_t self = cluster_self(options(c)->cluster);
+    if (c->round.has_prompt_peer || !c->round.has_second_host)
+        c->conductor_id = self;
+    else if (c->conductor_id == self)
+        c->conductor_id = c->round.first_peer;
+}
+
 static void judge_reports(struct backup_coordinator *c)
 {
-    c->stale_groups = (uint32_t)cut_plan_accept_images(c->round.plan);
-    bool needs_more_time = c->stale_groups > 0 && c->round.has_late_node;
-    c->hold_ms =
-        needs_more_time ? min_u64(2 * c->hold_ms, HOLD_MAX_MS) : max_u64(c->hold_ms * 7 / 8, HOLD_MIN_MS);
+    if (c->round.plan != NULL)
+        c->stale_groups = (uint32_t)cut_plan_accept_images(c->round.plan);
+    c->conduct.had_stale_groups = c->round.plan == NULL || c->stale_groups > 0;
+    c->conduct.had_late_node = c->round.has_late_node;
     /* The list of groups is that of this node's metadata, so this node must still lead the metadata log. */
-    if (cut_plan_leader(c->round.plan, METADATA_GROUP_ID) != cluster_self(options(c)->cluster))
-        coordinator_fail_round(c, "the controller did not reach a majority in time");
-    else if (c->stale_groups > 0 && c->leaderless_rounds++ < LEADERLESS_ROUNDS)
-        coordinator_fail_for_stale_groups(c, "had no leader that responded in time");
-    else
+    if (c->round.plan == NULL ||
+        cut_plan_leader(c->round.plan, METADATA_GROUP_ID) != cluster_self(options(c)->cluster)) {
+        coordinator_note_failure(c, "the controller did not reach a majority in time");
+        repeat_round(c);
+    } else if (c->stale_groups > c->leaderless_groups && c->leaderless_rounds < LEADERLESS_ROUNDS) {
+        coordinator_note_stale_groups(c, "had no leader that responded in time");
+        repeat_round(c);
+    } else {
+        c->leaderless_groups = c->stale_groups;
+        c->leaderless_rounds = 0;
+        choose_conductor(c);
         start_uploads(c);
+    }
+}
+
+static void note_response_time(struct backup_coordinator *c, uint32_t node_id)
+{
+    struct cut_attempt *r = &c->round;
+    if (host_of_node(node_id) == host_of_node(cluster_self(options(c)->cluster)))
+        return;
+    if (r->first_peer == 0)
+        r->first_peer = node_id;
+    r->has_second_host |= host_of_node(node_id) != host_of_node(r->first_peer);
+    r->has_prompt_peer |=
+        env_now_ms(c->env) - r->collected_ms < env_limit(c->env, SCALED_LIMIT_ARCHIVE, PROMPT_MS, 1);
 }
 
 static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
@@ -278,50 +323,30 @@ static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Arch
     struct backup_coordinator *c = data;
     participant(c, node_id)->report = response;
     c->round.has_late_node |= status == ERR_TIMED_OUT;
-    if (response != NULL && response->report != NULL) {
+    note_response_time(c, node_id);
+    if (response != NULL && response->report != NULL && c->round.plan != NULL) {
         c->round.is_read_only &= response->report->is_read_only;
         cut_plan_add_report(c->round.plan, node_id, response->report);
     }
-    if (--c->round.pending == 0 && c->round.released == c->round.count)
-        judge_reports(c);
-}
-
-/* A node that has not confirmed its hold may have begun it too late, so its report does not count. */
-static void release_nodes(struct env_timer *timer)
-{
-    struct backup_coordinator *c = container_of(timer, struct backup_coordinator, timer);
-    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
-    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_RELEASE;
-    while (c->round.released < c->round.count) {
-        const struct cut_participant *p = &c->round.participants[c->round.released++];
-        send_to(c, p->node_id, &request, REPORT_TIMEOUT_MS, p->is_holding ? on_reported : NULL);
-        if (env_sabotaged(c->env, SABOTAGE_CUT_STAGGERED) && c->round.released < c->round.count) {
-            env_timer_start(c->env, timer, 100 * NS_PER_MS, release_nodes);
-            return;
-        }
-    }
-    if (c->round.pending == 0)
+    if (--c->round.pending == 0)
         judge_reports(c);
 }
 
 static void add_partitions(void *plan, const struct topic_meta *topic)
 {
-    for (uint32_t i = 0; i < topic->partition_count; i++)
-        cut_plan_add_group(plan, topic->partitions[i].raft_group_id);
+    for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
+         p++) {
+        cut_plan_add_group(plan, p->raft_group_id);
+        if (p->move == NULL)
+            cut_plan_set_voters(plan, p);
+    }
 }
 
-/* The instant of the cut is the last confirmation: all nodes that have confirmed are holding then. A topic
- * that this node has yet to apply can have no record from before that instant. */
-static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
+/* A topic that this node has yet to apply can have no record from before the instant. */
+void coordinator_list_groups(struct backup_coordinator *c, uint64_t round)
 {
-    struct backup_coordinator *c = data;
-    flotilla__archive__response__free_unpacked(response, NULL);
-    participant(c, node_id)->is_holding = status == 0;
-    c->round.has_late_node |= status == ERR_TIMED_OUT;
-    if (--c->round.pending > 0)
+    if (round != c->round.id || c->round.plan != NULL)
         return;
-    if (c->backup->probe.instant != NULL)
-        c->backup->probe.instant(c->backup->probe.data, c->backup, c->round.id);
     c->round.plan = cut_plan_create(&c->catalog);
     cut_plan_add_group(c->round.plan, METADATA_GROUP_ID);
     metadata_each_stored_topic(metadata(c), add_partitions, c->round.plan);
@@ -331,23 +356,49 @@ static void on_holding(void *data, uint32_t node_id, int status, Flotilla__Archi
     for (size_t i = 0; copy != NULL && i < copy->n_source_groups; i++)
         c->round.settled_group_id =
             min_u64(c->round.settled_group_id, clone_job_partition(copy, i)->raft_group_id);
-    release_nodes(&c->timer);
+}
+
+static void collect_reports(struct backup_coordinator *c, const Flotilla__Archive__Conducted *conducted)
+{
+    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_COLLECT;
+    c->round.has_late_node = conducted->has_late_node;
+    c->round.time_ms =
+        max_i64(c->round.time_ms, min_i64(conducted->time_ms, cluster_time_ms(options(c)->cluster)));
+    c->round.collected_ms = env_now_ms(c->env);
+    for (unsigned i = 0; i < c->round.count; i++)
+        for (size_t k = 0; k < conducted->n_node_ids; k++)
+            if (conducted->node_ids[k] == c->round.participants[i].node_id) {
+                send_to(c, conducted->node_ids[k], &request, REPORT_TIMEOUT_MS, on_reported);
+                break;
+            }
+}
+
+static void on_conducted(void *data, uint32_t node_id, int status, Flotilla__Archive__Response *response)
+{
+    struct backup_coordinator *c = data;
+    (void)node_id;
+    if (status == 0 && response->conducted != NULL)
+        collect_reports(c, response->conducted);
+    flotilla__archive__response__free_unpacked(response, NULL);
+    if (--c->round.pending == 0)
+        judge_reports(c);
 }
 
 void coordinator_hold_nodes(struct backup_coordinator *c)
 {
     struct cluster *cluster = options(c)->cluster;
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
-    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_HOLD_MS;
-    request.hold_ms = (uint32_t)c->hold_ms;
+    request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_CONDUCT;
+    request.conduct = &c->conduct;
     request.confirmed_round = c->catalog.header->id == c->confirmed_cut_id ? c->confirmed_round : 0;
     c->round.time_ms = cluster_time_ms(options(c)->cluster);
     c->round.is_read_only = c->round.meta.role == ROLE_DEMOTED;
-    for (unsigned i = 0; i < cluster_peer_count(cluster) && i < CLUSTER_NODES_MAX; i++) {
-        uint32_t node_id = cluster_peer_at(cluster, i).id;
-        c->round.participants[c->round.count++].node_id = node_id;
-        send_to(c, node_id, &request, c->hold_ms / 2, on_holding);
-    }
+    for (unsigned i = 0; i < cluster_peer_count(cluster) && i < CLUSTER_NODES_MAX; i++)
+        c->round.participants[c->round.count++].node_id = cluster_peer_at(cluster, i).id;
+    if (rpc_peer_is_silent(options(c)->rpc, c->conductor_id))
+        c->conductor_id = cluster_self(cluster);
+    send_to(c, c->conductor_id, &request, CONDUCT_TIMEOUT_MS, on_conducted);
 }
 
 /* ---- life cycle ---- */
@@ -387,7 +438,8 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     c->env = b->options.env;
     c->term = term;
     c->history.data = c->request.data = c;
-    c->hold_ms = HOLD_MIN_MS;
+    c->conductor_id = cluster_self(b->options.cluster);
+    flotilla__archive__conduct__init(&c->conduct);
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
     c->is_claimed = backup_status(b)->is_claimed;
@@ -415,7 +467,7 @@ void coordinator_hurry(struct backup_coordinator *c)
 void coordinator_destroy(struct backup_coordinator *c)
 {
     env_timer_stop(c->env, &c->timer);
-    calls_stop_pending(c->backup);
+    calls_stop_pending(c->backup, c);
     if (c->change != NULL)
         c->change->coordinator = NULL;
     history_close(&c->history);

@@ -13,7 +13,6 @@ enum {
 
 struct cut_participant {
     uint32_t node_id;
-    bool is_holding;
     Flotilla__Archive__Response *report, *uploaded;
 };
 
@@ -30,7 +29,12 @@ struct cut_attempt {
     int64_t time_ms;          /* The cluster's time at the hold. */
     struct archive_meta meta; /* As of the round's start, without the job and the Location. */
     struct cut_participant participants[CLUSTER_NODES_MAX];
-    unsigned count, released, pending;
+    unsigned count, pending;
+    uint64_t collected_ms; /* The env_now_ms at which the reports were requested. */
+    uint32_t first_peer;   /* The first node of another host that has responded to that. */
+    bool has_prompt_peer, has_second_host;
+    struct staleness stale; /* Its count is 0 unless the round's cut is stale. */
+    bool is_archived;       /* The archive has the round's instant, except for stale groups. */
     bool has_late_node, is_read_only;
     struct cut_plan *plan;
     uint64_t copy_id; /* The running copy when the plan was made, or 0. */
@@ -67,8 +71,10 @@ struct backup_coordinator {
     /* The entries of the metadata log after the first index, up to the second, only announce cuts. */
     uint64_t announcements_after, announcements_end;
 
-    uint64_t hold_ms;
-    unsigned failed_rounds; /* Since the last restore point. */
+    uint32_t conductor_id; /* The node that holds and releases the nodes. */
+    Flotilla__Archive__Conduct conduct;
+    uint32_t leaderless_groups; /* Those of the last round that went on to upload. */
+    unsigned failed_rounds;     /* Since the last restore point. */
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
@@ -108,6 +114,8 @@ void coordinator_stop_remote_sweep(void *data);
 /* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log
  * nothing. */
 void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
+/* Counts and logs such a round, but does not end it. */
+void coordinator_count_failure(struct backup_coordinator *c);
 /* Returns an operation that the caller must submit with coordinator_on_changed. `then` continues the round
  * after a success, and a failure ends it. */
 struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
@@ -138,7 +146,7 @@ void coordinator_release_claim(struct backup_coordinator *c);
 
 /* ---- coordinator_cut.c ---- */
 
-void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause);
+void coordinator_note_stale_groups(struct backup_coordinator *c, const char *cause);
 /* Raises `round.meta.history` to the settings, and to the window of `newest`. Returns true if it has changed.
  */
 bool coordinator_extend_history(struct backup_coordinator *c, const Flotilla__Archive__Header *newest);

@@ -5,10 +5,12 @@
 #include "node/archive/remote/sweep.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     CHAIN_CUTS = 128,
@@ -59,6 +61,21 @@ static void sweep_remote_objects(struct backup_coordinator *c)
                                        coordinator_stop_remote_sweep, c});
 }
 
+static bool has_copy(const struct backup_coordinator *c, uint64_t group_id)
+{
+    const struct catalog_group *g = catalog_group(&c->catalog, group_id);
+    return g != NULL && catalog_group_is_whole(g);
+}
+
+/* Returns false if only earlier cuts may have a copy of a stale group. */
+static bool keeps_stale_groups(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    for (size_t i = 0; i < h->n_stale_group_ids; i++)
+        if (!has_copy(c, h->stale_group_ids[i]))
+            return false;
+    return h->n_stale_group_ids > 0;
+}
+
 static void maintain_bucket(struct backup_coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
@@ -78,18 +95,28 @@ static void maintain_bucket(struct backup_coordinator *c)
     if (coordinator_protection(c) == NULL && !c->sweeper.is_running &&
         c->sweeper.kept_from < c->catalog.header->full_cut)
         sweeper_start(&c->sweeper, window_start_ms - (int64_t)(env_now_ms(c->env) - c->round.began_ms),
-                      c->listed_cut);
+                      c->listed_cut,
+                      c->catalog.header->restore_point == 0 && keeps_stale_groups(c, c->catalog.header));
 }
 
-void coordinator_fail_for_stale_groups(struct backup_coordinator *c, const char *cause)
+static const char *name_group(const struct backup_coordinator *c, uint64_t id, char name[STALE_NAME_SIZE])
 {
     const struct partition_meta *partition = NULL;
-    const struct topic_meta *topic =
-        metadata_topic_by_group(metadata(c), cut_plan_any_stale_group(c->round.plan), &partition);
-    coordinator_note_failure(c, "%" PRIu32 " partition(s), such as %s/%" PRIu32 ", %s", c->stale_groups,
-                             topic != NULL ? topic->name : "the metadata",
-                             topic != NULL ? partition->index : 0, cause);
-    coordinator_fail_round(c, "");
+    const struct topic_meta *topic = metadata_topic_by_group(metadata(c), id, &partition);
+    if (topic == NULL)
+        return id == METADATA_GROUP_ID ? "the metadata" : "a deleted partition";
+    const struct queue_meta *queue =
+        topic->queue_id != 0 ? metadata_queue_by_id(metadata(c), topic->queue_id) : NULL;
+    snprintf(name, STALE_NAME_SIZE, "%s%.255s/%" PRIu32, queue != NULL ? "queue " : "",
+             queue != NULL ? queue->name : topic->name, partition->index);
+    return name;
+}
+
+void coordinator_note_stale_groups(struct backup_coordinator *c, const char *cause)
+{
+    char name[STALE_NAME_SIZE];
+    coordinator_note_failure(c, "%" PRIu32 " partition(s), such as %s, %s", c->stale_groups,
+                             name_group(c, cut_plan_any_stale_group(c->round.plan), name), cause);
 }
 
 /* The archive has everything that this round could add. */
@@ -97,7 +124,10 @@ static void complete_round(struct backup_coordinator *c)
 {
     uint64_t elapsed_ms = env_now_ms(c->env) - c->round.began_ms;
     uint64_t interval_ms = options(c)->config->interval_ms;
-    if (c->stale_groups == 0)
+    uint64_t pause_ms = interval_ms - min_u64(elapsed_ms, interval_ms);
+    c->round.is_archived = c->stale_groups == c->round.stale.message.count;
+    c->round.stale.message.time_ms = c->round.time_ms;
+    if (c->round.is_archived && c->stale_groups == c->catalog.header->n_stale_group_ids)
         sweep_remote_objects(c);
     maintain_bucket(c);
     archive_scrubber_review(c->scrubber);
@@ -106,8 +136,15 @@ static void complete_round(struct backup_coordinator *c)
         coordinator_end_round(c, 0);
         return;
     }
+    if (c->stale_groups > c->leaderless_groups) {
+        coordinator_note_stale_groups(c, "could not be archived");
+        coordinator_fail_round(c, "");
+        return;
+    }
     if (c->stale_groups > 0) {
-        coordinator_fail_for_stale_groups(c, "could not be archived");
+        coordinator_note_stale_groups(c, "had no leader that responded in time; all others are archived");
+        coordinator_count_failure(c);
+        coordinator_end_round(c, c->round.has_late_node ? min_u64(pause_ms, WAVE_MAX_MS) : pause_ms);
         return;
     }
     if (c->failed_rounds > LEADERLESS_ROUNDS)
@@ -118,13 +155,13 @@ static void complete_round(struct backup_coordinator *c)
     c->confirmed_ms = c->round.time_ms;
     c->confirmed_round = c->round.id;
     c->confirmed_cut_id = c->catalog.header->id;
-    c->failed_rounds = c->leaderless_rounds = 0;
+    c->failed_rounds = 0;
     c->round.failure[0] = '\0';
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         coordinator_note_failure(
             c, "the final restore point waits until every node has stopped accepting writes");
     if (!coordinator_remove_location(c) && !coordinator_reduce_location(c))
-        coordinator_end_round(c, interval_ms - min_u64(elapsed_ms, interval_ms));
+        coordinator_end_round(c, pause_ms);
 }
 
 /* ---- writing a cut ---- */
@@ -204,6 +241,7 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
     h.time_ms = c->round.time_ms > h.time_ms ? c->round.time_ms : h.time_ms;
     h.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
     h.stale_groups = 0;
+    h.n_stale_group_ids = 0;
     h.is_final = false;
     h.settled_group_id = 0;
     h.cluster_id = (char *)(uintptr_t)cluster_id(options(c)->cluster);
@@ -260,7 +298,7 @@ static void make_restore_point(const struct backup_coordinator *c, Flotilla__Arc
     flotilla__archive__gap__init(gap);
     gap->from_ms = c->confirmed_ms > h->restore_point_ms ? c->confirmed_ms : h->restore_point_ms;
     gap->to_ms = h->time_ms;
-    if (h->restore_point != 0 && gap->to_ms - gap->from_ms > (int64_t)backup_lag_limit_ms(c->backup))
+    if (h->restore_point_ms != 0 && gap->to_ms - gap->from_ms > (int64_t)backup_lag_limit_ms(c->backup))
         gaps[count++] = gap;
     h->gaps = gaps;
     h->n_gaps = count;
@@ -268,7 +306,42 @@ static void make_restore_point(const struct backup_coordinator *c, Flotilla__Arc
     h->restore_point_ms = h->time_ms;
     h->first_restore_point_ms = h->first_restore_point_ms != 0 ? h->first_restore_point_ms : h->time_ms;
     h->is_final = is_final(c);
-    h->settled_group_id = c->round.settled_group_id;
+    h->stale = NULL;
+}
+
+/* A round without news writes no cut, so the status can prove a later time than the previous cut. */
+static int64_t archived_until_ms(const struct backup_coordinator *c, uint64_t group_id)
+{
+    const Flotilla__Archive__Header *previous = c->catalog.header;
+    if (!has_copy(c, group_id))
+        return 0;
+    return max_i64(
+        max_i64(previous->restore_point_ms, staleness_group_time_ms(previous->stale, group_id)),
+        max_i64(c->confirmed_ms, staleness_group_time_ms(backup_status(c->backup)->stale, group_id)));
+}
+
+static void make_stale_cut(struct backup_coordinator *c, Flotilla__Archive__Header *h, uint64_t *ids)
+{
+    char name[STALE_NAME_SIZE];
+    staleness_init(&c->round.stale, h->time_ms, h->stale_groups);
+    for (size_t i = 0; i < h->stale_groups && i < STALE_NAMES_MAX; i++)
+        staleness_add(&c->round.stale, ids[i], name_group(c, ids[i], name), archived_until_ms(c, ids[i]));
+    h->stale = &c->round.stale.message;
+    h->stale_group_ids = ids;
+    h->n_stale_group_ids = env_sabotaged(c->env, SABOTAGE_STALE_UNNAMED) ? 0 : h->stale_groups;
+    /* A promotion may build on the restore point that the newest cut names, so a cut must give it up before
+     * the sweep does. */
+    int64_t age_ms = c->round.time_ms - max_i64(c->confirmed_ms, h->restore_point_ms);
+    if (c->catalog.header->stale != NULL && age_ms > (int64_t)window_ms(c) && keeps_stale_groups(c, h))
+        h->restore_point = 0;
+}
+
+static bool have_same_stale_groups(const Flotilla__Archive__Header *a, const Flotilla__Archive__Header *b)
+{
+    for (size_t i = 0; i < a->n_stale_group_ids; i++)
+        if (!archive_group_is_stale(b, a->stale_group_ids[i]))
+            return false;
+    return a->n_stale_group_ids == b->n_stale_group_ids;
 }
 
 /* A copy is the only topic that has records when it is created. If the cut has its creation, but not its
@@ -293,17 +366,27 @@ void coordinator_finish_cut(struct backup_coordinator *c)
     h.consistency = result.consistency;
     h.stale_groups = c->stale_groups = result.stale_groups;
     c->appended_bytes = result.appended_bytes;
-    if (result.consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE)
+    bool is_stale = result.consistency == FLOTILLA__ARCHIVE__CONSISTENCY__STALE;
+    if (is_restore_point || is_stale) {
         h.stale_restore_point = h.number;
+        h.settled_group_id = c->round.settled_group_id;
+    }
+    if (is_stale)
+        make_stale_cut(c, &h, result.stale_group_ids);
+    /* The running sweep spares only the groups that were stale when it began. */
+    if (is_stale && c->failed_rounds >= LEADERLESS_ROUNDS && !remote_sweep_spares(c->remote_sweep, &h))
+        coordinator_stop_remote_sweep(c);
     if (is_restore_point)
         make_restore_point(c, &h, gaps, &gap);
     /* Only a later full cut lets the earlier ones leave the bucket, so an idle cluster writes one too. */
     bool is_full =
         h.number - h.full_cut >= env_limit(c->env, SCALED_LIMIT_ARCHIVE, CHAIN_CUTS, SMALL_CHAIN_CUTS) ||
         (previous->number != h.full_cut && h.time_ms - h.full_cut_ms >= (int64_t)period_ms(c));
-    bool has_news = is_restore_point &&
-                    (is_full || previous->consistency != h.consistency || previous->is_final != h.is_final ||
-                     previous->settled_group_id != h.settled_group_id);
+    /* A stale cut that only repeated the restore point would make a restore ask for no reason. */
+    bool has_news = (is_restore_point || (is_stale && previous->restore_point != previous->number)) &&
+                    (is_full || (is_stale && previous->restore_point != h.restore_point) ||
+                     !have_same_stale_groups(previous, &h) || previous->consistency != h.consistency ||
+                     previous->is_final != h.is_final || previous->settled_group_id != h.settled_group_id);
     result.cut.header = &h;
     if (result.cut.n_groups > 0 || result.cut.n_deleted_groups > 0 || has_news)
         write_cut(c, &result.cut, is_full);

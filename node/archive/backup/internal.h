@@ -1,4 +1,5 @@
-/* The parts of the backup. Each node has an agent. Only the controller runs the coordinator and the sweeper.
+/* The parts of the backup. Each node has an agent and a conductor. Only the controller runs the coordinator
+ * and the sweeper.
  */
 #ifndef ARCHIVE_BACKUP_INTERNAL_H
 #define ARCHIVE_BACKUP_INTERNAL_H
@@ -9,6 +10,8 @@
 #include "node/consensus/image.h"
 
 enum {
+    WAVE_MAX_MS = 2560, /* The longest wait for a node to confirm its hold. */
+    REPORT_TIMEOUT_MS = 3000,
     /* A node reads no further entries after this long. The cut then records how far it got. */
     UPLOAD_TIME_MS = 60000,
     UPLOAD_TIMEOUT_MS = 2 * UPLOAD_TIME_MS,
@@ -29,6 +32,7 @@ struct backup {
     struct location_access access;
     struct damage_keeper *damage;
     struct agent *agent;
+    struct conductor *conductor;
     struct guard *guard;
     struct clearance *clearance;
     struct standby_watch *standby_watch;
@@ -41,7 +45,7 @@ struct backup {
     struct env_timer role_timer;
     struct backup_probe probe;
     uint64_t cuts, failures;
-    struct metric metrics[11];
+    struct metric metrics[13];
 };
 
 /* Returns the lag above which the backup is behind. */
@@ -57,8 +61,10 @@ typedef void (*backup_call_cb)(void *data, uint32_t node_id, int status,
 /* Sends a request. Unless `cb` is NULL, it runs once, and never from inside this call. */
 void calls_send(struct backup *b, uint32_t node_id, const Flotilla__Archive__Request *request,
                 uint64_t timeout_ms, backup_call_cb cb, void *data);
-/* Prevents the callbacks of all pending calls. */
-void calls_stop_pending(struct backup *b);
+/* Fails the long calls to nodes that have been silent for longer than a slow node may be. */
+void calls_expire(struct backup *b);
+/* Prevents the callbacks of the pending calls with this `data`, or of all if it is NULL. */
+void calls_stop_pending(struct backup *b, const void *data);
 /* These two add and remove the handler of the peers' requests. */
 void calls_start(struct backup *b);
 void calls_stop(struct backup *b);
@@ -70,6 +76,16 @@ struct responder {
 };
 /* Sends the response, which may be NULL, and zeroes `r`. */
 void responder_send(struct responder *r, int status, const Flotilla__Archive__Response *response);
+/* Does the same with a packed response, which it takes over. */
+void responder_send_packed(struct responder *r, int status, struct slice payload);
+
+/* ---- conductor.c ---- */
+
+struct conductor *conductor_create(struct backup *b);
+void conductor_destroy(struct conductor *c); /* calls_stop must follow. */
+/* Serves the step `conduct`, and cancels an earlier one. */
+void conductor_serve(struct conductor *c, const Flotilla__Archive__Request *request,
+                     struct responder responder);
 
 /* ---- agent.c ---- */
 
@@ -114,6 +130,8 @@ void backup_upload_stop(struct upload *u);
 
 struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term);
 uint64_t coordinator_term(const struct backup_coordinator *c);
+/* Lists the Raft groups of the round's cut. This node must be holding, and the instant must have passed. */
+void coordinator_list_groups(struct backup_coordinator *c, uint64_t round);
 /* Begins the next round now, unless one is running or the last one has failed. */
 void coordinator_hurry(struct backup_coordinator *c);
 void coordinator_destroy(struct backup_coordinator *c);
@@ -148,8 +166,9 @@ struct sweeper {
 
 void sweeper_init(struct sweeper *s, struct backup *b);
 /* Starts to delete what no restore point from `window_start_ms` on needs. The sweeper must not be running.
- * It ignores the cuts after the number `own_cut`, which may be another cluster's. */
-void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut);
+ * It ignores the cuts after the number `own_cut`, which may be another cluster's. With `allows_stale`, a
+ * stale cut counts as a restore point. */
+void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut, bool allows_stale);
 /* Abandons a sweep, which the next one completes. */
 void sweeper_stop(struct sweeper *s);
 

@@ -21,6 +21,9 @@ struct planned_group {
     Flotilla__Archive__Image *image;
     uint32_t leader;
     unsigned supporters;
+    struct node_set voters; /* Empty if they may be changing. */
+    uint64_t members_index;
+    unsigned archived_tails; /* The voters without a leader whose logs end where the archive's does. */
     bool is_current;
     struct task tasks[TASK_KINDS];
     Flotilla__Archive__Group change;
@@ -39,6 +42,7 @@ struct cut_plan {
     struct planned_group *groups, **end;
     struct id_map groups_by_id;
     struct list nodes;
+    uint64_t *stale_group_ids;
     Flotilla__Archive__Cut cut;
 };
 
@@ -70,6 +74,7 @@ void cut_plan_destroy(struct cut_plan *p)
     }
     id_map_close(&p->groups_by_id);
     free(p->cut.groups);
+    free(p->stale_group_ids);
     free(p->cut.deleted_groups);
     free(p);
 }
@@ -91,6 +96,13 @@ void cut_plan_add_group(struct cut_plan *p, uint64_t raft_group_id)
     *p->end = g;
     p->end = &g->next;
     id_map_add(&p->groups_by_id, g->id, g);
+}
+
+void cut_plan_set_voters(struct cut_plan *p, const struct partition_meta *partition)
+{
+    struct planned_group *g = id_map_find(&p->groups_by_id, partition->raft_group_id);
+    g->voters = partition_voters(partition);
+    g->members_index = partition->members_index;
 }
 
 static bool omits_remote_log(const Flotilla__Archive__Image *image)
@@ -136,17 +148,32 @@ static void count_support(struct cut_plan *p, const struct planned_node *n)
     }
 }
 
+static void count_tails(struct cut_plan *p, const struct planned_node *n)
+{
+    for (size_t i = 0; i < n->report->n_tails; i++) {
+        const Flotilla__Archive__Tail *tail = n->report->tails[i];
+        struct planned_group *g = id_map_find(&p->groups_by_id, tail->id);
+        const struct catalog_group *a = catalog_group(p->catalog, tail->id);
+        if (g != NULL && a != NULL && catalog_group_is_whole(a) && node_set_has(&g->voters, n->id))
+            g->archived_tails += tail->last_index == a->last_index && tail->last_term == a->last_term &&
+                                 g->members_index <= a->last_index;
+    }
+}
+
 size_t cut_plan_accept_images(struct cut_plan *p)
 {
     size_t missing = 0;
-    LIST_FOR_EACH (node, &p->nodes)
+    LIST_FOR_EACH (node, &p->nodes) {
         count_support(p, LIST_ITEM(node, struct planned_node, node));
+        count_tails(p, LIST_ITEM(node, struct planned_node, node));
+    }
     for (struct planned_group *g = p->groups; g != NULL; g = g->next) {
         g->is_current = g->image != NULL && g->supporters > g->image->n_voters / 2;
         if (!g->is_current) {
             g->image = NULL;
             g->leader = 0;
-            missing++;
+            g->is_current = g->archived_tails > 0 && 2 * g->archived_tails >= g->voters.count;
+            missing += !g->is_current;
         }
     }
     return missing;
@@ -313,7 +340,9 @@ static bool make_change(const struct cut_plan *p, struct planned_group *g)
     Flotilla__Archive__Group *c = &g->change;
     flotilla__archive__group__init(c);
     c->id = g->id;
-    g->is_current = g->image != NULL && is_complete(snapshot) && is_complete(append) && !has_diverged(g);
+    if (g->image == NULL)
+        return false;
+    g->is_current = is_complete(snapshot) && is_complete(append) && !has_diverged(g);
     if (has_diverged(g)) {
         c->is_reset = true;
         c->first_index = 1;
@@ -360,6 +389,8 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
     struct cut_plan_result result = {.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT};
     Flotilla__Archive__Cut *cut = &p->cut;
     bool is_incomplete = false;
+    result.stale_group_ids = p->stale_group_ids =
+        memory_alloc((p->groups_by_id.count + 1) * sizeof *p->stale_group_ids);
     cut->groups = memory_alloc((p->groups_by_id.count + 1) * sizeof *cut->groups);
     cut->deleted_groups = memory_alloc((p->catalog->groups_by_id.count + 1) * sizeof *cut->deleted_groups);
     for (struct planned_group *g = p->groups; g != NULL; g = g->next) {
@@ -368,9 +399,16 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
             cut->groups[cut->n_groups++] = &g->change;
         for (size_t i = 0; i < g->tasks[TASK_APPEND].extent_count; i++)
             result.appended_bytes += g->tasks[TASK_APPEND].extents[i]->size;
-        result.stale_groups += !g->is_current;
-        is_incomplete |= !g->is_current && (g->id == METADATA_GROUP_ID || !stays_whole(p, g, is_changed));
+        if (g->is_current)
+            continue;
+        result.stale_group_ids[result.stale_groups++] = g->id;
+        /* Without a leader, half an upload would make the cuts of all other groups useless for good. */
+        if (g->image == NULL && g->id != METADATA_GROUP_ID && !stays_whole(p, g, false))
+            cut->deleted_groups[cut->n_deleted_groups++] = g->id;
+        else
+            is_incomplete |= g->id == METADATA_GROUP_ID || !stays_whole(p, g, is_changed);
     }
+    stale_groups_sort(result.stale_group_ids, result.stale_groups);
     LIST_FOR_EACH (node, &p->catalog->groups) {
         uint64_t id = LIST_ITEM(node, struct catalog_group, node)->id;
         if (id_map_find(&p->groups_by_id, id) == NULL)

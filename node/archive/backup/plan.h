@@ -6,15 +6,19 @@
 #include "node/archive/backup/rewrite.h"
 
 struct cut_plan;
+struct partition_meta;
 
 struct cut_plan *cut_plan_create(const struct catalog *catalog);
 void cut_plan_destroy(struct cut_plan *p); /* Accepts NULL. */
 /* Adds a Raft group that exists at the instant of the cut. The catalog's other groups count as deleted. */
 void cut_plan_add_group(struct cut_plan *p, uint64_t raft_group_id);
+/* Notes the voters of an added partition that is not moving. Without a leader, it then counts as current if
+ * every majority includes a replica whose log ends where the archive's does. */
+void cut_plan_set_voters(struct cut_plan *p, const struct partition_meta *partition);
 /* Adds the report of a node that held its proposals at that instant. Call it after cut_plan_add_group. */
 void cut_plan_add_report(struct cut_plan *p, uint32_t node_id, const Flotilla__Archive__Report *report);
 /* Accepts each image whose leader no later one can have replaced, because a majority of the voters has
- * reported no later term. Returns the number of groups without such an image. */
+ * reported no later term. Returns the number of groups that have no such image and are not current. */
 size_t cut_plan_accept_images(struct cut_plan *p);
 /* Returns the node whose image of the group is accepted, or 0. */
 uint32_t cut_plan_leader(const struct cut_plan *p, uint64_t raft_group_id);
@@ -36,6 +40,7 @@ struct cut_plan_result {
     Flotilla__Archive__Cut cut; /* Without a header. It is valid until cut_plan_destroy. */
     Flotilla__Archive__Consistency consistency;
     uint32_t stale_groups;
+    uint64_t *stale_group_ids; /* In ascending order, and valid as long as `cut`. */
     uint64_t appended_bytes;
 };
 struct cut_plan_result cut_plan_finish(struct cut_plan *p);

@@ -158,11 +158,13 @@ static void on_window_start(struct history_req *req, int status)
     }
 }
 
-void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut)
+void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut, bool allows_stale)
 {
     s->is_running = true;
     history_load(&s->history, s->backup->options.bucket,
-                 (struct history_query){
-                     .target = HISTORY_RESTORE_POINT, .number = own_cut + 1, .at_ms = window_start_ms},
+                 (struct history_query){.target = HISTORY_RESTORE_POINT,
+                                        .number = own_cut + 1,
+                                        .at_ms = window_start_ms,
+                                        .allows_stale = allows_stale},
                  NULL, on_window_start);
 }

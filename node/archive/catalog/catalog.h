@@ -7,6 +7,7 @@
 #ifndef ARCHIVE_CATALOG_CATALOG_H
 #define ARCHIVE_CATALOG_CATALOG_H
 
+#include "node/archive/catalog/staleness.h"
 #include "node/base/id_map.h"
 #include "node/base/list.h"
 #include "node/bucket/bucket.h"
@@ -65,7 +66,7 @@ int catalog_apply(struct catalog *c, const Flotilla__Archive__Cut *cut);
 /* Returns the packed full cut that has this header and the catalog's groups. */
 struct slice catalog_pack(const struct catalog *c, const Flotilla__Archive__Header *header);
 /* Returns the packed cut with which `owner` takes over the archive. It follows the cut `newest`, and repeats
- * the catalog, which must be at the newest restore point. `id` is a random number. `time_ms` is 0 if the time
+ * the catalog, which must not be at an incomplete cut. `id` is a random number. `time_ms` is 0 if the time
  * is unknown. */
 struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Archive__Header *newest,
                                     uint64_t owner, uint64_t id, int64_t time_ms);

@@ -88,7 +88,7 @@ static void search(struct clone_planner *p)
     if (++p->steps >= SINGLE_STEPS)
         p->stride *= 2;
     history_load(&p->history, p->bucket,
-                 (struct history_query){HISTORY_RESTORE_POINT, p->probed + 1, INT64_MAX, false}, &p->catalog,
+                 (struct history_query){HISTORY_RESTORE_POINT, p->probed + 1, INT64_MAX, true}, &p->catalog,
                  on_history);
 }
 
@@ -108,6 +108,15 @@ static void note_probe(struct clone_planner *p, bool has_name)
     search(p);
 }
 
+static bool has_stale_source(const Flotilla__CloneJob *job, const Flotilla__Archive__Header *h)
+{
+    for (size_t i = 0; i < job->n_source_groups; i++)
+        if (archive_group_is_stale(h, job->source_groups[i]))
+            return true;
+    return false;
+}
+
+/* A stale cut serves only a source whose own partitions are all at its instant. */
 static void plan_job(struct clone_planner *p, const struct metadata *archived)
 {
     char message[CLONE_MESSAGE_SIZE] = "";
@@ -116,7 +125,14 @@ static void plan_job(struct clone_planner *p, const struct metadata *archived)
     arena_init(&arena, SIZE_MAX);
     int status =
         definition_fill(&p->runner->options, archived, &p->catalog, &p->query, &arena, &job, message);
-    finish(p, status, status == 0 ? &job : NULL, message);
+    if (status == 0 && has_stale_source(&job, p->catalog.header)) {
+        p->query.at_ms = p->catalog.header->time_ms;
+        history_load(&p->history, p->bucket,
+                     (struct history_query){HISTORY_RESTORE_POINT, .at_ms = p->query.at_ms}, &p->catalog,
+                     on_history);
+    } else {
+        finish(p, status, status == 0 ? &job : NULL, message);
+    }
     arena_close(&arena);
 }
 
@@ -173,7 +189,8 @@ int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_pl
                                 .history.data = p,
                                 .load.data = p};
     catalog_init(&p->catalog);
-    history_load(&p->history, bucket, (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms},
+    history_load(&p->history, bucket,
+                 (struct history_query){HISTORY_RESTORE_POINT, .at_ms = query->at_ms, .allows_stale = true},
                  &p->catalog, on_history);
     return 0;
 }

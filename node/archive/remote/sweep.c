@@ -8,8 +8,8 @@
  *
  * The names of one Raft group are adjacent. Those that could be garbage are collected as candidates, both
  * remote logs are walked to strike out what they reach, and the rest is deleted. */
-#include "node/archive/catalog/history.h"
 #include "node/archive/remote/sweep.h"
+#include "node/archive/catalog/history.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/remote/walk.h"
@@ -31,7 +31,8 @@ struct witnessed_group {
 
 /* The part of a catalog that the sweep needs. */
 struct witness {
-    bool is_restore_point;
+    bool is_restore_point; /* A stale cut counts as one for its other groups. */
+    Flotilla__Archive__Header *header;
     int64_t restarted_ms;
     uint64_t settled_group_id;
     struct witnessed_group *groups;
@@ -67,7 +68,8 @@ struct remote_sweep {
 
 static void witness_init(struct witness *w, const struct catalog *c)
 {
-    w->is_restore_point = c->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
+    w->is_restore_point = c->header->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
+    w->header = archive_header_copy(c->header);
     w->restarted_ms = c->header->restarted_ms;
     w->settled_group_id = c->header->settled_group_id;
     w->groups = memory_zalloc((c->groups_by_id.count + 1) * sizeof *w->groups);
@@ -85,6 +87,7 @@ static void witness_close(struct witness *w)
     for (size_t i = 0; i < w->count; i++)
         remote_log_close(&w->groups[i].log);
     free(w->groups);
+    archive_header_free(w->header);
     id_map_close(&w->groups_by_id);
 }
 
@@ -92,6 +95,8 @@ static void witness_close(struct witness *w)
 static bool is_settled(const struct witness *w, uint64_t group_id, struct remote_object object)
 {
     const struct witnessed_group *g = id_map_find(&w->groups_by_id, group_id);
+    if (archive_group_is_stale(w->header, group_id))
+        return false;
     if (g == NULL)
         return group_id < w->settled_group_id;
     return object.term < g->leader_term ||
@@ -307,6 +312,14 @@ struct remote_sweep *remote_sweep_start(const struct remote_sweep_options *optio
     witness_init(&s->witnesses[NEWEST], options->newest);
     bucket_list(options->bucket, &s->request, REMOTE_FOLDER, "", on_listed);
     return s;
+}
+
+bool remote_sweep_spares(const struct remote_sweep *s, const Flotilla__Archive__Header *h)
+{
+    for (size_t i = 0; s != NULL && i < h->n_stale_group_ids; i++)
+        if (!archive_group_is_stale(s->witnesses[NEWEST].header, h->stale_group_ids[i]))
+            return false;
+    return true;
 }
 
 void remote_sweep_destroy(struct remote_sweep *s)

@@ -21,6 +21,8 @@ struct remote_sweep_options {
 };
 
 struct remote_sweep *remote_sweep_start(const struct remote_sweep_options *options);
+/* Returns true if the sweep, which may be NULL, deletes nothing of the stale groups of this cut. */
+bool remote_sweep_spares(const struct remote_sweep *s, const Flotilla__Archive__Header *h);
 void remote_sweep_destroy(struct remote_sweep *s); /* Accepts NULL. */
 
 #endif

@@ -171,7 +171,7 @@ static void search(struct restore_change *c, uint64_t below_cut,
                                                                              : HISTORY_RESTORE_POINT,
                                   .number = below_cut,
                                   .at_ms = c->asked.at_ms,
-                                  .allows_stale = c->asked.allows_stale};
+                                  .allows_stale = !c->asked.discards_later || c->asked.preview != NULL};
     history_load(&c->history, c->bucket, query, NULL, cb);
 }
 
@@ -239,6 +239,41 @@ static void begin_search(struct restore_change *c, uint64_t below_cut,
         finish(c, status, "%s", message);
     else
         search(c, below_cut, cb);
+}
+
+/* ---- choosing between a restore point and a later, stale cut ---- */
+
+const char *changes_explain_choice(const Flotilla__Archive__Staleness *later, char out[RESTORE_MESSAGE_SIZE])
+{
+    char time[TIME_SIZE];
+    snprintf(out, RESTORE_MESSAGE_SIZE,
+             "the archive has a state of %s, later than its restore point, in which %" PRIu32
+             " partition(s), such as %.100s, "
+             "are older than the rest; take it with --allow-stale, or give it up with --discard-later",
+             format_time(time, later->time_ms), later->count,
+             later->n_partitions > 0 ? later->partitions[0]->name : "?");
+    return out;
+}
+
+/* Returns true if the change may use the cut that it has found. Otherwise it ends the request. */
+static bool check_choice(struct restore_change *c)
+{
+    const Flotilla__Archive__Header *h = c->history.found;
+    struct restore_preview *preview = c->asked.preview;
+    char message[RESTORE_MESSAGE_SIZE];
+    if (preview != NULL) {
+        preview->is_known = true;
+        preview->restore_point_ms = h->restore_point >= c->history.oldest_cut ? h->restore_point_ms : 0;
+        preview->is_final = h->is_final && h->number == c->history.newest->number;
+        if (h->stale != NULL)
+            staleness_copy(&preview->later, h->stale);
+        succeed(c);
+    } else if (h->stale != NULL && !c->asked.allows_stale) {
+        finish(c, ERR_CONFLICT, "%s", changes_explain_choice(h->stale, message));
+    } else {
+        return true;
+    }
+    return false;
 }
 
 /* ---- starting a restore or a standby ---- */
@@ -318,7 +353,8 @@ static void store_start(struct restore_change *c, const cluster_job *active)
         next.cut = h->number;
         next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
         next.cut_id = h->id;
-        next.restore_point_ms = h->restore_point == h->number ? h->restore_point_ms : h->time_ms;
+        next.restore_point_ms = archive_state_time_ms(h);
+        next.stale = h->stale;
         next.is_final = h->is_final;
         next.stale_groups = h->stale_groups;
         if (!next.allows_stale && c->history.newest->time_ms <= next.at_ms)
@@ -396,7 +432,7 @@ static void plan_start(struct restore_change *c)
             "%.300s holds this cluster's own backup: check the URL, and that the primary's backup had begun "
             "before this cluster started",
             c->url);
-    } else {
+    } else if (is_standby || check_choice(c)) {
         store_start(c, active);
     }
 }
@@ -433,6 +469,21 @@ static void plan_finish(struct restore_change *c)
         store(c, wanted, restore_job(c->restore), 0);
 }
 
+/* Returns true if the promotion may be stored. The claim enforces the choice, because the archive can change
+ * until then. This only rejects early what is known to fail, so other promotions need no bucket yet. */
+static bool check_promotion(struct restore_change *c, const cluster_job *job)
+{
+    if (c->has_searched)
+        return check_choice(c);
+    if (c->asked.preview == NULL &&
+        (c->asked.allows_stale || c->asked.is_planned || follower_staleness(c->restore->follower) == NULL))
+        return true;
+    snprintf(c->url, sizeof c->url, "%s", job->url);
+    c->asked.at_ms = INT64_MAX;
+    begin_search(c, 0, on_searched);
+    return false;
+}
+
 static void plan_promotion(struct restore_change *c)
 {
     const cluster_job *job = restore_job(c->restore)->cluster;
@@ -441,9 +492,22 @@ static void plan_promotion(struct restore_change *c)
                "this cluster is not a standby; `flotilla standby start` turns an empty cluster into one");
         return;
     }
+    /* A repeated request keeps the choice of the running promotion, unless it makes another. */
+    if (job_phase(job) != RESTORE_FOLLOWING && !c->asked.allows_stale && !c->asked.discards_later) {
+        c->asked.allows_stale = job->allows_stale;
+        c->asked.discards_later = job->discards_later;
+    }
+    if (job_phase(job) <= RESTORE_CLAIMING && !check_promotion(c, job))
+        return;
+    if (c->asked.preview != NULL) {
+        succeed(c);
+        return;
+    }
     cluster_job next = *job;
     next.is_planned = c->asked.is_planned;
     next.skips_damaged = c->asked.skips_damaged;
+    next.allows_stale = c->asked.allows_stale;
+    next.discards_later = c->asked.discards_later;
     if (job_phase(job) == RESTORE_FOLLOWING) {
         uint64_t seen_owner = follower_seen_owner(c->restore->follower);
         next.phase = FLOTILLA__RESTORE__PHASE__CLAIMING;
@@ -451,7 +515,9 @@ static void plan_promotion(struct restore_change *c)
         next.failure = (char *)(uintptr_t) "";
         choose_owner(c, &next);
     } else if (!adds_skipping(c, job) &&
-               (job_phase(job) != RESTORE_CLAIMING || job->is_planned == next.is_planned)) {
+               (job_phase(job) != RESTORE_CLAIMING ||
+                (job->is_planned == next.is_planned && job->allows_stale == next.allows_stale &&
+                 job->discards_later == next.discards_later))) {
         succeed(c);
         return;
     }
@@ -509,7 +575,9 @@ static void plan(struct env_timer *timer)
     };
     struct restore_change *c = container_of(timer, struct restore_change, timer);
     struct cluster *cluster = c->restore->options.cluster;
-    if (!cluster_metadata_loaded(cluster) || !cluster_metadata_current(cluster))
+    if (c->asked.allows_stale && c->asked.discards_later)
+        finish(c, ERR_INVALID_ARGUMENT, "--allow-stale and --discard-later exclude each other; choose one");
+    else if (!cluster_metadata_loaded(cluster) || !cluster_metadata_current(cluster))
         plan_again(c, ERR_LEADER_NOT_AVAILABLE, "this node is not in contact with a controller");
     else
         planners[c->asked.action](c);
@@ -616,8 +684,8 @@ void changes_fail(struct restore *r, const node_report *report)
     struct restore_change *c = create(r);
     c->failed_id = job->id;
     c->failed_step = job->step;
-    c->asked =
-        (struct restore_req){.action = RESTORE_START, .at_ms = INT64_MAX, .allows_stale = job->allows_stale};
+    c->asked = (struct restore_req){
+        .action = RESTORE_START, .at_ms = INT64_MAX, .discards_later = !job->allows_stale};
     c->bad_status = ERR_CORRUPT;
     snprintf(c->url, sizeof c->url, "%s", job->url);
     snprintf(c->bad_message, sizeof c->bad_message, "%s", report->failure);

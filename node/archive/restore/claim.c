@@ -27,9 +27,11 @@ static void on_previous_cut(struct history_req *req, int status)
     next.cut = c->newest->number;
     next.chosen_ms = cluster_time_ms(c->restore->options.cluster);
     next.cut_id = c->newest->id;
-    next.restore_point_ms = c->newest->restore_point_ms;
+    next.restore_point_ms = archive_state_time_ms(c->newest);
+    next.stale_groups = c->newest->stale_groups;
+    next.stale = c->newest->stale;
     next.is_final = status == 0 && req->found->is_final;
-    next.stale_ms = status == 0 ? archive_stale_time_ms(req->found) : 0;
+    next.stale_ms = status == 0 && next.stale == NULL ? archive_stale_time_ms(req->found) : 0;
     LOG(c->restore->options.logger, LOG_INFO, "this standby has taken over the archive",
         "cut=%" PRIu64 " is_final=%d", next.cut, next.is_final);
     changes_advance(c->restore, &next);
@@ -62,6 +64,7 @@ static void on_probed(struct bucket_req *req, int status)
 
 void claim_start(struct claim *c)
 {
+    char message[RESTORE_MESSAGE_SIZE];
     c->request.data = c->history.data = c;
     /* A later cut with this job's owner comes from a copy of this standby that has completed the promotion.
      */
@@ -74,6 +77,8 @@ void claim_start(struct claim *c)
     else if (c->job->is_planned && !c->newest->is_final)
         give_up(c, "the primary is not demoted, so a promotion could lose messages; run `flotilla standby "
                    "demote` on the primary");
+    else if (c->newest->stale != NULL && !c->job->allows_stale && !c->job->discards_later)
+        give_up(c, changes_explain_choice(c->newest->stale, message));
     else
         bucket_probe(c->bucket, &c->request, on_probed);
 }

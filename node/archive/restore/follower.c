@@ -248,13 +248,13 @@ static void on_sealed(void *data, const struct fill_result *result)
 }
 
 /* An idle primary writes no cut, so a node that has the newest one is current however old that is. If the
- * newest cut is no restore point, the primary has data that the node cannot use. */
+ * newest cut is incomplete, the primary has data that the node cannot use. */
 static void note_caught_up(struct archive_follower *f)
 {
     const Flotilla__Archive__Header *h = f->catalog.header;
-    int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : h->restore_point_ms;
+    int64_t current_ms = f->history.newest->number == h->number ? f->listed_ms : archive_state_time_ms(h);
     f->report.has_caught_up = true;
-    f->report.restore_point_ms = h->restore_point_ms;
+    f->report.restore_point_ms = archive_state_time_ms(h);
     f->report.is_final = f->history.newest->is_final;
     f->report.current_ms = current_ms > f->report.current_ms ? current_ms : f->report.current_ms;
     succeed(f, min_u64(options(f)->config->interval_ms / POLLS_PER_INTERVAL, POLL_MAX_MS));
@@ -444,6 +444,7 @@ static void begin_pass(struct archive_follower *f)
         retry(f, message);
         return;
     }
+    query.allows_stale = job_phase(f->job) != RESTORE_CLAIMING || !f->job->discards_later;
     if (seals(f))
         query = (struct history_query){.target = HISTORY_CUT, .number = f->job->cut};
     f->is_running = true;
@@ -527,6 +528,11 @@ node_report follower_report(const struct archive_follower *f)
 struct staging_state follower_staging(const struct archive_follower *f)
 {
     return f->staging;
+}
+
+const Flotilla__Archive__Staleness *follower_staleness(const struct archive_follower *f)
+{
+    return f->catalog.header != NULL ? f->catalog.header->stale : NULL;
 }
 
 uint64_t follower_seen_owner(const struct archive_follower *f)

@@ -74,6 +74,9 @@ void changes_follow_branch(struct restore *r, uint64_t branch);
 void changes_fail(struct restore *r, const node_report *report);
 /* Tries STANDBY_START without a request. It stores the cause of a failure in `start_failure`. */
 void changes_start_standby(struct restore *r);
+/* Returns, in `out`, why a job that has not chosen between a restore point and this later state is rejected.
+ */
+const char *changes_explain_choice(const Flotilla__Archive__Staleness *later, char out[RESTORE_MESSAGE_SIZE]);
 void changes_close(struct restore *r);
 
 /* ---- plan.c: what this node must hold for a cut ---- */
@@ -99,7 +102,7 @@ struct claim {
     struct restore *restore;
     struct bucket *bucket;
     const cluster_job *job;
-    const struct catalog *catalog; /* At the newest restore point. */
+    const struct catalog *catalog; /* At the newest cut that the job may use. */
     const Flotilla__Archive__Header *newest;
     /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
     void (*cb)(struct claim *claim, int status, const char *message);
@@ -130,6 +133,8 @@ void follower_review(struct archive_follower *f);
  */
 node_report follower_report(const struct archive_follower *f);
 struct staging_state follower_staging(const struct archive_follower *f);
+/* Describes the cut that the follower has loaded, or returns NULL unless that is stale. */
+const Flotilla__Archive__Staleness *follower_staleness(const struct archive_follower *f);
 /* Returns the owner of the newest cut that the follower has seen, or 0. */
 uint64_t follower_seen_owner(const struct archive_follower *f);
 /* May call `closed` before it returns. */

@@ -186,6 +186,8 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
     if (s->phase == RESTORE_FOLLOWING || s->phase == RESTORE_CLAIMING) {
         s->restore_point_ms = sum.restore_point_ms;
         s->is_final = sum.is_final;
+        s->stale = follower_staleness(r->follower);
+        s->stale_groups = s->stale != NULL ? s->stale->count : 0;
         s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;
     }
     if (s->lag_ms > (int64_t)limit_ms)
@@ -221,6 +223,7 @@ void restore_status(struct restore *r, struct restore_status *s)
     s->restore_point_ms = job->restore_point_ms;
     s->is_final = job->is_final;
     s->stale_groups = job->stale_groups;
+    s->stale = job->stale;
     s->stale_ms = job->stale_ms;
     s->whole_ms = job->whole_ms;
     s->left_out_count = job->n_left_out;

@@ -3,6 +3,7 @@
 #ifndef ARCHIVE_RESTORE_RESTORE_VIEW_H
 #define ARCHIVE_RESTORE_RESTORE_VIEW_H
 
+#include "node/archive/catalog/staleness.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/async.h"
 #include "proto/security/acl.h"
@@ -21,15 +22,27 @@ enum restore_action {
     ACCEPT_WRITES,   /* Makes a waiting or unassigned cluster the primary. */
 };
 
+/* The states between which a restore or a promotion can choose. */
+struct restore_preview {
+    bool is_known;            /* False if the action has been done already. */
+    int64_t restore_point_ms; /* 0 if the archive has only the later state. */
+    bool is_final;
+    struct staleness later; /* Its count is 0 if there is no later state. */
+};
+
 struct restore_req {
     ASYNC_HEADER;
 
     enum restore_action action;
     bool skips_damaged; /* For RESTORE_START and STANDBY_PROMOTE: leave out damaged partitions. */
     char kept_user[USER_NAME_MAX + 1]; /* For RESTORE_START; see restored_snapshot. */
-    const char *url;               /* For both starts; copied. NULL or "" selects the setting `archive`. */
-    int64_t at_ms;                 /* For RESTORE_START. INT64_MAX selects the newest restore point. */
-    bool allows_stale;             /* Likewise. */
+    const char *url; /* For both starts; copied. NULL or "" selects the setting `archive`. */
+    int64_t at_ms;   /* For RESTORE_START. INT64_MAX selects the newest restore point. */
+    /* If a stale cut is later than the restore point, RESTORE_START and STANDBY_PROMOTE need one of these.
+     * The first selects that cut, and the second the restore point. */
+    bool allows_stale, discards_later;
+    /* If set, those two actions change nothing, and fill this in. It starts out zeroed. */
+    struct restore_preview *preview;
     bool is_planned;               /* For STANDBY_PROMOTE: do it only from a final restore point. */
     struct restore_change *change; /* private from here */
     void (*cb)(struct restore_req *req, int status);
@@ -74,7 +87,9 @@ struct restore_status {
      * restore point.
      */
     bool is_final;
-    uint32_t stale_groups;            /* Partitions that are restored to an earlier instant. */
+    uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
+    const Flotilla__Archive__Staleness
+        *stale;                       /* Names them, or is NULL. Valid until the next loop iteration. */
     int64_t stale_ms;                 /* The time of a later state that only `allows_stale` restores, or 0. */
     uint64_t done_bytes, total_bytes; /* Sums over the nodes. */
     /* For a standby: how long ago every node had all that the archive had; -1 if that is unknown. */

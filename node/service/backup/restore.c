@@ -36,11 +36,19 @@ int admin_restore(const struct session *session, struct admin_restore_req *req, 
     int rv = admit(session, ACL_ALTER);
     if (rv != 0)
         return rv;
+    if (asked->preview != NULL) {
+        restore_submit(session->service->restore, &req->req, cb);
+        return 0;
+    }
     if (asked->action == RESTORE_START && asked->at_ms != INT64_MAX)
         snprintf(detail, sizeof detail, "at_ms=%" PRId64, asked->at_ms);
     if (asked->kept_user[0] != '\0')
         snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "%skeep_login=true",
                  detail[0] != '\0' ? " " : "");
+    size_t used = strlen(detail);
+    if (asked->allows_stale || asked->discards_later)
+        snprintf(detail + used, sizeof detail - used, "%s%s", used > 0 ? " " : "",
+                 asked->allows_stale ? "allow_stale" : "discard_later");
     req->cb = cb;
     req->change = access_change_begin(session, operations[asked->action], "cluster",
                                       asked->url != NULL ? asked->url : "", detail);

@@ -24,13 +24,28 @@ static uint64_t now_ns(const struct archive_workload *a)
 
 /* ---- probes ---- */
 
+static void note_commit(void *data, struct raft_group *g)
+{
+    struct cut_instant *i = data;
+    i->commits = memory_realloc(i->commits, (i->commit_count + 1) * sizeof(*i->commits));
+    i->commits[i->commit_count++] =
+        (struct commit_position){raft_group_id(g), raft_group_term(g), raft_group_commit_index(g)};
+}
+
 static void on_instant(void *data, const struct backup *b, uint64_t round)
 {
     struct archive_workload *a = data;
-    const struct cut_instant instant = {.round = round,
-                                        .at_ns = now_ns(a),
-                                        .hash = sim_hash(a->cluster->sim),
-                                        .time_ms = cluster_time_ms(b->options.cluster)};
+    struct cut_instant instant = {.round = round,
+                                  .at_ns = now_ns(a),
+                                  .hash = sim_hash(a->cluster->sim),
+                                  .time_ms = cluster_time_ms(b->options.cluster)};
+    CLUSTER_FOR_EACH_NODE (n, a->cluster) {
+        const struct backup *other = cluster_node_is_up(n) ? n->node->service.backup : NULL;
+        if (other != NULL)
+            consensus_each_intact_group(other->options.consensus, note_commit, &instant);
+        if (other != NULL && other->coordinator != NULL)
+            instant.time_ms = max_i64(instant.time_ms, cluster_time_ms(other->options.cluster));
+    }
     a->instants = memory_realloc(a->instants, (a->instant_count + 1) * sizeof(*a->instants));
     a->instants[a->instant_count++] = instant;
     a->is_at_target |= a->target != NULL && a->target->round == round && a->target->hash == instant.hash;
@@ -52,8 +67,10 @@ static void on_confirmed(void *data, uint64_t round, uint64_t restore_point_id)
         instant--;
     instant->restore_point_id = restore_point_id;
     shorten_window_setting(a);
-    if (instant->at_ns > a->confirmed_ns)
+    if (instant->at_ns > a->confirmed_ns) {
         a->confirmed_ns = instant->at_ns;
+        a->confirmed_ms = instant->time_ms;
+    }
     if (a->verbose)
         fprintf(stderr, "[%7" PRIu64 " ms] the archive has the instant at %" PRIu64 " ms\n",
                 (uint64_t)(now_ns(a) / NS_PER_MS), (uint64_t)(instant->at_ns / NS_PER_MS));

@@ -5,15 +5,21 @@
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
 
-/* The event in which a controller has found all nodes holding their proposals. */
+struct commit_position {
+    uint64_t raft_group_id, term, index;
+};
+
+/* The event in which a conductor has found all nodes holding their proposals. */
 struct cut_instant {
     uint64_t round; /* Also the id of the round's cut, if it writes one. */
     /* The id of the cut that the controller has confirmed as a copy of this instant, or 0. It is an earlier
      * round's if nothing has changed. */
     uint64_t restore_point_id;
     uint64_t at_ns;
-    uint64_t hash;   /* The simulation's. */
-    int64_t time_ms; /* The controller's cluster time. */
+    uint64_t hash;                   /* The simulation's. */
+    int64_t time_ms;                 /* The controller's cluster time. */
+    struct commit_position *commits; /* Those of all running replicas. */
+    size_t commit_count;
 };
 
 struct archive_workload {
@@ -28,6 +34,7 @@ struct archive_workload {
     struct cut_instant *instants;
     size_t instant_count;
     uint64_t confirmed_ns; /* The newest instant that has been confirmed. */
+    int64_t confirmed_ms;  /* Its cluster time. */
     int64_t latest_ms;     /* The highest time that a controller may have read. */
     bool had_late_writes;
     bool has_standby; /* The cluster has confirmed a registration. */

@@ -1,10 +1,10 @@
 /* Walks the cuts of a bucket without the searches of the product, and reads their extents. */
+#include "tests/sim/backup/audit.h"
 #include "node/app/frontends.h"
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/backup/audit.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -115,7 +115,7 @@ static bool read_cuts(struct archive_audit *a, int64_t window_start_ms)
         memmove(a->cuts + 1, a->cuts, a->count++ * sizeof(*a->cuts));
         a->cuts[0] = memory_checked(flotilla__archive__cut__unpack(NULL, bytes->size, bytes->data));
         const Flotilla__Archive__Header *h = a->cuts[0]->header;
-        has_start |= archive_audit_is_restore_point(a, 0) && h->time_ms <= window_start_ms;
+        has_start |= archive_audit_is_restorable(a, 0) && h->time_ms <= window_start_ms;
         if (has_start && h->full_cut == number)
             break;
     }
@@ -163,7 +163,7 @@ static void check_restorable(struct archive_audit *a, struct catalog *catalog, j
 {
     LIST_FOR_EACH (node, &catalog->groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
-        if (catalog->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT &&
+        if (catalog->header->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE &&
             !catalog_group_is_whole(g))
             history_fail(a->history, "Raft group %" PRIu64 " of the restore point %" PRIu64 " is not whole",
                          g->id, catalog_number(catalog));
@@ -179,7 +179,7 @@ static size_t window_position(const struct archive_audit *a, int64_t window_star
 {
     size_t position = 0;
     for (size_t i = 0; i < a->count; i++)
-        if (archive_audit_is_restore_point(a, i) && a->cuts[i]->header->time_ms <= window_start_ms)
+        if (archive_audit_is_restorable(a, i) && a->cuts[i]->header->time_ms <= window_start_ms)
             position = i;
     return position;
 }

@@ -1,6 +1,6 @@
 /* Reads a copy of a bucket in a simulation of its own, which leaves the run unchanged, and verifies these
  * invariants:
- * - The cuts form one chain, which reaches back to the restore point at the window's start.
+ * - The cuts form one chain, which reaches back to the restore point or stale cut at the window's start.
  * - Every restore point in the window has all of its objects, also those of its remote logs, and each of its
  * groups can become a replica.
  * - Every archived entry is the one that the cluster has applied at its index.
@@ -38,6 +38,10 @@ void archive_audit_entries(struct archive_audit *a, const struct checks *checks)
 static inline bool archive_audit_is_restore_point(const struct archive_audit *a, size_t position)
 {
     return a->cuts[position]->header->consistency == FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
+}
+static inline bool archive_audit_is_restorable(const struct archive_audit *a, size_t position)
+{
+    return a->cuts[position]->header->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
 }
 /* Initializes `catalog` as that of the cut at this position of `cuts`. */
 void archive_audit_catalog(const struct archive_audit *a, size_t position, struct catalog *catalog);

@@ -1,9 +1,9 @@
 /* Drives the product's restore job as an operator would, and disturbs it. */
+#include "tests/sim/backup/new_site.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/backup/new_site.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -188,7 +188,8 @@ static bool follow_and_promote(struct site *s, const struct site_plan *plan)
     }
     cluster_use_bucket(&r->cluster, plan->bucket);
     run_note(r, "promote the standby");
-    return submit(s, (struct restore_req){.action = STANDBY_PROMOTE, .is_planned = plan->is_planned});
+    return submit(s, (struct restore_req){
+                         .action = STANDBY_PROMOTE, .is_planned = plan->is_planned, .discards_later = true});
 }
 
 /* Returns true if all nodes run on the restored data. Otherwise `status` is that of one that does not. */
@@ -276,7 +277,8 @@ bool site_replace(struct run *r, const struct site_plan *plan)
             ? follow_and_promote(&s, plan)
             : submit(&s, (struct restore_req){.action = RESTORE_START,
                                               .url = plan->has_own_archive ? sim_bucket_origin_url : NULL,
-                                              .at_ms = plan->at_ms});
+                                              .at_ms = plan->at_ms,
+                                              .discards_later = true});
     if (!is_ordered || !await_switch(&s, plan) || !await_convergence(&s))
         return false;
     counters_add(r->counters,

@@ -60,6 +60,36 @@ static struct archive_audit *audit_bucket(struct run *r)
                          &r->history);
 }
 
+/* A replica of an earlier term may have entries that the recovery from a lost majority has given up. A cut
+ * may omit the announcements at the end of the metadata log. */
+static void check_commits(struct run *r, const struct catalog *catalog, const struct cut_instant *instant)
+{
+    for (size_t i = 0; i < instant->commit_count; i++) {
+        const struct commit_position *at = &instant->commits[i];
+        const struct catalog_group *g = catalog_group(catalog, at->raft_group_id);
+        if (g != NULL && g->id != METADATA_GROUP_ID && at->term >= g->leader_term &&
+            at->index > g->last_index && !archive_group_is_stale(catalog->header, g->id))
+            history_fail(&r->history,
+                         "cut %" PRIu64 " lacks the committed entry %" PRIu64 " of Raft group %" PRIu64
+                         ", and does not name it as stale",
+                         catalog_number(catalog), at->index, g->id);
+    }
+}
+
+/* Checks that each cut has all that was committed at its instant, except in the groups that it names. */
+static void check_stale_groups(struct run *r, const struct archive_audit *audit)
+{
+    struct catalog catalog;
+    catalog_init(&catalog);
+    for (size_t i = 0; i < audit->count && catalog_apply(&catalog, audit->cuts[i]) == 0; i++)
+        for (size_t k = 0; k < r->archive->instant_count && archive_audit_is_restorable(audit, i); k++) {
+            const struct cut_instant *instant = &r->archive->instants[k];
+            if (instant->round == catalog.header->id || instant->restore_point_id == catalog.header->id)
+                check_commits(r, &catalog, instant);
+        }
+    catalog_clear(&catalog);
+}
+
 /* ---- the backup of a running cluster ---- */
 
 static const char *backup_failure(struct run *r)
@@ -122,6 +152,7 @@ void backup_check_archive(struct run *r)
     await_restore_point(r);
     struct archive_audit *audit = audit_bucket(r);
     archive_audit_entries(audit, &r->checks);
+    check_stale_groups(r, audit);
     /* A late write can outlast the short window of a run. */
     if (has_failed(r) || r->archive->had_late_writes || draw(r, 3) != 0)
         return;
@@ -199,7 +230,8 @@ static void run_until_disaster(struct past *p)
     run_faults(p);
     bool is_planned = r->options->recovery == RUN_RECOVERY_SWITCHOVER;
     if (has_failed(r) || r->archive->is_at_target ||
-        (!is_planned && r->archive->confirmed_ns > p->loaded_ns && draw(r, 4) != 0))
+        (!is_planned && r->archive->confirmed_ns > p->loaded_ns &&
+         r->archive->confirmed_ms > archive_workload_window_start_ms(r->archive) && draw(r, 4) != 0))
         return;
     run_note(r, "heal");
     nemesis_heal(&r->nemesis);
@@ -270,6 +302,7 @@ static void check_past(struct past *p)
     }
     p->audit = audit_bucket(r);
     archive_audit_entries(p->audit, &r->checks);
+    check_stale_groups(r, p->audit);
     for (size_t i = 0; i < p->audit->count; i++) {
         check_time(p, p->audit->cuts[i]->header);
         if (p->audit->cuts[i]->header->is_final)

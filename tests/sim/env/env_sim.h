@@ -99,6 +99,8 @@ void sim_host_signal(struct sim_host *host, int signal);
 /* Sets the range of the one-way latency, which is drawn for each segment. The bytes of a connection stay in
  * order. The default is 30 to 150 us. */
 void sim_network_latency(struct sim *sim, uint64_t min_ns, uint64_t max_ns);
+/* Adds a fixed latency to the data that the host sends. */
+void sim_host_send_delay(struct sim_host *host, uint64_t delay_ns);
 /* Blocks all traffic from `from` to `to`: connections stall, and connection attempts get no response. Data
  * sent in the meantime arrives after the link is healed, as it would with TCP retransmission. Traffic
  * within a host is never blocked. */

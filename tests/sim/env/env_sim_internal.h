@@ -100,6 +100,7 @@ struct sim_host {
     int32_t drift_ppm;
     uint64_t iterations;
     uint64_t received_bytes;
+    uint64_t send_delay_ns;
     uint16_t next_port; /* Next ephemeral port, for outgoing connections and listeners on port 0. */
 };
 

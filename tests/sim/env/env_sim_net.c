@@ -151,7 +151,7 @@ static void arrival_schedule(struct sim_side *to)
 void sim_side_send(struct sim_side *from, struct sim_segment *segment)
 {
     struct sim_side *to = sim_side_other(from);
-    segment->at_ns = arrival_ns(from->connection->sim);
+    segment->at_ns = arrival_ns(from->connection->sim) + from->host->send_delay_ns;
     to->window_used += segment->size;
     if (from->connection->muted) {
         free(segment);
@@ -406,6 +406,11 @@ void sim_net_free(struct sim_process *process)
 }
 
 /* ---- links ---- */
+
+void sim_host_send_delay(struct sim_host *host, uint64_t delay_ns)
+{
+    host->send_delay_ns = delay_ns;
+}
 
 void sim_network_latency(struct sim *sim, uint64_t min_ns, uint64_t max_ns)
 {

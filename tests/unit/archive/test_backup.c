@@ -3,6 +3,8 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/history.h"
 #include "node/cluster/archive_changes.h"
+#include "node/consensus/image.h"
+#include "proto/util/minmax.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -69,6 +71,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
+    sim_thaw_all(cluster->sim);
     close_cluster();
     sim_bucket_destroy(store);
     return 0;
@@ -205,7 +208,7 @@ static void test_partition_without_leader_makes_cuts_stale(void **state)
     (void)state;
     lose_only_replica();
     produce_to("t", topic_id, 0);
-    run_ms(3 * SETTLE_MS);
+    run_ms(SETTLE_MS);
     assert_true(backup_is_behind(service(0)->backup));
     assert_non_null(strstr(status()->failure, "single/"));
     assert_int_equal(archived_records(INT64_MAX, false), 0);
@@ -213,6 +216,138 @@ static void test_partition_without_leader_makes_cuts_stale(void **state)
     local_nodes_start_node(cluster, 2);
     run_ms(2 * SETTLE_MS);
     assert_int_equal(archived_records(INT64_MAX, false), 1);
+}
+
+static void test_healthy_partitions_are_archived_and_swept_beside_stale_one(void **state)
+{
+    enum { ROUNDS = 3 * WINDOW_MS / INTERVAL_MS };
+    (void)state;
+    lose_only_replica();
+    int64_t lost_ms = status()->confirmed_ms;
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        produce_to("t", topic_id, 0);
+        run_ms(INTERVAL_MS);
+        assert_in_range(backup_healthy_lag_ms(service(0)->backup), 0, INTERVAL_MS + 200);
+    }
+    run_ms(INTERVAL_MS);
+    assert_int_equal(load_restore_point(lost_ms + WINDOW_MS, true), ERR_NOT_FOUND);
+    assert_int_equal(archived_records(INT64_MAX, true), ROUNDS);
+    const Flotilla__Archive__StalePartition *stale = catalog.header->stale->partitions[0];
+    assert_non_null(strstr(stale->name, "single/"));
+    assert_int_equal(stale->time_ms, lost_ms);
+    assert_non_null(catalog_group(&catalog, stale->group_id));
+    local_nodes_start_node(cluster, 2);
+    run_ms(2 * SETTLE_MS);
+    assert_null(status()->stale);
+    assert_int_equal(archived_records(INT64_MAX, false), ROUNDS);
+}
+
+static void test_last_copy_of_stale_partition_outlives_window(void **state)
+{
+    (void)state;
+    lose_only_replica();
+    assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
+    for (unsigned i = 0; i < 6; i++) {
+        produce_to("t", topic_id, 0);
+        run_ms(WINDOW_MS / 2);
+    }
+    assert_int_equal(status()->stale->partitions[0]->time_ms, 0);
+    assert_int_equal(archived_records(INT64_MAX, false), 0);
+}
+
+static void test_leaderless_partition_is_stale_unless_survivor_ends_with_archive(void **state)
+{
+    uint8_t id[16];
+    (void)state;
+    create_topic(&client, "pairs", NODES, 2, id);
+    run_ms(SETTLE_MS);
+    local_nodes_kill_node(cluster, 2);
+    run_ms(4 * SETTLE_MS);
+    produce_to("t", topic_id, 0);
+    run_ms(SETTLE_MS);
+    assert_int_equal(archived_records(INT64_MAX, false), 1);
+
+    sim_host_restart(cluster->hosts[2]);
+    local_nodes_start_node(cluster, 2);
+    run_ms(4 * SETTLE_MS);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
+    for (uint32_t i = 0; i < NODES; i++)
+        produce_to("pairs", id, i);
+    local_nodes_kill_node(cluster, 2);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){0});
+    run_ms(BUCKET_PATIENCE_MS + SETTLE_MS);
+    assert_int_equal(status()->stale_groups, 2);
+}
+
+static void restart_nodes(void)
+{
+    client_close(&client);
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_stop_node(cluster, i, false);
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_start_node(cluster, i);
+    run_ms(2 * SETTLE_MS);
+    local_nodes_connect(cluster, 0, &client);
+}
+
+/* A node is slow if its bit is set, counted from the controller on. */
+struct slowness {
+    const char *name;
+    unsigned nodes;
+    uint64_t delay_ms;          /* Of all that they send. */
+    uint64_t frozen_ms, run_ms; /* They alternate between these. */
+    uint64_t lag_max_ms;
+};
+
+/* Checks that restore points continue, and that the other nodes hold their proposals only briefly. */
+static void check_slowness(const struct slowness *s)
+{
+    enum { ADAPT_MS = 10000, END_MS = 40000, HELD_MAX_MS = 45 };
+    unsigned controller = cluster_controller(service(0)->cluster) - 1;
+    uint64_t held_ms[NODES] = {0};
+    int64_t confirmed_ms = 0;
+    for (uint64_t ms = 0; ms <= END_MS; ms++) {
+        for (unsigned k = 0; k < NODES; k++) {
+            unsigned i = (controller + k) % NODES;
+            bool is_slow = (s->nodes >> k & 1) != 0 && ms < END_MS;
+            sim_host_send_delay(cluster->hosts[i], is_slow ? s->delay_ms * 1000000 : 0);
+            if (is_slow && ms % (s->frozen_ms + s->run_ms + 37 * k) < s->frozen_ms)
+                sim_host_freeze(cluster->hosts[i]);
+            else
+                sim_host_thaw(cluster->hosts[i]);
+            held_ms[i] = !is_slow && consensus_is_holding(cluster->nodes[i]->consensus) ? held_ms[i] + 1 : 0;
+            if (held_ms[i] > HELD_MAX_MS && (ms > ADAPT_MS || (s->nodes & 1) == 0))
+                fail_msg("%s: node %u holds for too long at %d ms", s->name, i + 1, (int)ms);
+            confirmed_ms = max_i64(confirmed_ms, backup_status(service(i)->backup)->confirmed_ms);
+        }
+        if (sim_wall_ms(cluster->sim) - confirmed_ms > (int64_t)s->lag_max_ms)
+            fail_msg("%s: restore points have stopped at %d ms: %s", s->name, (int)ms, status()->failure);
+        run_ms(1);
+    }
+    run_ms(4 * SETTLE_MS);
+}
+
+static void test_slow_nodes_neither_stop_restore_points_nor_hold_others(void **state)
+{
+    static const struct slowness cases[] = {
+        {"a slow node", 2, 600, 0, 1, 6000},           {"a slow controller", 1, 150, 0, 1, 6000},
+        {"a node that stalls", 2, 0, 1500, 20, 10000}, {"all nodes are slow", 7, 200, 0, 1, 10000},
+        {"all nodes stall", 7, 0, 400, 50, 15000},
+    };
+    uint8_t id[16];
+    (void)state;
+    create_topic(&client, "single", NODES, 1, id);
+    for (unsigned i = 0; i < NODES; i++)
+        cluster->configs[i].election_timeout_ms = 1000; /* A shorter one elects no controller here. */
+    restart_nodes();
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        check_slowness(&cases[i]);
+}
+
+static void test_frozen_node_that_leads_nothing_lengthens_no_hold(void **state)
+{
+    (void)state;
+    check_slowness(&(struct slowness){"a frozen node", 2, 0, 60000, 1, 5000});
 }
 
 static void on_changed(struct cluster_op *op)
@@ -264,17 +399,6 @@ static void test_store_that_ignores_conditions_is_not_used(void **state)
     run_ms(SETTLE_MS);
     assert_string_not_equal(status()->failure, "");
     assert_int_equal(load_restore_point(INT64_MAX, false), ERR_NOT_FOUND);
-}
-
-static void restart_nodes(void)
-{
-    client_close(&client);
-    for (unsigned i = 0; i < NODES; i++)
-        local_nodes_stop_node(cluster, i, false);
-    for (unsigned i = 0; i < NODES; i++)
-        local_nodes_start_node(cluster, i);
-    run_ms(2 * SETTLE_MS);
-    local_nodes_connect(cluster, 0, &client);
 }
 
 static void on_put(struct bucket_req *req, int result)
@@ -603,6 +727,11 @@ int main(void)
         TEST(test_many_partitions_share_one_object_per_node),
         TEST(test_outage_delays_only_backup_and_leaves_gap),
         TEST(test_partition_without_leader_makes_cuts_stale),
+        TEST(test_healthy_partitions_are_archived_and_swept_beside_stale_one),
+        TEST(test_last_copy_of_stale_partition_outlives_window),
+        TEST(test_leaderless_partition_is_stale_unless_survivor_ends_with_archive),
+        TEST(test_slow_nodes_neither_stop_restore_points_nor_hold_others),
+        TEST(test_frozen_node_that_leads_nothing_lengthens_no_hold),
         TEST(test_deleted_topic_leaves_bucket_after_window),
         TEST(test_second_cluster_on_prefix_writes_nothing),
         TEST(test_archive_of_other_format_is_rejected_and_left_untouched),

@@ -255,12 +255,16 @@ static void test_only_restore_points_of_one_history_prove_anything(void **state)
     (void)state;
     add_chunks(1);
     header.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__STALE;
+    header.stale_group_ids = (uint64_t[]){GROUP};
+    header.n_stale_group_ids = 1;
     cut(1, 0);
+    header.n_stale_group_ids = 0;
     header.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT;
     cut(2, 0);
     assert_int_equal(sweep(1), 0);
     m.catalog.header->consistency = FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
     assert_int_equal(sweep(2), 0);
+    header.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__STALE; /* In other groups. */
     header.restarted_ms = 1;
     cut(3, 0);
     assert_int_equal(sweep(2), 0);

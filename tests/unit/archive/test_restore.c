@@ -786,7 +786,7 @@ static void test_promotion_wins_against_living_primary(void **state)
                                                             .latency_max_ns = 100 * ms,
                                                             .errors = 50000,
                                                             .lost_responses = 20000});
-    succeed(&host, "promoteStandby", "{}");
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
     for (unsigned waited_ms = 0; status_of(&primary).role == ROLE_PRIMARY; waited_ms += 250) {
         assert_true(waited_ms < 3 * PATIENCE_MS);
         offset += append(&primary, "more", offset) == 0 ? RECORDS : 0;
@@ -796,6 +796,68 @@ static void test_promotion_wins_against_living_primary(void **state)
     assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
     await_switch(&host);
     assert_false(status_of(&host).is_final);
+}
+
+/* Only stale cuts have the batch "second". */
+static void archive_later_state(void)
+{
+    struct client client;
+    uint8_t id[16];
+    local_nodes_connect(&primary, 0, &client);
+    create_topic(&client, "scratch", 3, 1, id);
+    client_close(&client);
+    run_ms(&primary, SETTLE_MS);
+    local_nodes_kill_node(&primary, 2);
+    run_ms(&primary, 2 * SETTLE_MS);
+    archive_batch("second", RECORDS);
+}
+
+static void test_promotion_stops_for_later_state_that_appears_meanwhile(void **state)
+{
+    (void)state;
+    open_standby(&host, 3);
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
+    succeed(&host, "promoteStandby", "{}");
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){0});
+    archive_later_state();
+    await_phase(&host, RESTORE_FOLLOWING);
+    assert_non_null(strstr(status_of(&host).promotion_failure, "scratch/"));
+    succeed(&host, "promoteStandby", "{'allow_stale': true}");
+    await_switch(&host);
+    assert_int_equal(status_of(&host).stale_groups, 1);
+    expect_last_batch(&host, "second", RECORDS);
+    assert_true(backup_is_current(host.nodes[0]->service.backup));
+}
+
+static void test_standby_follows_later_state_and_discards_it_only_on_request(void **state)
+{
+    (void)state;
+    archive_later_state();
+    open_standby(&host, 2);
+    assert_int_equal(status_of(&host).stale_groups, 1);
+    assert_int_equal(call(&host, "promoteStandby", "{}"), ERR_CONFLICT);
+    succeed(&host, "promoteStandby", "{'allow_stale': true, 'dry_run': true}");
+    assert_int_equal(status_of(&host).phase, RESTORE_FOLLOWING);
+    succeed(&host, "promoteStandby", "{'discard_later': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "first", 0);
+}
+
+static void test_restore_needs_choice_if_archive_has_later_state(void **state)
+{
+    (void)state;
+    archive_later_state();
+    open_cluster(&host, 1);
+    assert_int_equal(call(&host, "startRestore", "{}"), ERR_CONFLICT);
+    assert_int_equal(call(&host, "startRestore", "{'allow_stale': true, 'discard_later': true}"),
+                     ERR_INVALID_ARGUMENT);
+    succeed(&host, "startRestore", "{'allow_stale': true}");
+    await_switch(&host);
+    expect_last_batch(&host, "second", RECORDS);
+    open_cluster(&other, 1);
+    succeed(&other, "startRestore", "{'discard_later': true}");
+    await_switch(&other);
+    expect_last_batch(&other, "first", 0);
 }
 
 static void test_standby_that_loses_race_follows_winner(void **state)
@@ -1115,6 +1177,9 @@ int main(void)
         TEST(test_standby_lag_is_low_while_idle_and_grows_with_missing_object),
         TEST(test_planned_switchover_loses_nothing_and_continues_archive),
         TEST(test_promotion_wins_against_living_primary),
+        TEST(test_promotion_stops_for_later_state_that_appears_meanwhile),
+        TEST(test_standby_follows_later_state_and_discards_it_only_on_request),
+        TEST(test_restore_needs_choice_if_archive_has_later_state),
         TEST(test_standby_that_loses_race_follows_winner),
         TEST(test_promotion_with_dead_node_waits_for_its_removal),
         TEST(test_refused_promotion_does_not_supersede_primary_later),

@@ -1,6 +1,7 @@
 /* The operations that show, list, verify and restart the continuous backup. */
 #include "node/api/operations/admin.h"
 #include "node/api/operations/cluster/remote_copy.h"
+#include "node/api/operations/cluster/stale_state.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/service/admin/admin_backup.h"
@@ -115,6 +116,8 @@ static const struct field status_fields[] = {
             "The size of the records in remote storage, which a restore leaves there."),
     GAPS_FIELD,
     INTEGER("stale_partitions", OPTIONAL, "The partitions that the last attempt could not archive."),
+    STALE_STATE_FIELD,
+    INTEGER("healthy_lag_ms", OPTIONAL, "The lag of the partitions that are not stale."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no restore point."),
     BOOLEAN("claimed", OPTIONAL,
             "True if nothing is deleted from the archive, because another cluster may need it."),
@@ -144,6 +147,9 @@ static void get_backup(struct api_call *call)
     set_text(result, "url", r.config->url);
     remote_copy_describe(call, result);
     if (r.status != NULL) {
+        stale_state_describe(r.status->stale, result);
+        if (r.healthy_lag_ms >= 0)
+            json_object_set_new(result, "healthy_lag_ms", json_integer(r.healthy_lag_ms));
         set_text(result, "failure", r.status->failure);
         if (r.status->is_claimed)
             json_object_set_new(result, "claimed", json_true());

@@ -2,7 +2,16 @@
 #include "node/service/backup/restore.h"
 #include "node/api/operations.h"
 #include "node/api/operations/cluster/remote_copy.h"
+#include "node/api/operations/cluster/stale_state.h"
 #include "node/api/values.h"
+
+static const struct field preview_fields[] = {
+    INTEGER("restore_point_ms", OPTIONAL,
+            "The restore point, unless the archive has only the later, stale state."),
+    BOOLEAN("final", REQUIRED, "True if nothing was acknowledged after the restore point."),
+    STALE_STATE_FIELD,
+    {0},
+};
 
 static const struct field status_fields[] = {
     STRING("cluster_mode", REQUIRED,
@@ -23,6 +32,8 @@ static const struct field status_fields[] = {
             "True if the primary was demoted, and acknowledged nothing after the restore point."),
     INTEGER("stale_partitions", REQUIRED, "The number of partitions that are restored to an earlier time."),
     INTEGER("stale_ms", OPTIONAL, "The time of a later state in which some partitions are behind the rest."),
+    STALE_STATE_FIELD,
+    OBJECT("preview", OPTIONAL, preview_fields, "After a dry run, the states that the archive offers."),
     INTEGER("done_bytes", REQUIRED, "What the nodes have downloaded, together."),
     INTEGER("total_bytes", REQUIRED, "What the nodes need, together."),
     INTEGER("lag_ms", OPTIONAL, "How long ago every node of a standby had all that the archive had."),
@@ -61,7 +72,15 @@ static void set_left_out(json_t *object, const struct restore_status *s)
     json_object_set_new(object, "left_out", names);
 }
 
-static void get_restore(struct api_call *call)
+static json_t *describe_preview(const struct restore_preview *p)
+{
+    json_t *result = json_pack("{sb}", "final", p->is_final);
+    set_integer(result, "restore_point_ms", p->restore_point_ms, p->restore_point_ms > 0);
+    stale_state_describe(&p->later.message, result);
+    return result;
+}
+
+static void respond(struct api_call *call, const struct restore_preview *preview)
 {
     static const char *const phases[] = {
         [RESTORE_NONE] = "none",       [RESTORE_FOLLOWING] = "following", [RESTORE_CLAIMING] = "claiming",
@@ -94,7 +113,15 @@ static void get_restore(struct api_call *call)
     set_left_out(result, &s);
     set_text(result, "promotion_failure", s.promotion_failure);
     remote_copy_describe(call, result);
+    stale_state_describe(s.stale, result);
+    if (preview != NULL && preview->is_known)
+        json_object_set_new(result, "preview", describe_preview(preview));
     api_respond(call, result);
+}
+
+static void get_restore(struct api_call *call)
+{
+    respond(call, NULL);
 }
 
 static void on_changed(struct restore_req *req, int status)
@@ -102,7 +129,7 @@ static void on_changed(struct restore_req *req, int status)
     if (status != 0)
         api_fail(req->data, status, req->message);
     else
-        get_restore(req->data);
+        respond(req->data, req->preview);
 }
 
 static void submit(struct api_call *call, enum restore_action action)
@@ -114,9 +141,12 @@ static void submit(struct api_call *call, enum restore_action action)
                                     .url = api_string(call, "url", NULL),
                                     .at_ms = api_integer(call, "at_ms", INT64_MAX),
                                     .allows_stale = api_boolean(call, "allow_stale"),
+                                    .discards_later = api_boolean(call, "discard_later"),
                                     .is_planned = api_boolean(call, "planned")};
     if (api_boolean(call, "keep_login"))
         memcpy(req->req.kept_user, call->session->user, sizeof(req->req.kept_user));
+    if (api_boolean(call, "dry_run"))
+        req->req.preview = api_allocate(call, sizeof(*req->req.preview));
     int rv = admin_restore(call->session, req, on_changed);
     if (rv != 0)
         api_fail(call, rv, NULL);
@@ -168,19 +198,25 @@ static void accept_writes(struct api_call *call)
     STRING_IN("url", OPTIONAL, 1, RESTORE_URL_SIZE - 1, "The archive. The default is the setting archive.")
 #define SKIP_FIELD BOOLEAN("skip_damaged", OPTIONAL, "Leaves out the partitions that need a damaged object.")
 
+#define CHOICE_FIELDS                                                                                        \
+    BOOLEAN("allow_stale", OPTIONAL,                                                                         \
+            "Takes a later state in which some partitions are older than the rest."),                        \
+        BOOLEAN("discard_later", OPTIONAL, "Takes the restore point although there is such a state."),       \
+        BOOLEAN("dry_run", OPTIONAL, "Changes nothing, and returns the preview.")
+
 static const struct field restore_fields[] = {
     URL_FIELD,
     SKIP_FIELD,
     BOOLEAN("keep_login", OPTIONAL, "The caller keeps its password, instead of the archived one."),
     INTEGER_IN("at_ms", OPTIONAL, 0, INT64_MAX, "Selects the newest restore point at or before this time."),
-    BOOLEAN("allow_stale", OPTIONAL,
-            "Also accepts a state in which some partitions are older than the rest."),
+    CHOICE_FIELDS,
     {0},
 };
 
 static const struct field promotion_fields[] = {
     SKIP_FIELD,
     BOOLEAN("planned", OPTIONAL, "Gives up unless the primary is demoted, so that nothing is lost."),
+    CHOICE_FIELDS,
     {0},
 };
 
