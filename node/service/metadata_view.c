@@ -9,6 +9,7 @@
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal/removal.h"
+#include "node/partition/skips.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/name_gate.h"
 #include "node/session/authorize.h"

@@ -17,7 +17,6 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/partition/cleaner/cleaner_view.h"
-#include "node/partition/skips.h"
 #include "node/service/service.h"
 #include "proto/node_id.h"
 
@@ -106,6 +105,7 @@ void view_partition(const struct service *s, const struct partition_meta *partit
 /* Returns the nodes that a move is adding; see partition_adding. */
 struct node_set view_adding(const struct service *s, const struct partition_meta *partition);
 
+struct offset_set;
 struct replica_view {
     int64_t start_offset;
     int64_t last_stable_offset;

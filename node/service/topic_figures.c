@@ -1,6 +1,7 @@
 /* Sums over partitions; see topic_figures.h. */
 #include "node/service/topic_figures.h"
 #include "node/partition/partition.h"
+#include "node/partition/skips.h"
 #include "node/partition/tiering/tiering.h"
 #include "node/service/router.h"
 

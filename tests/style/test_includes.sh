@@ -37,6 +37,7 @@ frontend_headers=(
     node/partition/cleaner/cleaner_view.h
     node/partition/produce_req.h
     node/partition/record_check.h
+    node/partition/removal/offset_set.h
     node/partition/transactions/claim.h
     node/partition/transactions/isolation.h
     node/partition/transactions/producer_view.h

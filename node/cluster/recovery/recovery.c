@@ -153,14 +153,6 @@ int recovery_commit(struct majority_recovery *r, Flotilla__Recover *command)
     Flotilla__MetadataCommand sent = *METADATA_COMMAND(RECOVER, .recover = command);
     r->is_committing = true;
     r->has_recorded = command->n_partitions > 0;
-    /* The recovered producer id also shows readers that offsets are used again, so it must rise. */
-    Flotilla__AllocateProducerIds ids = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
-    if (r->has_recorded && metadata_next_producer_id(r->view) == metadata_recovered_producer_id(r->view)) {
-        ids.node_id = r->cluster->self.id;
-        ids.count = 1;
-        sent = *METADATA_COMMAND(ALLOCATE_PRODUCER_IDS, .allocate_producer_ids = &ids);
-        r->has_recorded = false;
-    }
     const Flotilla__ControllerRequest request = request_for_command(&sent);
     request_send(r->cluster, &request, ATTEMPT_TIMEOUT_MS, on_committed, r);
     return recovery_explain(r, RECOVERY_CONTINUES, "the controller has not recorded it yet");

@@ -2,6 +2,7 @@
  * because committed records are the same on every leader. */
 #include "node/service/data/query_execution.h"
 
+#include "node/partition/skips.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/data/positions.h"

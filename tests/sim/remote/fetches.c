@@ -143,7 +143,8 @@ static struct tiered_fetch *start(struct tiered_fetches *f, struct sim_node *n, 
         return NULL;
     add_partition(fetch, k, offset);
     const struct partition *p = tiered_replica_on(k, n);
-    fetch->is_below_start = p != NULL && offset < p->start_offset;
+    /* A reader that only skipped offsets separate from the start has missed no record. */
+    fetch->is_below_start = p != NULL && offset_set_skip(&p->skips, offset) < p->start_offset;
     service_fetch(&fetch->session, &fetch->call, on_fetched);
     return fetch;
 }

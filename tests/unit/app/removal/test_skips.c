@@ -149,6 +149,20 @@ static void test_offsets_topic_that_ends_with_a_skip_can_be_translated(void **st
     close_cluster();
 }
 
+static void test_backward_reads_cross_a_skip_in_one_request(void **state)
+{
+    (void)state;
+    open_topic(9, SMALL_SEGMENTS);
+    attach("all", ALL);
+    write_batches(120); /* A window that reaches the start exceeds one step. */
+    (void)raise_floor();
+    CALL("browseQueue", "{'queue': 'all', 'order': 'newest'}");
+    assert_int_equal(first_of("messages", "offset"), 1199);
+    CALL("searchRecords", "{'topic': 't'}");
+    assert_int_equal(first_of("records", "offset"), 1199);
+    close_cluster();
+}
+
 static void test_attached_queues_count_exactly_across_skips(void **state)
 {
     (void)state;
@@ -241,6 +255,7 @@ int main(void)
         cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
         cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
         cmocka_unit_test(test_offsets_topic_that_ends_with_a_skip_can_be_translated),
+        cmocka_unit_test(test_backward_reads_cross_a_skip_in_one_request),
         cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
         cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
         cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
