@@ -38,6 +38,7 @@ frontend_headers=(
     node/partition/produce_req.h
     node/partition/record_check.h
     node/partition/removal/offset_set.h
+    node/partition/skips.h
     node/partition/transactions/claim.h
     node/partition/transactions/isolation.h
     node/partition/transactions/producer_view.h

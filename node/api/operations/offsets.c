@@ -1,6 +1,5 @@
 /* The operations that list the offsets of a topic and trim it; see also offsets.h. */
 #include "node/api/operations/offsets.h"
-#include "node/partition/skips.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/positions.h"
 #include "node/service/topic_figures.h"

@@ -1,7 +1,6 @@
 /* The flow control and life cycle of subscriptions; see subscription.h. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/subscription.h"
-#include "node/partition/removal/offset_set.h"
 #include "node/service/data/cursor.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

@@ -11,6 +11,7 @@
 #define SERVICE_DATA_CURSOR_H
 
 #include "node/base/buf.h"
+#include "node/partition/skips.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 

@@ -4,6 +4,7 @@
 #define SERVICE_DATA_POSITIONS_H
 
 #include "node/env/async.h"
+#include "node/partition/skips.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 

@@ -407,9 +407,8 @@ static void test_partitions_recover_while_metadata_log_has_majority(void **state
     write_records(index, "a");
     kill_node(3);
     run_for(2000);
-    int64_t recovered_id = metadata_recovered_producer_id(cluster_metadata(node(1)));
     recover(2, "3");
-    assert_true(metadata_recovered_producer_id(cluster_metadata(node(1))) > recovered_id);
+    assert_true(skip_end(index, RECORDS) > UINT32_MAX);
     assert_null(reported("", 0));
     assert_int_equal(reported("t", index)->chosen, 1);
     assert_true(metadata_node_is_retired(cluster_metadata(node(1)), 3));
