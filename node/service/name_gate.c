@@ -2,6 +2,7 @@
  * the time for which the node itself was frozen does not use them up. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/service/name_gate.h"
 #include "node/service/service.h"
@@ -128,6 +129,10 @@ static void on_tick(struct env_timer *timer)
     count_down(&gate->waits, &expired);
     bool has_waits = !list_empty(&gate->waits) || !list_empty(&gate->confirming);
     gate->closed_ms = names_are_current(gate->service) ? 0 : gate->closed_ms + TICK_MS;
+    /* A node that only checks its role has no lease, but is not cut off, so the controller can confirm. */
+    if (gate->closed_ms > NAMES_BRIEF_WAIT_MS && has_cluster(gate->service) &&
+        cluster_metadata_current(gate->service->cluster) && cluster_is_checking_role(gate->service->cluster))
+        gate->closed_ms = NAMES_BRIEF_WAIT_MS + TICK_MS;
     if (has_waits && gate->closed_ms > NAMES_BRIEF_WAIT_MS && !gate->is_catching_up &&
         cluster_metadata_current(gate->service->cluster))
         ask_controller(gate);

@@ -6,6 +6,7 @@
 #include "node/cluster/role.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
+#include "node/service/name_gate.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -1046,6 +1047,29 @@ static void test_restart_in_outage_without_standby_only_delays_requests(void **s
     }
 }
 
+static void expect_current_names(struct name_wait *wait, int status)
+{
+    (void)wait;
+    assert_int_equal(status, 0);
+}
+
+/* NATS would report to its publishers that the node has no majority. */
+static void test_node_that_reads_archive_does_not_count_as_cut_off(void **state)
+{
+    static struct name_wait wait;
+    (void)state;
+    set_bucket(true, 0);
+    restart(&primary);
+    while (!is_serving(primary.nodes[0]))
+        run_ms(&primary, 10);
+    for (unsigned i = 0; i < 4; i++) {
+        assert_int_equal(
+            names_await(&primary.nodes[0]->service, &wait, NAMES_PREFERRED, expect_current_names),
+            NAMES_PENDING);
+        run_ms(&primary, 1000);
+    }
+}
+
 static void test_restart_in_outage_with_standby_waits_for_bucket_or_command(void **state)
 {
     (void)state;
@@ -1167,6 +1191,7 @@ int main(void)
         TEST(test_users_of_host_that_change_meanwhile_survive),
         TEST(test_restart_after_promotion_with_slow_bucket_accepts_nothing),
         TEST(test_restart_in_outage_without_standby_only_delays_requests),
+        TEST(test_node_that_reads_archive_does_not_count_as_cut_off),
         TEST(test_restart_in_outage_with_standby_waits_for_bucket_or_command),
         TEST(test_rolling_restart_in_outage_with_standby_continues),
         TEST(test_node_that_outlives_promotion_clears_no_peer),
