@@ -13,7 +13,11 @@ enum cluster_role cluster_role(const struct cluster *c)
 {
     if (archive_of(c)->role != ROLE_PRIMARY)
         return archive_of(c)->role;
-    return c->role.logged != ROLE_PRIMARY ? c->role.logged : c->role.finding.role;
+    if (c->role.logged != ROLE_PRIMARY)
+        return c->role.logged;
+    /* The finding follows the metadata with a delay, in which a new topic or queue may already be used. */
+    bool is_outdated = c->role.finding.role == ROLE_UNASSIGNED && archive_of(c)->is_assigned;
+    return is_outdated ? ROLE_PRIMARY : c->role.finding.role;
 }
 
 bool cluster_is_checking_role(const struct cluster *c)
