@@ -490,6 +490,15 @@ def provoke_backup_alerts():
                 os.remove(min(entry.path for entry in os.scandir(f"{directory}/archive/data")))
                 flotilla("backup", "verify", "--bootstrap", f"127.0.0.1:{node['client_port']}", check=False)
                 expect(Samples(), "FlotillaBackupDamaged")
+                os.makedirs(f"{directory}/archive/standby")
+                for name in "cuts/claim", "standby/registered":
+                    open(f"{directory}/archive/{name}", "w").close()
+                expect(Samples(), "FlotillaBackupClaimed")
+                local("stop")
+                os.rename(f"{directory}/archive/cuts", f"{directory}/cuts")
+                local("start")
+                expect(Samples(), "FlotillaWaitingForArchive")
+                os.rename(f"{directory}/cuts", f"{directory}/archive/cuts")
             else:
                 expect(Samples(), "FlotillaBackupConflict", "FlotillaBackupBehind")
                 shutil.rmtree(f"{directory}/archive/data")

@@ -171,7 +171,7 @@ def test_archive_outlives_its_cluster():
             fails(c, "no archive", "backup", "verify", url + "/none")
             assert result(c, "backup", "list", url)["newest_ms"] == result(c, "backup", "verify", url)["newest_intact_ms"] >= newest_ms
         with cluster("--nodes", "1", "--archive", lost.archive, OFTEN) as c:
-            eventually(lambda: sorted(problems(c)) == [("backup_conflict", None), ("unassigned", None)])
+            eventually(lambda: problems(c) == [("backup_conflict", None)])
             status = result(c, "backup", "status", status=5)
             assert status["state"] == "conflict" and not {"lag_ms", "bytes", "newest_ms"} & set(status), status
         with cluster("--nodes", "1", "--archive", lost.archive + "3") as c:
