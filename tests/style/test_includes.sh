@@ -9,6 +9,7 @@ layers=(base selector env net storage config security bucket remote rpc consensu
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/archive/backup/commands.h
+    node/archive/catalog/staleness.h
     node/archive/restore/restore_view.h
     node/cluster/cluster_op.h
     node/cluster/health.h
