@@ -7,6 +7,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "node/remote/spare.h"
 #include "proto/node_id.h"
 #include "proto/util/backoff.h"
@@ -295,7 +296,8 @@ static void judge_reports(struct backup_coordinator *c)
         cut_plan_leader(c->round.plan, METADATA_GROUP_ID) != cluster_self(options(c)->cluster)) {
         coordinator_note_failure(c, "the controller did not reach a majority in time");
         repeat_round(c);
-    } else if (c->stale_groups > c->leaderless_groups && c->leaderless_rounds < LEADERLESS_ROUNDS) {
+    } else if (c->stale_groups > c->leaderless_groups && c->leaderless_rounds < LEADERLESS_ROUNDS &&
+               !env_sabotaged(c->env, SABOTAGE_STALE_UNNAMED)) {
         coordinator_note_stale_groups(c, "had no leader that responded in time");
         repeat_round(c);
     } else {
