@@ -80,6 +80,22 @@ struct sabotage_test {
     uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
 };
 
+/* Part of the message of the checker that a sabotage tests. A run with a backup has so many phases that any
+ * other failure says nothing about that checker. */
+static const char *const expected_violations[SABOTAGES] = {
+    [SABOTAGE_CUT_STAGGERED] = "was never sent",
+    [SABOTAGE_OWNED_BY_TERM] = "into the archive of the",
+    [SABOTAGE_CLAIM_IGNORED] = "an archive that is claimed",
+    [SABOTAGE_START_UNCHECKED] = "the old primary confirms writes after a restart",
+    [SABOTAGE_SETTING_SHORTENS_WINDOW] = "the window from",
+    [SABOTAGE_FENCE_IGNORED] = "the old primary accepts writes",
+    [SABOTAGE_OFFSETS_REUSED] = "but its next record is at",
+    [SABOTAGE_STALE_UNNAMED] = "does not name it as stale",
+    [SABOTAGE_SWEPT_TOO_EARLY] = "which is not in the bucket",
+    [SABOTAGE_DAMAGE_FORGOTTEN] = "whose damage is no longer reported",
+    [SABOTAGE_DAMAGE_UNREPAIRED] = "is not repaired",
+};
+
 static unsigned seeds_until_caught(const struct suite_options *o, const struct run_options *run,
                                    char *violation)
 {
@@ -89,6 +105,7 @@ static unsigned seeds_until_caught(const struct suite_options *o, const struct r
     options.quiet = true;
     options.stop_at_first = !o->rates;
     options.twice = false;
+    options.expected = expected_violations[run->sabotage];
     suite_run(&options, r);
     unsigned seeds = r->failed > 0 ? (unsigned)(r->first_failed - run->seed) + 1 : 0;
     if (o->rates)

@@ -294,7 +294,10 @@ static void run_end(struct suite *s, const struct run_options *options, struct r
     else if (s->options->twice)
         compare_hash(s, options->seed, run->hash, violation, sizeof(violation));
     r->done++;
-    if (violation[0] != '\0')
+    if (s->options->expected != NULL && violation[0] != '\0' &&
+        strstr(violation, s->options->expected) == NULL)
+        printf("  seed %" PRIu64 " fails another check: %s\n", options->seed, violation);
+    else if (violation[0] != '\0')
         note_failure(r, options->seed, violation);
     r->simulated_ms += run->simulated_ms;
     counters_merge(&r->counters, &run->counters);

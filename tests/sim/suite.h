@@ -24,6 +24,7 @@ struct suite_options {
     bool no_reduce;     /* If true, a failing run is only reported. */
     bool rates;         /* If true, all seeds run even after the deliberate bug has been detected. */
     bool stop_at_first; /* If true, no new run starts after a failure. */
+    const char *expected; /* If set, only a violation that contains this text counts as a failure. */
 };
 
 struct suite_result {

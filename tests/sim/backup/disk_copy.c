@@ -2,11 +2,11 @@
  * reading it. */
 #include "tests/sim/backup/disk_copy.h"
 #include "node/archive/backup/backup.h"
-#include "node/archive/backup/commands.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"
+#include "tests/sim/backup/new_site.h"
 #include <inttypes.h>
 
 enum { STEP_MS = 5, PROGRESS_MS = 90000, RESTARTS_MAX = 4, RESTART_GAP_MAX_MS = 2000, DOWN_MAX_MS = 300 };
@@ -107,8 +107,9 @@ static void step_cluster(struct rivalry *v, struct sim_cluster *c)
     check_bucket(v, c);
 }
 
-static bool step(struct rivalry *v)
+static bool step(void *rivalry)
 {
+    struct rivalry *v = rivalry;
     step_cluster(v, v->original);
     step_cluster(v, &v->copy);
     run_restart_failed(v->run);
@@ -157,26 +158,6 @@ static bool restart_until_decided(struct rivalry *v)
 
 /* ---- the operator ---- */
 
-static void on_commanded(struct cluster_op *op)
-{
-    op->data = op;
-}
-
-/* Repeats the command until it succeeds, because the metadata may change at the same time. */
-static void command(struct rivalry *v, struct sim_cluster *c, enum backup_command what)
-{
-    struct cluster_op *op = NULL;
-    for (uint64_t end_ms = run_now_ms(v->run) + PROGRESS_MS; step(v);) {
-        if (op != NULL && op->data != NULL && op->status == 0)
-            return;
-        if (run_now_ms(v->run) >= end_ms)
-            history_fail(&v->run->history, "no progress: the %s rejects the command %d", name_of(v, c),
-                         (int)what);
-        if ((op == NULL || op->data != NULL) && backup_of(c) != NULL)
-            backup_submit(backup_of(c), op = memory_zalloc(sizeof(*op)), what, on_commanded);
-    }
-}
-
 static bool has_swept(struct rivalry *v)
 {
     const struct backup *b = backup_of(v->winner);
@@ -189,7 +170,7 @@ static void release(struct rivalry *v)
     v->removed = loser(v);
     cluster_crash_all(v->removed, 1);
     v->is_protected = false;
-    command(v, v->winner, BACKUP_RELEASE);
+    site_command(v->winner, &v->run->history, BACKUP_RELEASE, step, v);
     if (await(v, has_swept, "deletions after the release"))
         counters_add(v->run->counters, "archive_claims_released", 1);
 }
@@ -240,7 +221,7 @@ static void compete(struct rivalry *v)
         run_note(r, "the loser takes over");
         counters_add(r->counters, "archive_takeovers", 1);
         v->successor = loser(v);
-        command(v, v->successor, BACKUP_TAKE_OVER);
+        site_command(v->successor, &r->history, BACKUP_TAKE_OVER, step, v);
     }
     /* A late write could bring the claim back. */
     if (restart_until_decided(v) && !r->archive->had_late_writes && draw(v, 2) == 0)

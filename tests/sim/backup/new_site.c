@@ -1,5 +1,6 @@
 /* Drives the product's restore job as an operator would, and disturbs it. */
 #include "tests/sim/backup/new_site.h"
+#include "node/archive/backup/backup.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/internal.h"
 #include "proto/util/memory.h"
@@ -86,6 +87,27 @@ bool site_submit(struct sim_cluster *cluster, struct history *history, const str
         s = memory_alloc(sizeof(*s));
         *s = (struct submission){*request, n, n->incarnation, false, 0};
         restore_submit(n->node->service.restore, &s->req, on_submitted);
+    }
+    return false;
+}
+
+static void on_commanded(struct cluster_op *op)
+{
+    op->data = op;
+}
+
+bool site_command(struct sim_cluster *cluster, struct history *history, enum backup_command command,
+                  bool (*step)(void *data), void *data)
+{
+    struct cluster_op *op = NULL;
+    for (uint64_t end_ns = sim_now_ns(cluster->sim) + PROGRESS_MS * NS_PER_MS; step(data);) {
+        const struct sim_node *n = cluster_controller_node(cluster);
+        if (op != NULL && op->data != NULL && op->status == 0)
+            return true;
+        if (sim_now_ns(cluster->sim) >= end_ns)
+            history_fail(history, "no progress: the backup rejects the command %d", (int)command);
+        if ((op == NULL || op->data != NULL) && n != NULL)
+            backup_submit(n->node->service.backup, op = memory_zalloc(sizeof(*op)), command, on_commanded);
     }
     return false;
 }

@@ -2,6 +2,7 @@
 #ifndef SIM_BACKUP_NEW_SITE_H
 #define SIM_BACKUP_NEW_SITE_H
 
+#include "node/archive/backup/commands.h"
 #include "node/archive/restore/restore_view.h"
 #include "tests/sim/run_internal.h"
 
@@ -28,5 +29,8 @@ bool site_replace(struct run *r, const struct site_plan *plan);
  * after a violation, or once `step` has returned false. */
 bool site_submit(struct sim_cluster *cluster, struct history *history, const struct restore_req *request,
                  bool (*step)(void *data), void *data);
+/* Does the same for a command of the backup, through the controller. */
+bool site_command(struct sim_cluster *cluster, struct history *history, enum backup_command command,
+                  bool (*step)(void *data), void *data);
 
 #endif

@@ -463,6 +463,23 @@ static bool recover(const struct past *p, struct run *r)
     return site_replace(r, &plan);
 }
 
+/* A cluster that was restored from its own URL finds the lost site's archive there. The operator then empties
+ * the bucket, and ends the conflict. */
+static bool replace_archive(struct run *r)
+{
+    for (uint64_t end_ms = run_now_ms(r) + CATCH_UP_MS; run_step(r);) {
+        const struct sim_node *controller = cluster_controller_node(&r->cluster);
+        if (controller != NULL && backup_has_conflict(controller->node->service.backup))
+            break;
+        if (run_now_ms(r) >= end_ms)
+            history_fail(&r->history, "no progress: the restored cluster reports no conflict: %s",
+                         backup_failure(r));
+    }
+    counters_add(r->counters, "archive_conflicts_after_restore", 1);
+    cluster_use_bucket(&r->cluster, sim_bucket_create());
+    return site_command(&r->cluster, &r->history, BACKUP_TAKE_OVER, step_run, r);
+}
+
 static void continue_after_disaster(const struct past *p, struct run *r)
 {
     replay_to_snapshots(p, r);
@@ -474,14 +491,14 @@ static void continue_after_disaster(const struct past *p, struct run *r)
     txn_workload_restored(r->transactions, producer_id);
     compaction_workload_restored(r->compaction, producer_id);
     members_restored(&r->members);
-    if (r->options->recovery == RUN_RECOVERY_RESTORE && r->remote == NULL)
-        cluster_use_bucket(&r->cluster, sim_bucket_create());
     run_note(r, "the clients continue");
     sim_thaw_all(r->sim);
     survivors_resume(r->survivors, p->run->survivors);
     await_new_work(r);
     if (r->options->recovery == RUN_RECOVERY_RESTORE &&
         !site_submit(&r->cluster, &r->history, &(struct restore_req){.action = RESTORE_FINISH}, step_run, r))
+        return;
+    if (r->options->recovery == RUN_RECOVERY_RESTORE && r->remote == NULL && !replace_archive(r))
         return;
     if (draw(r, 2) == 0)
         run_inject_faults(r, draw(r, NEW_FAULTS_MAX_MS));
@@ -539,6 +556,8 @@ static void check_fence(struct run *old, struct run *promoted)
     history_init(writes, old->counters);
     if (draw(old, 2) == 0 || old->options->sabotage == SABOTAGE_START_UNCHECKED)
         restart_old_site(old, writes);
+    if (writes->acked > 0)
+        history_fail(&promoted->history, "the old primary confirms writes after a restart");
     archive_workload_end(old->archive, false);
     uint64_t end_ms = run_now_ms(old) + CATCH_UP_MS;
     while (!is_superseded(&old->cluster) && run_now_ms(old) < end_ms)
