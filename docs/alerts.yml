@@ -208,6 +208,11 @@ groups:
         expr: flotilla_backup_damaged_objects > 0
         labels: {severity: warning}
         annotations: {summary: "the archive of {{ $labels.instance }} has damaged objects; flotilla backup status names them"}
+      - alert: FlotillaHistoryKept
+        expr: flotilla_backup_history_kept > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "the shorter archive-window or offsets-retention of {{ $labels.instance }} does not apply"}
       - alert: FlotillaRemoteStorageFailing
         expr: flotilla_remote_failing > 0
         for: 2m

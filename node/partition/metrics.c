@@ -144,6 +144,12 @@ static double end_offset(void *data)
     return (double)partition_end_offset(data);
 }
 
+static double skipped_offsets(void *data)
+{
+    int64_t first = partition_start_offset(data), end = partition_high_watermark(data);
+    return first < end ? (double)(end - first - partition_count_offsets(data, first, end)) : 0;
+}
+
 static double is_leader(void *data)
 {
     return raft_group_is_ready_leader(partition_group(data)) ? 1 : 0;
@@ -196,6 +202,8 @@ void partition_metrics_init(struct partition_metrics *m, struct partition *p, st
         {"flotilla_partition_high_watermark", "Offset after the last committed record", high_watermark},
         {"flotilla_partition_start_offset", "Offset of the first record kept", start_offset},
         {"flotilla_partition_end_offset", "Offset after the last record, committed or not", end_offset},
+        {"flotilla_partition_skipped_offsets",
+         "Offsets above the start that were skipped after a loss of records", skipped_offsets},
         {"flotilla_partition_leader", "1 where this node leads the partition", is_leader},
         {"flotilla_partition_under_replicated", "1 on a leader with replicas out of sync",
          is_under_replicated},

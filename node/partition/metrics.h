@@ -63,7 +63,7 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
 void broker_metrics_close(struct broker_metrics *m);
 const struct broker_metrics *broker_metrics_of(const struct broker *b);
 
-enum { PARTITION_METRICS = 13 };
+enum { PARTITION_METRICS = 14 };
 struct partition_metrics {
     uint64_t records_in; /* Records committed for produce requests that this node received. */
     uint64_t bytes_in;

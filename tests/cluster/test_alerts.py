@@ -496,8 +496,8 @@ def provoke_backup_alerts():
                 expect(Samples(), "FlotillaBackupClaimed")
                 local("stop")
                 os.rename(f"{directory}/archive/cuts", f"{directory}/cuts")
-                local("start")
-                expect(Samples(), "FlotillaWaitingForArchive")
+                local("start", environment={"FLOTILLA_ARCHIVE_WINDOW": "1h"})
+                expect(Samples(), "FlotillaWaitingForArchive", "FlotillaHistoryKept")
                 os.rename(f"{directory}/cuts", f"{directory}/archive/cuts")
             else:
                 expect(Samples(), "FlotillaBackupConflict", "FlotillaBackupBehind")

@@ -127,6 +127,13 @@ static double read_window(void *data)
     return s->oldest_ms > 0 ? (double)(s->confirmed_ms - s->oldest_ms) / 1000 : (double)NAN;
 }
 
+static double read_history_kept(void *data)
+{
+    const struct backup_options *o = &((const struct backup *)data)->options;
+    const struct kept_history *h = &metadata_archive(cluster_metadata(o->cluster))->history;
+    return h->window_ms > o->config->window_ms || h->offsets_ms > o->offsets_retention_ms;
+}
+
 static double read_live_bytes(void *data)
 {
     return backup_lag_ms(data) >= 0 ? (double)backup_status(data)->live_bytes : (double)NAN;
@@ -166,6 +173,9 @@ static void add_metrics(struct backup *b)
     metrics_add_gauge(m, &b->metrics[10], "flotilla_backup_verification_age_seconds",
                       "Time since the controller last finished reading the archive back.", "",
                       read_verification_age, b);
+    metrics_add_gauge(m, &b->metrics[13], "flotilla_backup_history_kept",
+                      "1 if this node's archive-window or offsets-retention is too short to apply.", "",
+                      read_history_kept, b);
 }
 
 /* ---- life cycle ---- */

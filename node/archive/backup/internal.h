@@ -45,7 +45,7 @@ struct backup {
     struct env_timer role_timer;
     struct backup_probe probe;
     uint64_t cuts, failures;
-    struct metric metrics[13];
+    struct metric metrics[14];
 };
 
 /* Returns the lag above which the backup is behind. */

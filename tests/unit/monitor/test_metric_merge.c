@@ -138,16 +138,33 @@ static void test_series_of_a_loop_have_one_core_label(void **state)
                                         "flotilla_event_loop_stalls_total{core=\"1\",cause=\"x\"} 2\n" RATIO);
 }
 
-/* A metric that is renamed without its rule would be summed. */
-static void test_every_rule_names_a_documented_metric(void **state)
+static const char *read_metrics_page(void)
 {
     static char text[256 * 1024];
-    char name[128];
-    (void)state;
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/metrics.md", "r");
     assert_non_null(file);
     assert_true(fread(text, 1, sizeof(text) - 1, file) > 0);
     fclose(file);
+    return text;
+}
+
+static void test_no_gauge_of_the_backup_is_summed(void **state)
+{
+    char name[128], type[16];
+    (void)state;
+    for (const char *at = read_metrics_page(); (at = strstr(at + 1, "| `flotilla_backup_")) != NULL;) {
+        assert_int_equal(sscanf(at, "| `%127[^`]` | %15s", name, type), 2);
+        if (strcmp(type, "gauge") == 0 && metric_rule_of(name) == RULE_SUM)
+            fail_msg("%s describes the cluster, and needs a rule", name);
+    }
+}
+
+/* A metric that is renamed without its rule would be summed. */
+static void test_every_rule_names_a_documented_metric(void **state)
+{
+    const char *text = read_metrics_page();
+    char name[128];
+    (void)state;
     for (const struct metric_rule_row *row = metric_rule_rows; row->name != NULL; row++) {
         snprintf(name, sizeof(name), "`flotilla_%s`", row->name);
         if (strstr(text, name) == NULL)
@@ -168,6 +185,7 @@ int main(void)
         TEST(test_scrub_pass_of_every_core_is_one_pass_of_the_host),
         TEST(test_histograms_are_summed_by_bucket),
         TEST(test_series_of_a_loop_have_one_core_label),
+        TEST(test_no_gauge_of_the_backup_is_summed),
         TEST(test_every_rule_names_a_documented_metric),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

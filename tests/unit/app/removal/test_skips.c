@@ -92,6 +92,9 @@ static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **
     assert_int_equal(count_from(15), 300);
     for (unsigned node = 0; node < NODES; node++)
         assert_int_equal(partition_skips(replica(node))->offsets, floor - 10);
+    assert_int_equal((int64_t)local_nodes_metric(
+                         &cluster, wiped, "flotilla_partition_skipped_offsets{topic=\"t\",partition=\"0\"}"),
+                     floor - 10);
     close_cluster();
 }
 
