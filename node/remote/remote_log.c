@@ -1,4 +1,5 @@
 #include "node/remote/remote_log.h"
+#include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -320,6 +321,45 @@ int remote_listing_decode(const struct remote_part *parent, const void *data, si
     }
     *listing = result;
     return 0;
+}
+
+/* Completes a part that has only its object, position and size, if those are the place of its Listing. */
+static bool summarize_listing(const unsigned char *data, struct remote_part *part)
+{
+    const struct remote_part place = *part;
+    Flotilla__Remote__Listing *m = flotilla__remote__listing__unpack(NULL, place.size, data + place.position);
+    struct remote_part *children =
+        m != NULL && m->n_parts > 0 && m->filter_position + m->filter_size == place.position
+            ? parts_from_messages(m->parts, m->n_parts)
+            : NULL;
+    bool is_listing = children != NULL;
+    if (is_listing) {
+        *part = remote_parts_summarize(children, m->n_parts);
+        part->object = place.object;
+        part->position = place.position;
+        part->size = place.size;
+        part->listing_crc = crc32c(0, data + place.position, place.size);
+    }
+    free(children);
+    flotilla__remote__listing__free_unpacked(m, NULL);
+    return is_listing;
+}
+
+/* A Listing follows the filter, and its last two fields give the filter's place. A page has neither field. */
+bool remote_part_from_content(struct remote_object object, const unsigned char *data, size_t size,
+                              struct remote_part *part)
+{
+    enum { FILTER_FIELDS_MAX_BYTES = 12, LISTING_MAX_BYTES = 64 << 10 };
+    for (size_t tail = 0; tail <= min_size(size, FILTER_FIELDS_MAX_BYTES); tail++) {
+        Flotilla__Remote__Listing *m = flotilla__remote__listing__unpack(NULL, tail, data + size - tail);
+        uint32_t position = m != NULL ? m->filter_position + m->filter_size : UINT32_MAX;
+        flotilla__remote__listing__free_unpacked(m, NULL);
+        *part =
+            (struct remote_part){.object = object, .position = position, .size = (uint32_t)size - position};
+        if (position < size && part->size <= LISTING_MAX_BYTES && summarize_listing(data, part))
+            return true;
+    }
+    return false;
 }
 
 /* A term fits 32 bits, because it is also a leader epoch. */

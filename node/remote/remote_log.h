@@ -37,7 +37,7 @@ struct remote_part {
     uint64_t first_byte, end_byte; /* Sums of the sizes of all earlier batches of the remote log. */
     int64_t max_timestamp_ms;      /* -1 if no record has a timestamp. */
     int32_t last_epoch;            /* The leader epoch of the last batch. */
-    uint32_t listing_crc;          /* For a chunk. It shows whether a rebuilt one has the same blocks. */
+    uint32_t listing_crc;          /* It shows whether a rebuilt chunk or page has the same children. */
 };
 
 /* All zeros is an empty log. All fields are read-only. */
@@ -121,6 +121,9 @@ void remote_listing_encode(const struct remote_listing *listing, struct bytes *o
 /* Returns 0, or ERR_CORRUPT unless the children add up to `parent`. May run on any thread. */
 int remote_listing_decode(const struct remote_part *parent, const void *data, size_t size,
                           struct remote_listing *listing);
+/* Derives the summary of a chunk or a page from its entire object. Returns false if that has no Listing. */
+bool remote_part_from_content(struct remote_object object, const unsigned char *data, size_t size,
+                              struct remote_part *part);
 
 /* Writes the object's name, and returns `name`. The names of one Raft group are adjacent in a listing. */
 const char *remote_object_name(uint64_t raft_group_id, struct remote_object object,

@@ -1,5 +1,7 @@
 /* A node's part in a cut: it holds its proposals, reports its replicas, and uploads their entries. */
+#include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
+#include "node/archive/catalog/fetch.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/sabotage.h"
@@ -250,9 +252,21 @@ static void start_upload(struct agent *a, const char *failure)
     a->upload = backup_upload_start(a->backup, a->request->upload, &a->images_by_id, on_uploaded, a);
 }
 
+/* The controller has the catalog in memory, so only its next pass would find that its last cut is damaged. */
+static void suspect_previous_cut(struct agent *a, int status, char *message)
+{
+    archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
+    char name[BUCKET_NAME_SIZE];
+    archive_cut_name(a->request->upload->cut - 1, d.name = name);
+    d.message = message;
+    if (fetch_status_is_damage(status))
+        damage_suspect(a->backup, &d);
+}
+
 static void on_previous_cut(struct history_req *req, int status)
 {
     struct agent *a = req->data;
+    suspect_previous_cut(a, status, req->message);
     if (status != 0)
         start_upload(a, req->message);
     else
@@ -262,6 +276,7 @@ static void on_previous_cut(struct history_req *req, int status)
 static void on_first_byte(struct bucket_req *req, int status)
 {
     slice_unref(&req->content);
+    suspect_previous_cut(req->data, status, req->message);
     start_upload(req->data, status != 0 ? req->message : NULL);
 }
 

@@ -3,13 +3,16 @@
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/fetch.h"
+#include "node/archive/remote/page_repair.h"
 #include "node/archive/verify.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/sabotage.h"
+#include "node/remote/walk.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -34,12 +37,17 @@ struct archive_scrubber {
     struct archive_verify *verify; /* NULL between passes, and after a failure of the bucket. */
     uint64_t next_save_ms, failed_clone_id;
     archive_integrity unmet; /* The entries from before the pass that it has not met. */
+    bool extends_summary;    /* The pass has met an object that it has left to the summary. */
+    size_t needed_count;     /* The damaged cuts and data objects that were needed when the round began. */
 
     struct env_timer timer;
     struct bucket_req request;
     archive_integrity queue; /* The entries to read again. The last one is being read. */
     unsigned rechecks;       /* Since the list last changed. */
     uint64_t next_recheck_ms;
+    struct page_repair *page_repair;
+    bool repairs_pages; /* The pause after failed repairs had ended when the queue was filled. */
+    uint64_t next_page_repair_ms;
 };
 
 static int64_t time_ms(const struct archive_scrubber *s)
@@ -54,6 +62,19 @@ static size_t index_of(const archive_integrity *list, const archive_damage *d)
     while (i < list->n_damage && strcmp(list->damage[i]->name, d->name) != 0)
         i++;
     return i;
+}
+
+/* Returns the *summary*, which is the entry that stands for many objects, or NULL. */
+static archive_damage *find_summary(const archive_integrity *list)
+{
+    size_t i = index_of(list, &(archive_damage)FLOTILLA__ARCHIVE__DAMAGE__INIT);
+    return i < list->n_damage ? list->damage[i] : NULL;
+}
+
+static void remove_if_listed(archive_integrity *list, const archive_damage *d)
+{
+    if (d != NULL && index_of(list, d) < list->n_damage)
+        damage_remove(list, index_of(list, d));
 }
 
 static void clear(archive_integrity *list)
@@ -95,6 +116,21 @@ static bool is_needed(const struct catalog *c, const archive_damage *d)
     return needs;
 }
 
+/* Returns true if the newest cut is complete, and does without the object. The catalog may be ahead of
+ * the bucket or behind it during a round, which gives false. */
+static bool is_only_in_history(const struct backup_coordinator *c, const archive_damage *d)
+{
+    const Flotilla__Archive__Header *h = c->catalog.header;
+    return h != NULL && h->number == c->anchor_cut &&
+           h->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE && !is_needed(&c->catalog, d);
+}
+
+static void mark_replaced(archive_damage *d, const struct catalog *c)
+{
+    d->replaced_cut = c->header->number;
+    d->replaced_ms = c->header->time_ms;
+}
+
 bool archive_scrubber_plan_repairs(struct archive_scrubber *s)
 {
     struct backup_coordinator *c = s->coordinator;
@@ -102,9 +138,14 @@ bool archive_scrubber_plan_repairs(struct archive_scrubber *s)
     bool needs_full_cut = false;
     id_map_close(&c->policy.damaged.ids);
     c->policy.damaged = (struct damaged_objects){0};
-    for (size_t i = 0; i < list->n_damage && !env_sabotaged(c->env, SABOTAGE_DAMAGE_UNREPAIRED); i++)
-        if (list->damage[i]->found_ms != 0 && list->damage[i]->replaced_cut == 0)
-            needs_full_cut |= classify(&c->catalog, list->damage[i], &c->policy.damaged);
+    s->needed_count = 0;
+    for (size_t i = 0; i < list->n_damage && !env_sabotaged(c->env, SABOTAGE_DAMAGE_UNREPAIRED); i++) {
+        const archive_damage *d = list->damage[i];
+        if (d->found_ms == 0 || d->replaced_cut != 0 || d->part != NULL)
+            continue;
+        needs_full_cut |= classify(&c->catalog, d, &c->policy.damaged);
+        s->needed_count += is_needed(&c->catalog, d);
+    }
     return needs_full_cut;
 }
 
@@ -124,7 +165,30 @@ static uint64_t cost_ms(const struct archive_scrubber *s, const archive_damage *
     return archive_verify_pause_ms(d->size, s->backup->options.config->verify_bytes_per_s);
 }
 
-/* Damage seldom comes alone, and a long list omits some, so a change of it makes a pass due. */
+static bool is_page(const archive_damage *d)
+{
+    return d->part != NULL && d->part->level > REMOTE_CHUNK;
+}
+
+/* The operator needs the partition and the offsets to restore the records, or to give them up. */
+static void name_records(const struct archive_scrubber *s, archive_damage *d)
+{
+    char message[2 * BUCKET_MESSAGE_SIZE];
+    const struct partition_meta *partition = NULL;
+    const struct topic_meta *t =
+        d->part != NULL ? metadata_topic_by_group(metadata(s->coordinator), damage_group(d), &partition)
+                        : NULL;
+    if (t == NULL)
+        return;
+    snprintf(message, sizeof message, "%.399s (%.255s/%" PRIu32 ", offsets %" PRId64 " to %" PRId64 ")",
+             d->message, t->name, partition->index, d->part->first_offset, d->part->end_offset - 1);
+    if (d->message != protobuf_c_empty_string)
+        free(d->message);
+    d->message = memory_dup(message, strlen(message) + 1);
+}
+
+/* Damage seldom comes alone, a long list omits some, and a damaged page hides its children. A change of the
+ * list therefore makes a pass due. */
 static void record_finding(struct archive_scrubber *s, archive_integrity *list, enum finding finding)
 {
     char quoted[2 * BUCKET_MESSAGE_SIZE];
@@ -133,21 +197,30 @@ static void record_finding(struct archive_scrubber *s, archive_integrity *list, 
         return;
     archive_damage *d = list->damage[i];
     s->next_recheck_ms = s->rechecks = 0;
+    if (d->part != NULL && (finding == FINDING_DAMAGED || d->found_ms != 0))
+        s->next_page_repair_ms = 0;
     if (finding == FINDING_HARMLESS) {
-        s->is_due |= d->found_ms != 0 && list->n_damage >= DAMAGE_LISTED_MAX;
+        s->is_due |= d->found_ms != 0 && (list->n_damage >= DAMAGE_LISTED_MAX || is_page(d));
         damage_remove(list, i);
         return;
     }
+    name_records(s, d);
     LOG(s->backup->options.logger, LOG_ERROR, "an object of the archive is damaged", "object=%s reason=%s",
         d->name, logger_quote(quoted, sizeof quoted, d->message));
     d->found_ms = max_i64(time_ms(s), 1);
+    if (is_only_in_history(s->coordinator, d))
+        mark_replaced(d, &s->coordinator->catalog);
     s->is_due |= !s->is_in_pass || d->is_invalid;
 }
 
-/* Whoever has found a suspect has paid for its size, so only known damage waits for the rate. */
+/* Whoever has found a suspect has paid for its size, so only known damage waits for the rate. A suspect that
+ * the cut in flight does not need waits for that cut, or it would count against the newest restore point. */
 static void conclude(struct archive_scrubber *s, enum finding finding)
 {
-    archive_integrity *list = finding != FINDING_UNKNOWN ? damage_edit(s->backup) : NULL;
+    const struct backup_coordinator *c = s->coordinator;
+    bool must_wait = examined(s)->found_ms == 0 && catalog_number(&c->catalog) > c->anchor_cut &&
+                     !is_needed(&c->catalog, examined(s));
+    archive_integrity *list = finding != FINDING_UNKNOWN && !must_wait ? damage_edit(s->backup) : NULL;
     uint64_t pause_ms = examined(s)->found_ms != 0 ? cost_ms(s, examined(s)) : POLL_MS / 10;
     if (list != NULL) {
         record_finding(s, list, finding);
@@ -168,17 +241,43 @@ static void on_witness_read(struct bucket_req *req, int status)
                  status == 0 || fetch_status_is_damage(status) ? FINDING_DAMAGED : FINDING_UNKNOWN);
 }
 
+static void on_page_repaired(void *data, bool is_repaired, uint64_t read_bytes)
+{
+    struct archive_scrubber *s = data;
+    page_repair_destroy(s->page_repair);
+    s->page_repair = NULL;
+    if (!is_repaired)
+        s->next_page_repair_ms =
+            max_u64(s->next_page_repair_ms, env_now_ms(s->coordinator->env)) +
+            PAUSE_PER_RECHECK *
+                archive_verify_pause_ms(read_bytes, s->backup->options.config->verify_bytes_per_s);
+    conclude(s, is_repaired ? FINDING_HARMLESS : FINDING_DAMAGED);
+}
+
+static void repair_page(struct archive_scrubber *s, const struct remote_part *page)
+{
+    const struct backup_options *o = &s->backup->options;
+    s->page_repair = page_repair_start(&(struct page_repair_options){
+        o->bucket, o->remote, damage_group(examined(s)), *page, on_page_repaired, s});
+}
+
 static void on_object_read(struct bucket_req *req, int status)
 {
     struct archive_scrubber *s = req->data;
     const struct catalog *catalog = &s->coordinator->catalog;
     const archive_damage *d = examined(s);
     char name[BUCKET_NAME_SIZE];
+    struct remote_part page;
+    bool has_page = is_page(d) && remote_part_from_message(d->part, &page);
+    if (status == 0 && has_page)
+        status = remote_object_verify(&page, req->content.data, req->content.size);
     slice_unref(&req->content);
     if (status == 0)
-        conclude(s, d->is_invalid ? FINDING_DAMAGED : FINDING_HARMLESS);
+        conclude(s, d->is_invalid && !has_page ? FINDING_DAMAGED : FINDING_HARMLESS);
     else if (!fetch_status_is_damage(status) || catalog->header == NULL)
         conclude(s, FINDING_UNKNOWN);
+    else if (has_page && d->found_ms != 0 && d->replaced_cut == 0 && s->repairs_pages)
+        repair_page(s, &page);
     else if (status != ERR_NOT_FOUND || d->found_ms != 0 || is_needed(catalog, d))
         conclude(s, FINDING_DAMAGED);
     else
@@ -191,11 +290,12 @@ static void queue_rechecks(struct archive_scrubber *s, const archive_integrity *
     uint64_t limit_ms = RECHECK_INTERVALS * s->backup->options.config->interval_ms;
     for (size_t i = 0; i < list->n_damage; i++) {
         const archive_damage *d = list->damage[i];
-        if (d->found_ms == 0 || d->name[0] == '\0' || d->is_invalid)
+        if (d->found_ms == 0 || d->name[0] == '\0' || (d->is_invalid && !is_page(d)))
             continue;
         damage_add(&s->queue, d);
         limit_ms += PAUSE_PER_RECHECK * cost_ms(s, d);
     }
+    s->repairs_pages = env_now_ms(s->coordinator->env) >= s->next_page_repair_ms;
     if (s->queue.n_damage > 0)
         s->next_recheck_ms =
             env_now_ms(s->coordinator->env) + backoff_delay(POLL_MS, limit_ms, s->rechecks++);
@@ -221,16 +321,23 @@ static void read_next(struct env_timer *timer)
 /* ---- passes ---- */
 
 /* A slow pass meets many objects that the sweep has deleted, which are no suspects. A listed one stays
- * all the same, because the pass does not meet it again at the later cuts that may need it. */
+ * all the same, because the pass does not meet it again at the later cuts that may need it. Many objects of
+ * earlier restore points must not crowd out the suspects that the newest one needs. */
 static void on_suspected(void *data, const archive_damage *d)
 {
     struct archive_scrubber *s = data;
     const struct backup_coordinator *c = s->coordinator;
-    const archive_damage *cover = damage_find_cover(&s->unmet, d);
-    if (cover != NULL)
-        damage_remove(&s->unmet, index_of(&s->unmet, cover));
-    if (d->witness_cut + 1 >= c->sweeper.kept_from || is_needed(&c->catalog, d))
+    const archive_integrity *list = damage_list(s->backup);
+    remove_if_listed(&s->unmet, damage_find_cover(&s->unmet, d));
+    if (d->witness_cut + 1 < c->sweeper.kept_from && !is_needed(&c->catalog, d))
+        return;
+    if (d->part == NULL && find_summary(list) != NULL && damage_find_cover(list, d) == NULL &&
+        is_only_in_history(c, d)) {
+        remove_if_listed(&s->unmet, find_summary(list));
+        s->extends_summary = true;
+    } else {
         damage_suspect(s->backup, d);
+    }
 }
 
 static void on_verified(void *data)
@@ -339,25 +446,38 @@ static size_t count_confirmed(const archive_integrity *list, bool is_remote)
     return count;
 }
 
-/* One entry replaces too many cuts and data objects, which makes the backup upload everything again. */
-static void merge_entries(const struct archive_scrubber *s, archive_integrity *list)
+/* Moves cuts and data objects into the summary if there are too many. With `only_replaced`, the summary then
+ * covers no more than before, and so hides no object that the newest cut needs. Otherwise it covers all
+ * objects up to that cut, which makes the backup upload everything again. */
+static void merge_entries(struct archive_scrubber *s, archive_integrity *list, bool only_replaced)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    char message[BUCKET_MESSAGE_SIZE] = "";
     archive_damage all = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     if (count_confirmed(list, false) <= DAMAGE_LISTED_MAX)
         return;
     for (size_t i = list->n_damage; i-- > 0;) {
-        if (list->damage[i]->part != NULL)
+        const archive_damage *d = list->damage[i];
+        if (d->part != NULL || (only_replaced && d->replaced_cut == 0))
             continue;
-        if (list->damage[i]->name[0] != '\0')
+        if (d->name[0] == '\0')
+            all.witness_cut = d->witness_cut;
+        else
             snprintf(message, sizeof message, "more than %d objects are damaged, such as %.80s",
-                     DAMAGE_LISTED_MAX, list->damage[i]->name);
+                     DAMAGE_LISTED_MAX, d->name);
+        all.replaced_cut = max_u64(all.replaced_cut, d->replaced_cut);
+        all.replaced_ms = max_i64(all.replaced_ms, d->replaced_ms);
         damage_remove(list, i);
     }
     all.message = message;
-    all.witness_cut = catalog_number(&s->coordinator->catalog);
     all.found_ms = max_i64(time_ms(s), 1);
-    damage_add(list, &all);
+    if (!only_replaced) {
+        all.witness_cut = catalog_number(&s->coordinator->catalog);
+        all.replaced_cut = 0;
+        all.replaced_ms = 0;
+    }
+    if (find_summary(list) == NULL)
+        damage_add(list, &all);
+    remove_if_listed(&s->unmet, &all);
 }
 
 static void drop_remote_entries(archive_integrity *list, bool only_needless)
@@ -382,16 +502,21 @@ void archive_scrubber_review(struct archive_scrubber *s)
     for (size_t i = list->n_damage; i-- > 0;) {
         archive_damage *d = list->damage[i];
         if (d->found_ms != 0 && d->replaced_cut == 0 && !is_needed(catalog, d)) {
-            d->replaced_cut = catalog->header->number;
-            d->replaced_ms = catalog->header->time_ms;
+            mark_replaced(d, catalog);
             s->is_due |= list->n_damage >= DAMAGE_LISTED_MAX;
+        } else if (d->name[0] == '\0' && d->replaced_cut != 0 && s->extends_summary &&
+                   is_only_in_history(s->coordinator, d)) {
+            mark_replaced(d, catalog);
+            s->extends_summary = false;
         }
         if (has_ended(s, d))
             damage_remove(list, i);
     }
     if (!s->is_in_pass)
         clear(&s->unmet);
-    merge_entries(s, list);
+    /* With so many, the repairs of one round leave others that the pass has yet to find. */
+    merge_entries(s, list, s->needed_count <= DAMAGE_LISTED_MAX);
+    merge_entries(s, list, false);
     drop_remote_entries(list, true);
     drop_remote_entries(list, false);
     save_pass(s, list);
@@ -430,6 +555,7 @@ void archive_scrubber_destroy(struct archive_scrubber *s)
     archive_scrubber_restart(s);
     env_timer_stop(s->coordinator->env, &s->timer);
     bucket_req_stop(&s->request);
+    page_repair_destroy(s->page_repair);
     clear(&s->queue);
     id_map_close(&s->coordinator->policy.damaged.ids);
     free(s);

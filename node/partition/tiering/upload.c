@@ -9,6 +9,7 @@
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/trace/trace_filter.h"
+#include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -163,6 +164,7 @@ void upload_page(struct tiering_work *w, const struct remote_part *parts, size_t
     u->change.part = remote_parts_summarize(parts, count);
     u->change.part.object = u->object;
     u->change.part.size = (uint32_t)listing.size;
+    u->change.part.listing_crc = crc32c(0, listing.data, listing.size);
     u->content = slice_copy(listing.data, listing.size);
     bytes_close(&listing);
     admit(&w->partition->broker->uploads);

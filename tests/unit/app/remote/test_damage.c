@@ -151,6 +151,18 @@ static void test_damaged_cuts_are_replaced_by_full_one(void **state)
     }
 }
 
+static void test_corrupt_newest_cut_is_replaced_without_pass(void **state)
+{
+    (void)state;
+    start(keep_history, "", 20);
+    load_newest();
+    assert_true(sim_bucket_corrupt(bucket, archive_cut_name(catalog.header->number, name), 100));
+    write_batches(1);
+    run(4 * SETTLE_MS);
+    assert_state("current");
+    assert_int_equal(assert_newest_is_intact(), 1);
+}
+
 static void lose_if_in(void *folder, const char *object, const void *bytes, size_t size)
 {
     (void)bytes, (void)size;
@@ -158,14 +170,33 @@ static void lose_if_in(void *folder, const char *object, const void *bytes, size
         sim_bucket_lose(bucket, object);
 }
 
-static void lose_folder(const char *folder)
+static void lose_each(void (*lose)(void *folder, const char *object, const void *bytes, size_t size),
+                      const char *folder)
 {
     struct sim_bucket *copy = sim_bucket_clone(bucket);
-    sim_bucket_each(copy, lose_if_in, (void *)(uintptr_t)folder);
+    sim_bucket_each(copy, lose, (void *)(uintptr_t)folder);
     sim_bucket_destroy(copy);
 }
 
-static void test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired(void **state)
+static bool is_in_catalog(const char *object)
+{
+    char other[BUCKET_NAME_SIZE];
+    LIST_FOR_EACH (node, &catalog.groups) {
+        const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+        for (size_t i = 0; i <= g->extent_count; i++)
+            if (strcmp(object, archive_object_name(i > 0 ? &g->extents[i - 1] : &g->snapshot, other)) == 0)
+                return true;
+    }
+    return false;
+}
+
+static void lose_if_old(void *folder, const char *object, const void *bytes, size_t size)
+{
+    if (!is_in_catalog(object))
+        lose_if_in(folder, object, bytes, size);
+}
+
+static void test_many_lost_old_objects_neither_block_nor_hide_needed_one(void **state)
 {
     (void)state;
     start(keep_history, "", 1);
@@ -173,9 +204,45 @@ static void test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired(void
         write_batches(1);
         run(ARCHIVE_INTERVAL_MS);
     }
-    lose_folder(ARCHIVE_DATA);
+    run(SETTLE_MS);
+    archive_object_name(load_newest()->extents, name);
+    lose_each(lose_if_old, ARCHIVE_DATA);
     verify_on_follower();
-    WAIT_UNTIL(damage().replaced != NULL && damage().replaced->name[0] == '\0');
+    for (unsigned ms = 0; ms < 30 * SETTLE_MS; ms += 10) {
+        assert_null(damage().blocking);
+        run(10);
+    }
+    assert_true(assert_newest_is_intact() > DAMAGE_LISTED_MAX);
+    assert_in_range(damage().count, 1, DAMAGE_LISTED_MAX);
+    int64_t verified_ms = backup_status(service(0)->backup)->verified_ms;
+    run(15 * SETTLE_MS);
+    assert_int_equal(backup_status(service(0)->backup)->verified_ms, verified_ms);
+
+    assert_true(sim_bucket_lose(bucket, name));
+    verify_on_follower();
+    WAIT_UNTIL(damage().blocking != NULL);
+    assert_string_equal(damage().blocking->name, name);
+    WAIT_UNTIL(damage().blocking == NULL);
+    assert_newest_is_intact();
+}
+
+static void test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired(void **state)
+{
+    (void)state;
+    start(keep_history, "", 1);
+    for (unsigned i = 0; i < DAMAGE_LISTED_MAX + 8; i++) {
+        CALL("createTopic", "{'name': 'idle%u', 'partitions': 1, 'replicas': 1}", i);
+        run(ARCHIVE_INTERVAL_MS);
+    }
+    /* Frequent cuts would repair the objects as fast as the verification finds them. */
+    for (unsigned node = 0; node < NODES; node++)
+        cluster.configs[node].archive.interval_ms = 10 * SETTLE_MS;
+    restart_all();
+    run(SETTLE_MS);
+    lose_each(lose_if_in, ARCHIVE_DATA);
+    verify_on_follower();
+    WAIT_UNTIL(damage().blocking != NULL && damage().blocking->name[0] == '\0');
+    WAIT_UNTIL(damage().blocking == NULL);
     assert_true(assert_newest_is_intact() > DAMAGE_LISTED_MAX);
     run(20 * SETTLE_MS);
     assert_int_equal(damage().count, 1);
@@ -241,12 +308,69 @@ static void test_remote_chunk_is_rebuilt_while_its_records_are_local(void **stat
     assert_history(0);
 }
 
+static void test_pages_of_all_levels_are_rebuilt_from_their_children(void **state)
+{
+    unsigned levels = 0;
+    (void)state;
+    start(keep_history, TIERED, 100);
+    for (unsigned attempts = 0; !(levels & 1u << (REMOTE_CHUNK + 1)) || levels < 1u << (REMOTE_CHUNK + 2);
+         attempts++) {
+        assert_true(attempts < 5);
+        write_batches(25);
+        settle();
+        run(SETTLE_MS);
+        const struct remote_log *log = &load_newest()->remote;
+        for (size_t i = 0; i < log->count && log->parts[i].level > REMOTE_CHUNK; i++) {
+            remote_object_name(group_id, log->parts[i].object, name);
+            assert_true(i % 2 == 0 ? sim_bucket_lose(bucket, name) : sim_bucket_corrupt(bucket, name, 100));
+            levels |= 1u << log->parts[i].level;
+        }
+        verify_on_follower();
+        WAIT_UNTIL(damage().remote != NULL);
+        run(2 * SETTLE_MS);
+        WAIT_UNTIL(damage().count == 0);
+        assert_int_equal(assert_newest_is_intact(), 0);
+    }
+    assert_history(0);
+}
+
+static void test_page_with_damaged_child_stays_listed_until_that_is_back(void **state)
+{
+    char child[BUCKET_NAME_SIZE];
+    (void)state;
+    start(keep_history, TIERED, 1);
+    while (partition_remote(leading()).log->count == 0) {
+        write_batches(1);
+        run(100);
+    }
+    remote_object_name(group_id, partition_remote(leading()).log->parts->object, child);
+    while (partition_remote(leading()).log->parts->level == REMOTE_CHUNK) {
+        write_batches(1);
+        run(100);
+    }
+    remote_object_name(group_id, partition_remote(leading()).log->parts->object, name);
+    write_batches(60);
+    settle();
+    run(SETTLE_MS);
+    assert_true(sim_bucket_corrupt(bucket, child, 100) && sim_bucket_lose(bucket, name));
+    verify_on_follower();
+    WAIT_UNTIL(damage().remote != NULL);
+    run(SETTLE_MS);
+    restart_all();
+    run(10 * SETTLE_MS);
+    assert_state("damaged");
+    assert_null(sim_bucket_find(bucket, name));
+    assert_true(sim_bucket_corrupt(bucket, child, 100)); /* This restores the byte. */
+    WAIT_UNTIL(damage().count == 0);
+    assert_history(0);
+}
+
 static void test_lost_remote_records_are_reported_until_they_are_trimmed(void **state)
 {
     (void)state;
     start(NULL, TIERED, 150);
     settle();
-    lose_folder(REMOTE_FOLDER);
+    lose_each(lose_if_in, REMOTE_FOLDER);
     WAIT_UNTIL(damage().remote != NULL);
     run(2 * ARCHIVE_WINDOW_MS);
     assert_state("damaged");
@@ -262,10 +386,14 @@ int main(void)
         TEST(test_lost_object_is_found_and_replaced_without_command),
         TEST(test_damage_that_follower_finds_outlives_restarts_until_object_is_back),
         TEST(test_damaged_cuts_are_replaced_by_full_one),
+        TEST(test_corrupt_newest_cut_is_replaced_without_pass),
+        TEST(test_many_lost_old_objects_neither_block_nor_hide_needed_one),
         TEST(test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired),
         TEST(test_node_with_incomplete_bucket_causes_no_alarm),
         TEST(test_slow_pass_ends_although_no_controller_lasts),
         TEST(test_remote_chunk_is_rebuilt_while_its_records_are_local),
+        TEST(test_pages_of_all_levels_are_rebuilt_from_their_children),
+        TEST(test_page_with_damaged_child_stays_listed_until_that_is_back),
         TEST(test_lost_remote_records_are_reported_until_they_are_trimmed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
