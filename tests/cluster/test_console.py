@@ -5,19 +5,22 @@ The cases are the functions test_CASE. "pages:keyboard,narrow_screen" runs only 
 some need the objects that an earlier one creates.
 """
 import contextlib
+import glob
 import json
 import os
 import re
+import shutil
 import socket
 import sys
 import tempfile
 import time
+import unittest.mock
 import urllib.parse
 import uuid
 
 sys.dont_write_bytecode = True
 import amqp_client
-from browser import console, expect
+from browser import Console, console, expect
 from test_http_api import Client, cluster, eventually
 from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
 
@@ -790,6 +793,7 @@ def check_standby(c, tab):
     tab.open("backup")
     tab.shows("The archive belongs to another cluster")
     tab.shows("Accept writes")
+    expect(tab.main).not_to_contain_text("Take over")
     c.tool("standby", "start")
     tab.shows("This cluster is a standby")
     tab.shows(re.compile(r"Behind the archive\s*\d"))
@@ -809,6 +813,97 @@ def test_backup():
             with cluster(*options) as c, console("http://" + c.addresses[0]) as tab:
                 check_standby(c, tab)
             eventually(lambda: Client(primary.addresses[0])("GET", "/whoami").get("cluster_mode") == "superseded")
+
+
+def await_backup(c):
+    api = Client(c.addresses[0])
+    now_ms = api("GET", "/backup")["time_ms"]
+    eventually(lambda: (status := api("GET", "/backup"))["time_ms"] - status.get("lag_ms", now_ms) > now_ms)
+
+
+def confirm(tab, button, action, word):
+    tab.click(button)
+    tab.submit(action, {f"Type {word} to confirm": word})
+
+
+def check_conflict(c, tab):
+    c.local("stop")
+    shutil.copytree(c.directory, c.directory + "-copy")
+    c.local("start")
+    await_backup(c)
+    c.local("stop")
+    shutil.rmtree(c.directory)
+    os.rename(c.directory + "-copy", c.directory)
+    c.local("start")
+    tab.shows("The archive belongs to another cluster")
+    confirm(tab, "Take over", "Take over", "take over")
+    tab.shows("The backup is current")
+    confirm(tab, "Release the claim", "Release", "release")
+    expect(tab.main).not_to_contain_text("Release the claim")
+
+
+def check_kept_history(c, tab):
+    c.local("stop")
+    with unittest.mock.patch.dict(os.environ, FLOTILLA_ARCHIVE_WINDOW="1h"):
+        c.local("start")
+    tab.shows("has a shorter setting")
+    confirm(tab, "Shorten the history", "Shorten", "shorten")
+    expect(tab.main).not_to_contain_text("has a shorter setting")
+
+
+def check_damaged(c, tab):
+    api = Client(c.addresses[0])
+    api("POST", "/topics", {"name": "old", "partitions": 1, "settings": {"remote.storage.enable": "true", "local.retention.bytes": "1048576"}})
+    c.tool("produce", "old", input=("x" * 1000 + "\n") * 3000)
+    eventually(lambda: json.loads(c.tool("topic", "describe", "old", "--json"))["partition_details"][0]["local_start_offset"] > 0)
+    await_backup(c)
+    os.rename(chunk := min(glob.glob(c.archive + "/remote/*")), c.archive + "-chunk")
+    tab.click("Verify")
+    tab.submit("Verify")
+    tab.shows("The newest restore point is damaged")
+    tab.shows(os.path.basename(chunk) + ": it does not exist (old/0, offsets ")
+    os.rename(c.archive + "-chunk", chunk)
+    tab.shows("The backup is current")
+
+
+def check_waiting(c, tab):
+    with cluster("--nodes", "1", "--archive", c.archive) as standby:
+        standby.tool("standby", "start")
+    c.local("stop")
+    os.rename(c.archive + "/cuts", c.archive + "-cuts")
+    c.local("start")
+    tab.shows("accepts no writes until it can read its archive")
+    confirm(tab, "Accept writes", "Accept writes", "primary")
+    expect(tab.main).not_to_contain_text("accepts no writes")
+    os.rename(c.archive + "-cuts", c.archive + "/cuts")
+    tab.shows("The backup is current")
+
+
+def check_stale(c, tab):
+    Client(c.addresses[0])("POST", "/topics", {"name": "lone", "assignment": [{"replicas": [3]}]})
+    await_backup(c)
+    c.local("kill", "3")
+    tab.shows("The backup is behind")
+    tab.shows("These partitions are stale: lone/0")
+    with cluster("--nodes", "1", "--archive", c.archive, "--start-as", "standby") as standby:
+        other = Console(tab.page.context.new_page(), "http://" + standby.addresses[0])
+        other.open("backup")
+        other.shows("lone/0")
+        other.click("Promote")
+        expect(other.dialog).to_contain_text("lone/0")
+        other.submit("Promote", {"State": "allow_stale", "Type promote to confirm": "promote"})
+        tab.shows("A standby has been promoted")
+        assert not other.faults, other.faults
+
+
+def test_recovery():
+    with tempfile.TemporaryDirectory() as directory, cluster("--archive", directory + "/a", "--node-option=--archive-interval=200ms") as c, \
+            console("http://" + c.addresses[0]) as tab:
+        c.archive = directory + "/a"
+        tab.open("backup")
+        tab.shows("The backup is current")
+        for check in selected(check_conflict, check_kept_history, check_damaged, check_waiting, check_stale):
+            check(c, tab)
 
 
 def test_definitions():
@@ -863,7 +958,7 @@ def test_policies():
         assert re.search(r"ttl +1h +set\n", c.tool("queue", "describe", "orders"))
 
 
-for argument in sys.argv[2:] or ["story", "stop_check", "definitions", "policies", "pages", "schemas", "login", "backup"]:
+for argument in sys.argv[2:] or ["story", "stop_check", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
     case, _, only = argument.partition(":")
     globals()["test_" + case]()
     print("passed:", argument, flush=True)

@@ -30,18 +30,31 @@ const STATES = {
   current: { tone: 'good', text: 'The backup is current.' },
   damaged: { tone: 'bad', text: 'The newest restore point is damaged.', runbook: `${GUIDE}#an-object-is-damaged` },
   behind: { tone: 'bad', text: 'The backup is behind.', runbook: `${GUIDE}#the-backup-is-behind` },
-  conflict: { tone: 'bad', text: 'The archive belongs to another cluster.', runbook: `${GUIDE}#two-clusters-use-one-archive` },
+  conflict: { tone: 'bad', text: 'The backup is in conflict.', runbook: `${GUIDE}#two-clusters-use-one-archive` },
 };
 
+/** Shows a message of the cluster, whose commands are in backticks. */
+const explain = message => fmt.sentence(message).split('`').map((text, i) => (i % 2 ? html`<code>${text}</code>` : text));
+
+/** A note with a link to its section of the manual, and with the buttons that resolve it. */
+const finding = (tone, content, runbook, actions) => html`
+  <div class="note finding ${tone}" role="status">
+    <p>${content} ${runbook && html`<a href=${manualLink(runbook)}>Runbook</a>`}</p>
+    ${actions}
+  </div>`;
+const remedy = (label, onclick) => html`<button class="danger" onclick=${onclick}>${label}</button>`;
+
 /** The time from the oldest restore point until now. Its gaps include the present one of a backup that is behind. */
-function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest_ms }) {
+function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest_ms, damage }) {
   const gaps = [...closed, ...(state === 'behind' ? [{ from_ms: time_ms - lag_ms, to_ms: time_ms, isOpen: true }] : [])].reverse();
+  const damagedUntilMs = Math.max(...damage.map(({ replaced_ms }) => replaced_ms ?? time_ms));
   const share = spanMs => `${100 * (spanMs / (time_ms - oldest_ms))}%`;
   return html`
     <section class="stack">
       <h2>Restore points</h2>
       <div class="card stack">
         <div class="window" role="img" aria-label="The window has ${fmt.plural(gaps.length, 'gap')}">
+          ${damagedUntilMs > oldest_ms && html`<span class="warn" title="These may be damaged" style=${{ width: share(damagedUntilMs - oldest_ms) }}/>`}
           ${gaps.map(({ from_ms, to_ms }) => html`<span style=${{ right: share(time_ms - to_ms), width: share(to_ms - from_ms) }}/>`)}
         </div>
         <p class="section-header muted"><span>Oldest ${fmt.time(oldest_ms)}</span><span>Newest ${fmt.time(newest_ms)}</span></p>
@@ -118,7 +131,7 @@ const Verification = component(() => {
           ${job.data?.state === 'running' ? html`<button onclick=${() => cancel(job.data)}>Stop</button>` : html`<button onclick=${start}>Verify</button>`}
         </div>
       </div>
-      ${job.error?.status === 404 ? html`<p class="card muted">No recent verification is known. It reads every object back, and names the damaged ones.</p>`
+      ${job.error?.status === 404 ? html`<p class="card muted">The primary reads its archive back regularly, at a limited rate. A verification does that now, at full speed.</p>`
         : whenLoaded(job, verificationReport)}
     </section>`;
 });
@@ -137,11 +150,7 @@ const askToAcceptWrites = () => ask({
   submit: () => change('POST', 'backup/accept-writes').then(() => 'The cluster accepts writes.'),
 });
 
-const waitReport = ({ obstacle }) => html`
-  <p class="note warn" role="status">
-    ${fmt.sentence(obstacle)} <a href=${manualLink(`${GUIDE}#a-cluster-starts`)}>Guide</a>
-    <button class="danger" onclick=${askToAcceptWrites}>Accept writes</button>
-  </p>`;
+const waitReport = ({ obstacle = '' }) => finding('warn', explain(obstacle), `${GUIDE}#a-cluster-starts`, remedy('Accept writes', askToAcceptWrites));
 
 const askToFinish = () => ask({
   title: 'Finish the restore?', action: 'Finish restore', danger: true,
@@ -284,34 +293,33 @@ const SingleRestore = component(() => {
     </section>`;
 });
 
+const damageTable = damage => dataTable({
+  columns: 'Damage, Found, Affected restore points', rows: damage,
+  cells: ({ message, found_ms, replaced_ms }) => html`
+    <td class="long">${explain(message)}</td>
+    <td>${fmt.ago(found_ms)}</td>
+    <td><span class="badge ${replaced_ms ? 'warn' : 'bad'}">${replaced_ms ? `before ${fmt.time(replaced_ms)}` : 'up to the newest'}</span></td>`,
+});
+
 const backupReport = (backup, { tone, text, runbook }) => html`
-  <p class="note ${tone}" role="status">
-    <b>${text}</b>
-    ${backup.failure && backup.state !== 'current' && `Last failure: ${backup.failure}.`}
-    ${runbook && html`<a href=${manualLink(runbook)}>Runbook</a>`}
-    ${backup.state === 'conflict' && html`<button class="danger" onclick=${askToTakeOver}>Take over</button>`}
-    ${backup.awaits_accepted_loss && html`<button class="danger" onclick=${askToAcceptLoss}>Give up the records</button>`}
-  </p>
-  ${backup.claimed && html`
-    <p class="note warn">
-      A copy of this cluster, or its original, may need the archive, so nothing in it is deleted.
-      <a href=${manualLink(STATES.conflict.runbook)}>Runbook</a>
-      <button class="danger" onclick=${askToRelease}>Release the claim</button>
-    </p>`}
-  ${backup.damage?.map(({ message, replaced_ms }) => html`
-    <p class="note ${replaced_ms ? 'warn' : 'bad'}">
-      ${fmt.sentence(message)} ${replaced_ms > 0 && `Only restore points before ${fmt.time(replaced_ms)} are affected.`}
-    </p>`)}
-  ${backup.stale && html`<p class="note warn">These partitions are stale: ${staleNames(backup.stale)}. All others have a lag of ${fmt.duration(backup.healthy_lag_ms)}.</p>`}
+  ${finding(tone, html`<b>${text}</b> ${backup.failure && backup.state !== 'current' && explain(backup.failure)}`, runbook, html`
+    ${backup.can_take_over && remedy('Take over', askToTakeOver)}
+    ${backup.awaits_accepted_loss && remedy('Give up the records', askToAcceptLoss)}`)}
+  ${backup.claimed && finding('warn', 'Another cluster, such as a copy of this one, may need the archive, so nothing in it is deleted.',
+    STATES.conflict.runbook, remedy('Release the claim', askToRelease))}
+  ${backup.damage.length > 0 && backup.state !== 'damaged' && finding('warn', 'Some restore points are damaged.', STATES.damaged.runbook)}
+  ${backup.stale && finding('warn', `These partitions are stale: ${staleNames(backup.stale)}. All others have a lag of ${fmt.duration(backup.healthy_lag_ms)}.`,
+    `${GUIDE}#partitions-without-a-leader`)}
   <dl class="figures">
     ${keyFigure('Lag', fmt.duration(backup.lag_ms))}
-    ${keyFigure('Newest restore point', fmt.ago(backup.newest_ms))}
+    ${keyFigure('Newest point', fmt.ago(backup.newest_ms))}
     ${keyFigure('Window', fmt.duration(backup.time_ms - backup.lag_ms - backup.oldest_ms))}
-    ${keyFigure('Read back', fmt.ago(backup.verified_ms))}
+    ${keyFigure('Verified', fmt.ago(backup.verified_ms))}
     ${keyFigure('Size of a restore', fmt.bytes(backup.bytes))}
     ${backup.remote_bytes > 0 && keyFigure('Remote storage', fmt.bytes(backup.remote_bytes))}
     ${keyFigure('Stale partitions', fmt.count(backup.stale_partitions))}
   </dl>
+  ${damageTable(backup.damage)}
   ${backup.oldest_ms > 0 && restoreWindow(backup)}`;
 
 const describeHistory = ({ window_ms, offsets_retention_ms }) =>
@@ -323,11 +331,8 @@ const askToShorten = settings => ask({
   submit: () => change('POST', 'backup/shorten', settings).then(() => 'Shortened the history.'),
 });
 
-const keptHistory = backup => html`
-  <p class="note warn">
-    The cluster keeps ${describeHistory(backup)}, although this node has a shorter setting.
-    <button class="danger" onclick=${() => askToShorten(backup.shorter_settings)}>Shorten the history</button>
-  </p>`;
+const keptHistory = backup => finding('warn', `The cluster keeps ${describeHistory(backup)}, although this node has a shorter setting.`,
+  `${GUIDE}#shorten-the-history`, remedy('Shorten the history', () => askToShorten(backup.shorter_settings)));
 
 export const Backup = component(() => {
   const backup = resource(() => 'backup', { everyMs: 2000 });

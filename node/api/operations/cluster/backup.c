@@ -119,6 +119,8 @@ static const struct field status_fields[] = {
     STALE_STATE_FIELD,
     INTEGER("healthy_lag_ms", OPTIONAL, "The lag of the partitions that are not stale."),
     STRING("failure", OPTIONAL, "Why the last attempt gave no restore point."),
+    BOOLEAN("can_take_over", OPTIONAL,
+            "True if the conflict is with a copy of this cluster, or its original."),
     BOOLEAN("claimed", OPTIONAL,
             "True if nothing is deleted from the archive, because another cluster may need it."),
     BOOLEAN("awaits_accepted_loss", OPTIONAL, "True if the archive has disappeared with remote records."),
@@ -151,6 +153,8 @@ static void get_backup(struct api_call *call)
         if (r.healthy_lag_ms >= 0)
             json_object_set_new(result, "healthy_lag_ms", json_integer(r.healthy_lag_ms));
         set_text(result, "failure", r.status->failure);
+        if (r.state == BACKUP_CONFLICT && !r.status->has_other_owner)
+            json_object_set_new(result, "can_take_over", json_true());
         if (r.status->is_claimed)
             json_object_set_new(result, "claimed", json_true());
         json_object_set_new(result, "damage", describe_damage(r.integrity));
