@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """test_backup_commands.py BUILD_DIR [CASE...]: tests `flotilla backup`, the backup's problems and alerts, and the options that turn it on."""
 import contextlib
+import datetime
 import glob
 import json
 import os
@@ -77,6 +78,8 @@ def check_list(c):
     assert result(c, "backup", "list", "-n", "1")["oldest_ms"] == result(c, "backup", "status")["oldest_ms"] == restore_points[-1]
     printed = [line.split()[0] for line in c.tool("backup", "list", "-n", "100").split("\n\n")[1].splitlines()[1:]][-len(restore_points):]
     assert result(c, "backup", "list", "--at", printed[1])["items"][0]["time_ms"] == restore_points[1], "a printed time selects another restore point"
+    zoned = datetime.datetime.fromtimestamp(restore_points[1] / 1000, datetime.timezone(-datetime.timedelta(hours=3, minutes=30)))
+    assert result(c, "backup", "list", "--at", zoned.isoformat(timespec="milliseconds"))["items"][0]["time_ms"] == restore_points[1]
     assert result(c, "backup", "list", "--at", "2001-01-01")["items"] == []
 
 
