@@ -76,6 +76,28 @@ int admission_check_numbers(const struct record *record, char *message, size_t m
     return row != NULL ? reject_malformed(row, message, message_size) : 0;
 }
 
+/* HEADER_MESSAGE_ID does not count, because applications use that name for their own purposes. */
+static bool requests_deduplication(const struct record *record, int64_t dedup_window_ms)
+{
+    const struct record_header *id = dedup_window_ms > 0 ? message_header(record, HEADER_DEDUP_ID) : NULL;
+    return id != NULL && id->value_size > 0;
+}
+
+static int reject_dedup_id(char *message, size_t size)
+{
+    snprintf(message, size,
+             "a producer's " HEADER_DEDUP_ID
+             " cannot be checked; remove it or the topic's " TOPIC_CONFIG_DEDUP_WINDOW
+             ", or send the message to a queue");
+    return ERR_INVALID_ARGUMENT;
+}
+
+int admission_check_producer(const struct record *record, int64_t dedup_window_ms, char *message,
+                             size_t message_size)
+{
+    return requests_deduplication(record, dedup_window_ms) ? reject_dedup_id(message, message_size) : 0;
+}
+
 /* `origin` is the record's first HEADER_DEAD_QUEUE if it has HEADER_DEAD_REPORT, and otherwise NULL. */
 static bool may_set(const struct header_rights *rights, const struct record_header *h,
                     const struct record_header *origin)
@@ -192,6 +214,8 @@ struct batch_admission {
     struct header_rights rights;
     struct batch_subjects *subjects;         /* NULL if they need no right. */
     const struct reserved_header *malformed; /* If it is not NULL, the batch fails. */
+    int64_t dedup_window_ms;
+    bool requests_deduplication; /* If it is true, the batch fails. */
     bool is_copy;
     char user[USER_NAME_MAX + 1];
 };
@@ -218,6 +242,7 @@ static size_t filter_record(void *data, const struct record *record, struct reco
             kept[count++] = kept[i];
     if (admitted < record->header_count && !a->is_copy && a->malformed == NULL)
         a->malformed = find_malformed(record);
+    a->requests_deduplication |= !a->is_copy && requests_deduplication(record, a->dedup_window_ms);
     if (a->subjects != NULL)
         collect_subject(a->subjects, record);
     return count;
@@ -240,6 +265,8 @@ static int authorize_batch(struct header_check *check, char *message, size_t siz
     int status = 0;
     if (a->malformed != NULL)
         return reject_malformed(a->malformed, message, size);
+    if (a->requests_deduplication)
+        return reject_dedup_id(message, size);
     if (s == NULL)
         return 0;
     if (s->count > BATCH_SUBJECTS_MAX) {
@@ -267,6 +294,8 @@ struct header_check *batch_admission_create(const struct session *session, const
     if (a->rights.user != NULL)
         a->rights.user = strcpy(a->user, a->rights.user);
     a->malformed = NULL;
+    a->dedup_window_ms = topic->config.dedup_window_ms;
+    a->requests_deduplication = false;
     a->is_copy = is_copy;
     a->subjects = NULL;
     if (guards_subjects(session, topic)) {

@@ -5,6 +5,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
+#include "node/service/data/admission.h"
 #include "node/service/queues/publish/diversion.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -159,6 +160,11 @@ static void on_placed(void *data, uint64_t sequence, const struct placement *pla
     s->max_batch_bytes = placement->targets[0].max_batch_bytes;
     if (placement->targets[0].log_id != s->client.log_id)
         fail_group(s->filling, ERR_LEADER_NOT_AVAILABLE, "the topic has been deleted and created again");
+    char message[200];
+    int status = admission_check_producer(&placement->record, placement->targets[0].dedup_window_ms, message,
+                                          sizeof message);
+    if (status != 0)
+        fail_group(s->filling, status, message);
     add_record(&s->filling->builder, &placement->record);
 }
 
