@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """test_forgery.py BUILD_DIR [FRONTEND...]: tries every row of proto/reserved_headers.c through every way of writers.py,
-or through those of some frontends. It also tests the delivery of malformed values, the rights to subjects, reported dead letters and BCC keys."""
+or through those of some frontends. It also tests the effect of each instruction, the delivery of malformed values, the rights to subjects, reported dead letters and BCC keys."""
 import asyncio
 import contextlib
 import itertools
@@ -21,6 +21,7 @@ import pulsar
 from writers import PASSWORD, TIMEOUT_S, USER, WAYS, amqp_connection, kafka, nats_connection, pulsar_client, run_tool
 
 FORGED = "forged"
+FAR = "9" * 13  # In milliseconds.
 NUMBERS = [row for row in ROWS if row.number_max]
 names = (f"target{i}" for i in itertools.count())
 
@@ -76,29 +77,110 @@ def check_table(c, way, send):
     assert way.kind != "queue" or "flotilla-import" not in accepted, "an import without the right is silently an ordinary message"
 
 
-def check_instructions(c, way, send):
-    """The broker obeys the first header of a name, so a frontend's default must not precede the sender's."""
-    target = create(c, way.kind)
-    given = {row.name: "1" if row.name in ("flotilla-due", "flotilla-priority") else "9" * 13
-             for row in INSTRUCTIONS if row.is_stored and row.name.startswith("flotilla-")}
-    send(target, "all", {"message-id": "id", **given})
-    eventually(lambda: "all" in stored(c, way.kind, target))
-    first = dict(reversed(stored(c, way.kind, target)["all"]))
-    assert given.items() <= first.items(), first
+def assert_rejected(way, reason, send, *arguments):
+    """The clients of Kafka and Pulsar show only a code, which must be one that they do not retry."""
+    try:
+        send(*arguments)
+    except Exception as error:
+        expected = {"kafka": "INVALID_RECORD", "pulsar": "ChecksumError"}.get(way.frontend, reason)
+        assert expected in f"{error} {getattr(error, 'stderr', '')}", (arguments, error)
+    else:
+        raise AssertionError(f"{arguments} is accepted")
+
+
+def deliveries(c, way, send, messages, settings=()):
+    """Sends the headers of each body, and returns what a consumer gets of them. A topic delivers through an attached queue."""
+    target = queue = create(c, way.kind, settings if way.kind == "queue" else ())
+    if way.kind != "queue":
+        queue = create(c, "queue", {"topic": target, "start": "earliest", **dict(settings)})
+    for body, headers in {**messages, "end": {}}.items():
+        send(target, body, headers)
+    eventually(lambda: "end" in stored(c, "queue", queue))  # A transaction's marker can follow its response.
+    received = {}
+
+    def has_received_all():
+        received.update((m["value"], m) for m in c.admin("POST", f"/queues/{queue}/receive", {"limit": 100, "wait_ms": 1000})["messages"])
+        return {*messages, "end"} - {"withheld"} <= set(received)
+
+    eventually(has_received_all)
+    return {body: message for body, message in received.items() if body in messages}
+
+
+def withholds(withheld, delivered):
+    def check(c, way, send, name):
+        assert list(deliveries(c, way, send, {"withheld": {name: withheld}, "delivered": {name: delivered}})) == ["delivered"], name
+    return check
+
+
+def check_priority(c, way, send, name):
+    assert list(deliveries(c, way, send, {"low": {name: "6"}, "high": {name: "7"}}, {"priorities": "8"})) == ["high", "low"]
+
+
+def produces_batches(way):
+    return way.is_verbatim and way.kind == "topic"
+
+
+def check_key(c, way, send, name):
+    """In a produced batch, the record's own key applies even if it is null, because it has selected the partition."""
+    assert deliveries(c, way, send, {"x": {name: "k"}})["x"].get("key") == (None if produces_batches(way) else "k")
+
+
+def check_reply_to(c, way, send, name):
+    """It instructs the consumer."""
+    headers = deliveries(c, way, send, {"x": {name: "replies"}})["x"]["headers"]
+    assert [h["value"] for h in headers if h["name"] == name] == ["replies"], headers
+
+
+def create_with_window(c, kind):
+    return create(c, kind, {"dedup-window" if kind == "queue" else "dedup.window.ms": "1h"})
+
+
+def stored_of(c, way, send, target, messages):
+    for body, headers in messages.items():
+        send(target, body, headers)
+    eventually(lambda: body in stored(c, way.kind, target))
+    return [body for body in sorted(stored(c, way.kind, target)) if body in messages]
+
+
+def check_dedup_id(c, way, send, name):
+    """A producer's id is rejected under a window. check_table proves that a mirror can copy it to any other topic."""
+    target = create_with_window(c, way.kind)
+    if way.kind == "topic":
+        assert_rejected(way, name, send, target, "rejected", {name: "1"})
+        assert stored_of(c, way, send, target, {"unchecked": {name: ""}}) and "rejected" not in stored(c, way.kind, target)
+    else:
+        messages = {"a": {"message-id": "a", name: "1"}, "b": {"message-id": "b", name: "1"}, "c": {"message-id": "a", name: "2"}}
+        assert stored_of(c, way, send, target, messages) == ["a", "c"]
+
+
+def check_message_id(c, way, send, name):
+    """For producers and in NATS, this name belongs to the application. SQS and SNS assign their own id."""
+    found = stored_of(c, way, send, create_with_window(c, way.kind), {"a": {name: "1"}, "b": {name: "1"}, "c": {name: "2"}})
+    assert found == (["a", "c"] if way.kind == "queue" and way.frontend != "sqs" else ["a", "b", "c"]), found
+
+
+def check_rollup(c, way, send, name):
+    """Only a topic has rollups, and it then accepts no transactions."""
+    if way.kind == "queue":
+        return
+    stream = create(c, "stream", {"retention.rollup": "true"})
+    c.tool("acl", "grant", USER, "--operation", "write", "--subject", stream, "--prefix")
+    if "transactional" in way.name:
+        return assert_rejected(way, "rollups", send, stream, "new", {name: "all"})
+    assert stored_of(c, way, send, stream, {"old": {}}) and stored_of(c, way, send, stream, {"new": {name: "all"}})
+    eventually(lambda: "old" not in stored(c, "stream", stream))
+
+
+def check_import(c, way, send, name):
+    """The user lacks the right. A produced batch has no routing that an import could skip."""
+    assert is_accepted(send, create(c, way.kind), "x", {name: "1"}) == produces_batches(way)
 
 
 def check_numbers(c, way, send):
-    """The clients of Kafka and Pulsar show only a code, which must be one that they do not retry."""
     target = create(c, way.kind)
     for row in NUMBERS:
-        expected = {"kafka": "INVALID_RECORD", "pulsar": "ChecksumError"}.get(way.frontend, row.name + " must be a")
         for value in "5s", "-1", str(row.number_max + 1):
-            try:
-                send(target, "malformed", {row.name: value})
-            except Exception as error:
-                assert expected in f"{error} {getattr(error, 'stderr', '')}", (row.name, value, error)
-            else:
-                raise AssertionError(f"{row.name}: {value} is accepted")
+            assert_rejected(way, row.name + " must be a", send, target, "malformed", {row.name: value})
     send(target, "largest", {row.name: str(row.number_max) for row in NUMBERS})
     assert "malformed" not in stored(c, way.kind, target)
 
@@ -157,11 +239,11 @@ def check_pulsar_keeps_binary_property(c):
             assert error.object == b"\xff"
 
 
-def check_claims(c, way, send):
+def check_claims(c, way, send, name):
     """A redrive would send a dead letter to its origin with the operator's rights."""
     target = create(c, way.kind)
     for origin in "allowed", "payments":
-        report = {"flotilla-user": USER, "flotilla-dead-report": "1", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"}
+        report = {"flotilla-user": USER, name: "1", "flotilla-dead-queue": origin, "flotilla-dead-error": "e"}
         if (origin, way.kind) == ("payments", "queue"):
             assert not is_accepted(send, target, origin, report) and origin not in stored(c, way.kind, target)
             continue
@@ -171,6 +253,14 @@ def check_claims(c, way, send):
         claims = [h for h in headers if h[0].startswith("flotilla-dead-")]
         assert claims == [*named, ("flotilla-dead-error", "e")], headers
         assert not way.is_verbatim or headers == [("flotilla-user", USER), *claims], headers
+
+
+# Each check proves that the broker obeys or rejects the instruction.
+EFFECTS = {"flotilla-key": check_key, "flotilla-due": withholds(FAR, "1"), "flotilla-ttl": withholds("0", FAR),
+           "flotilla-expires": withholds("1", FAR), "flotilla-priority": check_priority, "flotilla-dedup-id": check_dedup_id,
+           "message-id": check_message_id, "reply-to": check_reply_to, "Nats-Rollup": check_rollup, "flotilla-import": check_import,
+           "flotilla-dead-report": check_claims}
+assert set(EFFECTS) == {row.name for row in INSTRUCTIONS}, "each instruction needs a check of its effect"
 
 
 def check_copy_is_traced_as_published(c, way, send):
@@ -307,16 +397,16 @@ def main():
             with way.open(c) as send:
                 check_table(c, way, send)
                 if not way.name.startswith("edit"):
-                    check_instructions(c, way, send)
+                    for row in INSTRUCTIONS:
+                        EFFECTS[row.name](c, way, send, row.name)
                     check_numbers(c, way, send)
-                    check_claims(c, way, send)
                     if way.kind == "queue" and "sns" not in way.name:  # A topic of SNS has no routing keys.
                         check_cc(c, send)
                 if way.is_verbatim:
                     check_copy_is_traced_as_published(c, way, send)
                 if way.kind == "stream" or (way.frontend, way.kind) == ("http", "topic"):
                     check_rollups(c, send)
-                if way.is_verbatim and way.kind == "topic":
+                if produces_batches(way):
                     check_subjects(c, send)
         check_malformed_values_are_not_delivered(c)
         check_import_loses_malformed_numbers(c)
