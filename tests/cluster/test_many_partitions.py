@@ -13,7 +13,7 @@ import tempfile
 
 NODES = ("1", "2", "3")
 TOPIC_PARTITIONS_MAX = 1000
-TIMEOUT = "4m"
+TIMEOUT = "4m"  # It limits one request, or the time in which a start or a consumer makes no progress.
 
 parser = argparse.ArgumentParser()
 parser.add_argument("build")

@@ -8,9 +8,26 @@ directory=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 cd "$directory"
 
+# The test judges memory and not speed, so only this many seconds without progress fail it.
+stall_s=240
+# PID...: waits for the clients as long as the consumers' output grows.
+await_clients() {
+    local pid size last_size=-1 idle_s=0 running
+    while (($# > 0)); do
+        sleep 1
+        running=()
+        for pid; do
+            if kill -0 "$pid" 2>/dev/null; then running+=("$pid"); else wait "$pid" || fail "a client failed"; fi
+        done
+        set -- "${running[@]}"
+        size=$(stat -c %s keys.*)
+        [ "$size" = "$last_size" ] || last_size=$size idle_s=0
+        ((++idle_s <= stall_s)) || fail "the consumers have received nothing for $stall_s s"
+    done
+}
 start() { # MIB. The long election timeout prevents elections on a busy machine.
     budget_mib=$1
-    flotilla local start --dir c --node-option "--memory-bytes=$1MiB" \
+    flotilla local start --dir c --timeout ${stall_s}s --node-option "--memory-bytes=$1MiB" \
         --node-option --election-timeout=10s >/dev/null
     eval "$(flotilla local env --dir c)"
 }
@@ -38,18 +55,18 @@ assert_no_rejections() {
 # PRODUCERS RECORDS VALUE_BYTES [OPTION...]: sends keyed records to 1,000 partitions, and has two consumers read them.
 load() {
     local i pids=() total=$(($1 * $2))
-    flotilla topic create keyed --partitions 1000 --replicas 3 >/dev/null
+    flotilla topic create keyed --partitions 1000 --replicas 3 --timeout ${stall_s}s >/dev/null
     for i in 1 2; do
-        timeout 240 flotilla consume keyed --from beginning --count "$total" --format '%k\n' >"keys.$i" &
+        flotilla consume keyed --timeout 1h --from beginning --count "$total" --format '%k\n' >"keys.$i" &
         pids+=($!)
     done
     head -c "$3" /dev/zero | tr '\0' v >value
     for i in $(seq "$1"); do
         awk -v p="$i" -v n="$2" '{ for (k = 0; k < n; k++) print p "-" k ":" $0 }' value |
-            flotilla produce keyed --key-separator : "${@:4}" >/dev/null &
+            flotilla produce keyed --timeout 1h --delivery-timeout 1h --key-separator : "${@:4}" >/dev/null &
         pids+=($!)
     done
-    for i in "${pids[@]}"; do wait "$i" || fail "a client failed"; done
+    await_clients "${pids[@]}"
     for i in 1 2; do [ "$(sort -u "keys.$i" | wc -l)" = "$total" ] || fail "a consumer missed records"; done
     assert_peak_memory
     assert_no_rejections
@@ -63,11 +80,11 @@ large_batches() { start 256; load 8 300 500000; }
 # The batch is nearly as large as the smallest budget, so the peak is not checked.
 largest_batch() {
     start 64
-    flotilla topic create large --partitions 1 --replicas 3 --config max.message.bytes=67108864 >/dev/null
+    flotilla topic create large --timeout ${stall_s}s --partitions 1 --replicas 3 --config max.message.bytes=67108864 >/dev/null
     { head -c 67000000 /dev/zero | tr '\0' v; echo; } >value
     cat value value >values
-    flotilla produce large --file values >/dev/null
-    flotilla consume large --from beginning --exit-at-end | cmp - values
+    flotilla produce large --timeout ${stall_s}s --delivery-timeout ${stall_s}s --file values >/dev/null
+    flotilla consume large --timeout ${stall_s}s --from beginning --exit-at-end | cmp - values
     assert_no_rejections
 }
 

@@ -197,10 +197,11 @@ static bool await_node(struct dev *d, const char *bootstrap)
         cli_error(d->command, "%s", error);
         return false;
     }
-    uint64_t deadline_ns = cli_now_ns() + READY_TIMEOUT_S * UINT64_C(1000000000);
+    struct local_poll polls = local_poll_begin(client, READY_TIMEOUT_S * 1000);
     bool is_ready = false;
-    while (keeps_running(d) && !(is_ready = local_is_ready(client, 1, true)) && cli_now_ns() < deadline_ns)
-        await_event(d, -1, POLL_MS);
+    while (keeps_running(d) && !(is_ready = local_is_ready(&polls, 1, true)) &&
+           !local_poll_has_stalled(&polls))
+        await_event(d, -1, polls.pause_ms);
     flotilla_client_destroy(client);
     if (!is_ready && keeps_running(d))
         cli_error(

@@ -275,7 +275,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
          "the key of the archive to write, restore or follow (default: DIR.key)", 0, 0},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
          "pass this option to every flotillad; repeatable", 0, 0},
-        timeout_option(&timeout_ms, "how long to wait until the cluster is ready"),
+        timeout_option(&timeout_ms, "how long to wait while the start makes no progress"),
         json_option(&json),
     };
     char **rest = NULL;
@@ -357,7 +357,7 @@ static int add(const struct cli_command *self, int argc, char **argv)
         {"count", 'n', CLI_NUMBER, &nodes, "N", "number of nodes to add", 1, LOCAL_NODES_MAX - 1},
         {"replaces", 0, CLI_NUMBER, &replaces, "ID",
          "remove this node, which is down, and take over its replicas", 1, LOCAL_NODES_MAX},
-        timeout_option(&timeout_ms, "how long to wait until each node is active"),
+        timeout_option(&timeout_ms, "how long to wait while a join makes no progress"),
         json_option(&json),
     };
     char **rest = NULL;

@@ -119,7 +119,8 @@ bool local_signal(struct local_cluster *c, unsigned id, int signal);
 bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms);
 /* Waits until all nodes that are not retired are alive, there is a controller, and every partition has a
  * leader. After local_create, it also waits until every replica runs and follows its leader; after a restart,
- * replicas may still be catching up. Returns false if a node exits or the timeout expires. */
+ * replicas may still be catching up. Returns false if a node exits, or after `timeout_ms` without progress.
+ */
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
 /* Stops all nodes with SIGTERM, followed by SIGKILL after `timeout_ms`. With `now`, sends SIGKILL
  * immediately. */

@@ -26,9 +26,22 @@ void local_record_end(const struct local_cluster *c, unsigned id, const siginfo_
 void local_make_parents(const char *path);
 /* Removes a file, or a directory with its contents. Returns false and sets errno if something remains. */
 bool local_remove_tree(const char *path);
+
+enum { LOCAL_PROGRESS_COUNTS = 4 };
+/* A series of status requests. Their cost grows with the partitions, and starting nodes need the CPU, so the
+ * pauses grow with the response time. */
+struct local_poll {
+    int pause_ms; /* The caller waits this long after a negative result. The other fields are private. */
+    struct flotilla_client *client;
+    int64_t timeout_ms, deadline_ms, response_ms, cost_ms;
+    int64_t maxima[LOCAL_PROGRESS_COUNTS];
+};
+struct local_poll local_poll_begin(struct flotilla_client *client, int64_t timeout_ms);
+/* Returns true if no further node, replica or leader has appeared for `timeout_ms`. */
+bool local_poll_has_stalled(const struct local_poll *p);
 /* Returns true if `nodes` nodes are alive, there is a controller, and every partition has a leader. With
  * `is_new`, every node must also have finished starting its replicas. */
-bool local_is_ready(struct flotilla_client *client, unsigned nodes, bool is_new);
+bool local_is_ready(struct local_poll *p, unsigned nodes, bool is_new);
 /* Returns true if an option or a variable names the nodes' secrets-key-file. */
 bool local_has_own_secrets_key(const struct local_cluster *c);
 

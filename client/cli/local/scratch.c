@@ -5,6 +5,7 @@
 #include "client/cli/util/operation.h"
 
 #include "flotilla.h"
+#include "proto/util/minmax.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -16,7 +17,71 @@
 #include <unistd.h>
 
 #define TRAFFIC_LOG "traffic.log"
-enum { POLL_MS = 10 };
+enum { POLL_MS = 10, PAUSE_MAX_MS = 10000, PAUSE_PER_COST = 3, RESPONSE_MS = 1000, RESPONSE_MAX_MS = 16000 };
+
+/* ---- polls of the status ---- */
+
+static int64_t now_ms(void)
+{
+    return (int64_t)(cli_now_ns() / 1000000);
+}
+
+struct local_poll local_poll_begin(struct flotilla_client *client, int64_t timeout_ms)
+{
+    return (struct local_poll){.client = client,
+                               .timeout_ms = timeout_ms,
+                               .deadline_ms = now_ms() + timeout_ms,
+                               .response_ms = RESPONSE_MS};
+}
+
+bool local_poll_has_stalled(const struct local_poll *p)
+{
+    return now_ms() >= p->deadline_ms;
+}
+
+static int64_t sum_over_nodes(const json_t *cluster, const char *name)
+{
+    json_t *node;
+    size_t i;
+    int64_t sum = 0;
+    json_array_foreach(cli_member(cluster, "nodes"), i, node) sum +=
+        json_integer_value(json_object_get(node, name)) + cli_member_is_true(node, name);
+    return sum;
+}
+
+/* Only a new maximum counts, so a cluster that keeps losing and regaining its leaders times out. */
+static void note_progress(struct local_poll *p, const json_t *cluster)
+{
+    const int64_t counts[LOCAL_PROGRESS_COUNTS] = {
+        sum_over_nodes(cluster, "alive"), sum_over_nodes(cluster, "replicas"),
+        sum_over_nodes(cluster, "leaders"),
+        cli_member_integer(cluster, "partitions") - cli_member_integer(cluster, "leaderless")};
+    for (size_t i = 0; i < CLI_COUNT(counts); i++) {
+        if (counts[i] > p->maxima[i]) {
+            p->maxima[i] = counts[i];
+            p->deadline_ms = now_ms() + p->timeout_ms;
+        }
+    }
+}
+
+/* Returns the status, which the caller releases, or NULL. */
+static json_t *poll_status(struct local_poll *p)
+{
+    json_t *cluster;
+    const int64_t start_ms = now_ms();
+    cli_cluster_status(p->client,
+                       (int)min_i64(p->response_ms, max_i64(p->deadline_ms - start_ms, RESPONSE_MS)),
+                       &cluster, NULL, 0);
+    const int64_t cost_ms = now_ms() - start_ms;
+    note_progress(p, cluster);
+    /* A node also does the work for a response that comes too late. */
+    p->response_ms = min_i64(max_i64(p->response_ms, 2 * cost_ms), RESPONSE_MAX_MS);
+    /* A single slow poll has usually waited for a port to open, which costs the nodes nothing. */
+    int64_t pause_ms = min_i64(PAUSE_PER_COST * min_i64(cost_ms, p->cost_ms), PAUSE_MAX_MS);
+    p->pause_ms = (int)max_i64(min_i64(pause_ms, (p->deadline_ms - now_ms()) / 2), POLL_MS);
+    p->cost_ms = cost_ms;
+    return cluster;
+}
 
 /* ---- readiness ---- */
 
@@ -36,13 +101,10 @@ static bool is_starting(const json_t *cluster)
     return false;
 }
 
-bool local_is_ready(struct flotilla_client *client, unsigned nodes, bool is_new)
+bool local_is_ready(struct local_poll *p, unsigned nodes, bool is_new)
 {
-    json_t *cluster, *node;
-    size_t i, alive = 0;
-    cli_cluster_status(client, 1000, &cluster, NULL, 0);
-    json_array_foreach(cli_member(cluster, "nodes"), i, node) alive += cli_member_is_true(node, "alive");
-    bool ready = alive == nodes && cli_member_integer(cluster, "controller") > 0 &&
+    json_t *cluster = poll_status(p);
+    bool ready = sum_over_nodes(cluster, "alive") == nodes && cli_member_integer(cluster, "controller") > 0 &&
                  cli_member_integer(cluster, "partitions") > 0 &&
                  cli_member_integer(cluster, "leaderless") == 0 && !(is_new && is_starting(cluster));
     json_decref(cluster);
@@ -99,23 +161,25 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
     if (client == NULL) {
         return false;
     }
-    uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
+    struct local_poll poll = local_poll_begin(client, timeout_ms);
     bool running = true;
     /* Number of consecutive "ready" responses. Successive requests go to different nodes. */
     unsigned ready = 0;
-    while (ready < count_members(c) && running && cli_now_ns() < deadline) {
-        if (local_is_ready(client, count_members(c), c->is_new)) {
+    while (ready < count_members(c) && running && !local_poll_has_stalled(&poll)) {
+        if (local_is_ready(&poll, count_members(c), c->is_new)) {
             ready++;
             continue;
         }
         ready = 0;
         running = all_running(c);
-        cli_sleep_ms(POLL_MS);
+        cli_sleep_ms(running ? poll.pause_ms : 0);
     }
     flotilla_client_destroy(client);
     c->is_new = false;
     if (ready < count_members(c) && running) {
-        local_fail(c, "the cluster is not ready after %" PRId64 " ms; see the nodes' logs in %s/node-*/log",
+        local_fail(c,
+                   "the cluster is not ready after %" PRId64
+                   " ms without progress; see the nodes' logs in %s/node-*/log",
                    timeout_ms, c->directory);
     }
     return ready >= count_members(c);
@@ -251,12 +315,11 @@ bool local_destroy(struct local_cluster *c)
 
 /* ---- nodes that join ---- */
 
-static bool node_is_active(struct flotilla_client *client, unsigned id)
+static bool node_is_active(struct local_poll *p, unsigned id)
 {
-    json_t *cluster, *node;
+    json_t *cluster = poll_status(p), *node;
     size_t i;
     bool is_active = false;
-    cli_cluster_status(client, 1000, &cluster, NULL, 0);
     json_array_foreach(cli_member(cluster, "nodes"), i, node) is_active |=
         cli_member_integer(node, "id") == id && cli_member_is_true(node, "answered") &&
         strcmp(cli_member_text(node, "state"), "joining") != 0;
@@ -288,19 +351,21 @@ bool local_wait_joined(struct local_cluster *c, unsigned id, int64_t timeout_ms)
     if (client == NULL) {
         return false;
     }
-    uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
+    struct local_poll poll = local_poll_begin(client, timeout_ms);
     bool is_active = false, running = true;
-    while (!is_active && running && cli_now_ns() < deadline) {
-        cli_sleep_ms(POLL_MS);
+    while (!is_active && running && !local_poll_has_stalled(&poll)) {
+        cli_sleep_ms(poll.pause_ms);
         running = check_running(c, id);
-        is_active = running && node_is_active(client, id);
+        is_active = running && node_is_active(&poll, id);
     }
     flotilla_client_destroy(client);
     if (!running && id == c->count) {
         remove_rejected_node(c);
     } else if (running && !is_active) {
-        local_fail(c, "node %u is not active after %" PRId64 " ms, and keeps trying; see %s/node-%u/log", id,
-                   timeout_ms, c->directory, id);
+        local_fail(c,
+                   "node %u is not active after %" PRId64
+                   " ms without progress, and keeps trying; see %s/node-%u/log",
+                   id, timeout_ms, c->directory, id);
     }
     local_find_retired(c);
     return is_active;
