@@ -78,6 +78,8 @@
     X(OFFSETS_COUNT_AS_MESSAGES, "a queue's totals include markers, aborted and filtered records")           \
     X(COPIES_COUNT_AS_MESSAGES, "a relocated message counts as published again")                             \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
+    X(REDELIVERED_BY_OFFSET, "a queue with redelivers-in-order redelivers by offset")                        \
+    X(PACE_IGNORED, "a queue with keeps-original-pace leases its backlog without pauses")                    \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(HEADERS_TRUSTED, "a client may set the headers that the broker vouches for")                           \
     X(POLICY_ONLY_FOR_NEW, "a new policy does not reach the queues that exist")                              \

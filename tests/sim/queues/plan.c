@@ -114,14 +114,14 @@ static bool has_setting(const struct slot *s, const char *name)
 /* protocols/ordering_client.c checks RULE_LIMITS_UNSETTLED. A sink must drain, so it is never paced. */
 static uint32_t draw_rules(const struct plan *p, const struct slot *s)
 {
-    if (s->kind < SLOT_SHARED || !one_in(p, 2))
+    if (s->kind < SLOT_SHARED || (p->favored_rules == 0 && !one_in(p, 2)))
         return 0;
     uint32_t excluded = RULE_LIMITS_UNSETTLED;
     if (has_setting(s, "key-affinity"))
         excluded |= RULE_REDELIVERS_IN_ORDER;
     if (s->is_sink)
         excluded |= RULE_KEEPS_ORIGINAL_PACE;
-    return draw(p, RULES_OF_QUEUES + 1) & ~excluded;
+    return (p->favored_rules != 0 ? p->favored_rules : draw(p, RULES_OF_QUEUES + 1)) & ~excluded;
 }
 
 void plan_renew(struct plan *p, struct slot *s)
@@ -140,12 +140,12 @@ void plan_renew(struct plan *p, struct slot *s)
         draw_deaths(p, s);
 }
 
-void plan_draw(struct plan *p, struct sim *sim)
+void plan_draw(struct plan *p, struct sim *sim, uint32_t favored_rules)
 {
     static const enum slot_kind kinds[] = {SLOT_OWN,    SLOT_OWN,    SLOT_OWN,   SLOT_TRANSIENT,
                                            SLOT_SHARED, SLOT_SHARED, SLOT_READER};
     enum { KINDS = sizeof(kinds) / sizeof(kinds[0]) };
-    *p = (struct plan){.sim = sim};
+    *p = (struct plan){.sim = sim, .favored_rules = favored_rules};
     p->count = 2 + draw(p, SLOTS_MAX - 1);
     p->body_bytes = one_in(p, 4) ? 4000 : 16 + draw(p, 300);
     p->pause_ms = 30 + draw(p, 120);
@@ -154,6 +154,8 @@ void plan_draw(struct plan *p, struct sim *sim)
         struct slot *s = &p->slots[i];
         s->is_sink = i == 0 || (i > 2 && one_in(p, 5));
         s->kind = i == 0 && !one_in(p, 3) ? SLOT_OWN : kinds[draw(p, s->is_sink ? KINDS - 1 : KINDS)];
+        if (favored_rules != 0 && !s->is_sink)
+            s->kind = SLOT_SHARED;
         plan_renew(p, s);
     }
 }

@@ -36,12 +36,13 @@ struct plan {
     struct sim *sim;
     struct slot slots[SLOTS_MAX];
     unsigned count;
-    size_t body_bytes;     /* Limit on the size of most bodies. */
-    unsigned pause_ms;     /* Average time between two bursts of a publisher. */
-    unsigned delay_one_in; /* One in so many messages is delayed. */
+    size_t body_bytes;      /* Limit on the size of most bodies. */
+    unsigned pause_ms;      /* Average time between two bursts of a publisher. */
+    unsigned delay_one_in;  /* One in so many messages is delayed. */
+    uint32_t favored_rules; /* If it is not 0, most queues have exactly these rules. */
 };
 
-void plan_draw(struct plan *p, struct sim *sim);
+void plan_draw(struct plan *p, struct sim *sim, uint32_t favored_rules);
 /* Gives the slot a new name and new settings. */
 void plan_renew(struct plan *p, struct slot *s);
 /* Returns a random slot that accepts publishes and moves. */

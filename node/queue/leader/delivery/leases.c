@@ -1,7 +1,7 @@
+#include "node/queue/leader/delivery/leases.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
-#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/attempts.h"
@@ -70,7 +70,8 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
  * sort by time and then by offset, so the rank takes the place of the time, and rises only if it must. */
 static int64_t ready_rank(const struct served_queue *q, const struct range *range)
 {
-    if (!served_queue_has(q, RULE_REDELIVERS_IN_ORDER) || range->deliveries == 0)
+    if (!served_queue_has(q, RULE_REDELIVERS_IN_ORDER) || range->deliveries == 0 ||
+        env_sabotaged(q->leader->log->env, SABOTAGE_REDELIVERED_BY_OFFSET))
         return 0;
     const struct range *last = range_set_previous(
         &q->state->open, RANGES_READY, &(struct range){.level = range->level, .time_ms = INT64_MAX});

@@ -1,4 +1,5 @@
 #include "node/queue/leader/delivery/replay.h"
+#include "node/env/sabotage.h"
 #include "proto/util/units.h"
 
 enum {
@@ -25,7 +26,7 @@ bool replay_allows(struct served_queue *q, const struct run *run)
     if (!q->replay.is_active || run->is_open)
         return true;
     uint64_t now_ns = env_now_ns(q->leader->log->env);
-    if (due_ns(q, run) <= now_ns)
+    if (due_ns(q, run) <= now_ns || env_sabotaged(q->leader->log->env, SABOTAGE_PACE_IGNORED))
         return true;
     leader_wake_in(q->leader, due_ns(q, run) - now_ns);
     return false;
