@@ -9,6 +9,7 @@ enum { REPAIR_MS = 60000, CORRUPTED_BYTE = 100 };
 struct victim {
     char name[BUCKET_NAME_SIZE];
     char cut[BUCKET_NAME_SIZE], full_cut[BUCKET_NAME_SIZE]; /* The ends of a chain that needs it. */
+    char page[BUCKET_NAME_SIZE];                            /* A page that is lost as well, or empty. */
     bool was_reported;
     int64_t verified_ms;
     unsigned passes; /* That have ended since the damage, and one more. */
@@ -40,6 +41,23 @@ static void damage_object(struct run *r, const struct catalog *c, struct victim 
         sim_bucket_corrupt(r->cluster.options.bucket, v->name, CORRUPTED_BYTE);
     else
         sim_bucket_lose(r->cluster.options.bucket, v->name);
+}
+
+/* A page cannot be rebuilt once the sweep has deleted a trimmed child. */
+static void lose_page(struct run *r, const struct catalog *c, struct victim *v)
+{
+    uint64_t candidates = 0;
+    LIST_FOR_EACH (node, &c->groups) {
+        const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+        for (size_t i = 0; i < g->remote.count; i++) {
+            const struct remote_part *part = &g->remote.parts[i];
+            if (part->level > REMOTE_CHUNK && part->first_offset >= g->remote.first_offset &&
+                sim_random(r->sim, ++candidates) == 0)
+                remote_object_name(g->id, part->object, v->page);
+        }
+    }
+    if (candidates > 0)
+        sim_bucket_lose(r->cluster.options.bucket, v->page);
 }
 
 /* Returns true once the cluster claims that its archive is intact. The faults may have garbled two reads of a
@@ -78,17 +96,20 @@ void backup_check_repair(struct run *r)
     run_note(r, "damage the archive");
     archive_audit_catalog(audit, audit->count - 1, &catalog);
     damage_object(r, &catalog, &v);
+    lose_page(r, &catalog, &v);
     catalog_clear(&catalog);
     for (uint64_t end_ms = run_now_ms(r) + REPAIR_MS; run_step(r);) {
         const struct sim_node *n = cluster_controller_node(&r->cluster);
         if (n != NULL && n->node->service.backup->coordinator != NULL &&
             check_report(r, n->node->service.backup, &v)) {
             counters_add(r->counters, "archive_damage_repaired", v.was_reported);
+            counters_add(r->counters, "archive_page_repaired",
+                         sim_bucket_find(r->cluster.options.bucket, v.page) != NULL);
             archive_audit_entries(audit_window(r), &r->checks);
             return;
         }
         if (run_now_ms(r) >= end_ms)
-            history_fail(&r->history, "no progress: the damage of %s is not %s after %d s", v.name,
+            history_fail(&r->history, "no progress: the damage of %s %s is not %s after %d s", v.name, v.page,
                          v.was_reported ? "repaired" : "found", REPAIR_MS / 1000);
     }
 }
