@@ -855,7 +855,7 @@ def check_damaged(c, tab):
     api = Client(c.addresses[0])
     api("POST", "/topics", {"name": "old", "partitions": 1, "settings": {"remote.storage.enable": "true", "local.retention.bytes": "1048576"}})
     c.tool("produce", "old", input=("x" * 1000 + "\n") * 3000)
-    eventually(lambda: json.loads(c.tool("topic", "describe", "old", "--json"))["partition_details"][0]["local_start_offset"] > 0)
+    eventually(lambda: (p := json.loads(c.tool("topic", "describe", "old", "--json"))["partition_details"][0])["local_start_offset"] > p["start_offset"])
     await_backup(c)
     os.rename(chunk := min(glob.glob(c.archive + "/remote/*")), c.archive + "-chunk")
     tab.click("Verify")

@@ -54,10 +54,11 @@ function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest
       <h2>Restore points</h2>
       <div class="card stack">
         <div class="window" role="img" aria-label="The window has ${fmt.plural(gaps.length, 'gap')}">
-          ${damagedUntilMs > oldest_ms && html`<span class="warn" title="These may be damaged" style=${{ width: share(damagedUntilMs - oldest_ms) }}/>`}
+          ${damagedUntilMs > oldest_ms && html`<span class="warn" style=${{ width: share(damagedUntilMs - oldest_ms) }}/>`}
           ${gaps.map(({ from_ms, to_ms }) => html`<span style=${{ right: share(time_ms - to_ms), width: share(to_ms - from_ms) }}/>`)}
         </div>
         <p class="section-header muted"><span>Oldest ${fmt.time(oldest_ms)}</span><span>Newest ${fmt.time(newest_ms)}</span></p>
+        ${damagedUntilMs > oldest_ms && html`<p class="muted">Those before ${fmt.time(damagedUntilMs)} may be damaged. A verification finds the newest intact one.</p>`}
       </div>
       ${dataTable({
         columns: 'Gap from, Until, #Length', rows: gaps,
