@@ -345,18 +345,8 @@ static const char *const required_counters[] = {"elections",
                                                 "archive_objects_filled",
                                                 "archive_windows_swept",
                                                 "archive_garbage_awaited",
-                                                "disk_copies",
-                                                "restored_entries_compared",
-                                                "restore_faults_in_switch",
-                                                "restores",
-                                                "promotions",
-                                                "switchovers",
-                                                "primaries_superseded",
-                                                "primaries_restarted",
-                                                "reader_ahead native",
-                                                "reader_ahead kafka",
-                                                "reader_ahead kafka-epochs",
-                                                "relayed_messages",
+                                                "archive_stale_cuts_checked",
+                                                "archive_damage_repaired",
                                                 "bucket corruption",
                                                 "remote_chunks_filled",
                                                 "remote_pages_of_pages_verified",
@@ -374,6 +364,29 @@ static const char *const required_counters[] = {"elections",
                                                 "remote_objects_swept",
                                                 "archive_remote_logs_checked"};
 
+/* The same for the events of disasters, which have extra rounds of their own. */
+static const char *const disaster_counters[] = {"archive_conflicts_after_restore",
+                                                "archive_takeovers",
+                                                "archive_claims_released",
+                                                "disk_copies",
+                                                "offset_skips",
+                                                "starts_waiting_for_bucket",
+                                                "restores_with_clients_ahead",
+                                                "client_ahead idempotent producer",
+                                                "client_ahead member",
+                                                "key_value_lost_revisions_rejected",
+                                                "restored_entries_compared",
+                                                "restore_faults_in_switch",
+                                                "restores",
+                                                "promotions",
+                                                "switchovers",
+                                                "primaries_superseded",
+                                                "primaries_restarted",
+                                                "reader_ahead native",
+                                                "reader_ahead kafka",
+                                                "reader_ahead kafka-epochs",
+                                                "relayed_messages"};
+
 /* Seeds that have failed in the past. They are cheap to run but prove little, because a seed's events change
  * with the code. Each bug also has its own regression test (see "Bugs found" in
  * docs/internals/simulation.md). */
@@ -386,22 +399,33 @@ static const uint64_t failed_before[] = {
     1800157,      1798556088326, 1798586327168, 1798601462213, 1798668391980, 1798687193852,
     1798715620243};
 
+static bool is_missing(const struct counters *c, const char *name, bool report)
+{
+    if (counters_get(c, name) > 0)
+        return false;
+    if (report)
+        printf("required event did not occur in any run: %s\n", name);
+    return true;
+}
+
 static unsigned count_missing(const struct counters *c, bool report)
 {
     char name[COUNTER_NAME_SIZE];
     unsigned missing = 0;
-    for (size_t i = 0; i < sizeof(required_counters) / sizeof(required_counters[0]) + FAULTS; i++) {
-        size_t fault = i - sizeof(required_counters) / sizeof(required_counters[0]);
-        if (i < sizeof(required_counters) / sizeof(required_counters[0]))
-            snprintf(name, sizeof(name), "%s", required_counters[i]);
-        else
-            snprintf(name, sizeof(name), "fault %s", fault_name((enum fault)fault));
-        if (counters_get(c, name) > 0)
-            continue;
-        if (report)
-            printf("required event did not occur in any run: %s\n", name);
-        missing++;
+    for (size_t i = 0; i < sizeof(required_counters) / sizeof(required_counters[0]); i++)
+        missing += is_missing(c, required_counters[i], report);
+    for (enum fault fault = 0; fault < FAULTS; fault++) {
+        snprintf(name, sizeof(name), "fault %s", fault_name(fault));
+        missing += is_missing(c, name, report);
     }
+    return missing;
+}
+
+static unsigned count_missing_in_disasters(const struct counters *c, bool report)
+{
+    unsigned missing = 0;
+    for (size_t i = 0; i < sizeof(disaster_counters) / sizeof(disaster_counters[0]); i++)
+        missing += is_missing(c, disaster_counters[i], report);
     return missing;
 }
 
@@ -482,10 +506,14 @@ int suite_ci(const struct suite_options *o)
     struct suite_options disasters = options;
     disasters.run.backup = RUN_BACKUP_ON;
     ok = run_fresh(&disasters, seed, DISASTER_RUNS, all) && ok;
+    seed += DISASTER_RUNS;
+    for (unsigned i = 0; i < MORE_ROUNDS && count_missing_in_disasters(all, false) > 0;
+         i++, seed += MORE_RUNS)
+        ok = run_fresh(&disasters, seed, MORE_RUNS, all) && ok;
     for (unsigned i = 0; i < MORE_ROUNDS && count_missing(all, false) > 0; i++, seed += MORE_RUNS)
         ok = run_fresh(&options, seed, MORE_RUNS, all) && ok;
     counters_print(all, stdout);
-    ok = count_missing(all, true) == 0 && ok;
+    ok = count_missing(all, true) + count_missing_in_disasters(all, true) == 0 && ok;
     free(all);
     return !ok;
 }

@@ -1,6 +1,7 @@
 /* The `sim` command: parses the options and starts the requested set of runs. */
 #include "node/env/sabotage.h"
 #include "tests/sim/clients/members.h"
+#include "tests/sim/run/choices.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"
 #include <inttypes.h>
@@ -42,6 +43,7 @@ static const char help[] =
     "  --backup           lose the site and restore a point in every run (default: one seed in eleven);\n"
     "                     with --pauses, only add a backup with a faulty bucket\n"
     "  --no-backup        have a backup in no run\n"
+    "  --clients-ahead    with --backup: keep the clients running from the loss of the site, in every run\n"
     "  --remote           give the topics remote storage in every run, and keep the runs short\n"
     "  --no-remote        do that in no run (default: half of the runs with a backup)\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
@@ -179,17 +181,18 @@ static bool parse_switch(struct command *c, const char *name)
         o->run.remote = strcmp(name, "--remote") == 0 ? RUN_REMOTE_ON : RUN_REMOTE_OFF;
         return true;
     }
-    bool *field = strcmp(name, "--verbose") == 0     ? &o->run.verbose
-                  : strcmp(name, "--pauses") == 0    ? &o->run.judges_pauses
-                  : strcmp(name, "--twice") == 0     ? &o->twice
-                  : strcmp(name, "--counters") == 0  ? &o->counters
-                  : strcmp(name, "--list") == 0      ? &o->list
-                  : strcmp(name, "--ci") == 0        ? &c->ci
-                  : strcmp(name, "--sabotage") == 0  ? &c->sabotage
-                  : strcmp(name, "--reduce") == 0    ? &c->reduce
-                  : strcmp(name, "--no-reduce") == 0 ? &o->no_reduce
-                  : strcmp(name, "--rates") == 0     ? &o->rates
-                                                     : NULL;
+    bool *field = strcmp(name, "--verbose") == 0         ? &o->run.verbose
+                  : strcmp(name, "--pauses") == 0        ? &o->run.judges_pauses
+                  : strcmp(name, "--clients-ahead") == 0 ? &o->run.has_clients_ahead
+                  : strcmp(name, "--twice") == 0         ? &o->twice
+                  : strcmp(name, "--counters") == 0      ? &o->counters
+                  : strcmp(name, "--list") == 0          ? &o->list
+                  : strcmp(name, "--ci") == 0            ? &c->ci
+                  : strcmp(name, "--sabotage") == 0      ? &c->sabotage
+                  : strcmp(name, "--reduce") == 0        ? &c->reduce
+                  : strcmp(name, "--no-reduce") == 0     ? &o->no_reduce
+                  : strcmp(name, "--rates") == 0         ? &o->rates
+                                                         : NULL;
     if (field != NULL)
         *field = true;
     return field != NULL;
@@ -232,6 +235,13 @@ int main(int argc, char **argv)
             return 2;
         }
         i++;
+    }
+    if (c.suite.run.has_clients_ahead &&
+        (c.suite.run.backup != RUN_BACKUP_ON || !run_allows_clients_ahead(&c.suite.run))) {
+        fputs("sim: --clients-ahead needs --backup, and excludes --queues, --compaction, --secure, --remote "
+              "and --pauses\n",
+              stderr);
+        return 2;
     }
     choose_runs(&c);
     if (c.ci)

@@ -122,6 +122,7 @@ void run_phases(struct run *r, void (*const *phases)(struct run *r))
 void run_close(struct run *r)
 {
     cluster_count(&r->cluster);
+    counters_add(r->counters, "offset_skips", r->history.ranks.count);
     cluster_unregister_loggers(&r->cluster);
     counters_add(r->counters, "simulated_ms", run_now_ms(r));
 }

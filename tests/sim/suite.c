@@ -222,6 +222,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->backup == RUN_BACKUP_ON ? " --backup" : " --no-backup");
     if (o->remote != RUN_REMOTE_OF_SEED)
         printf(o->remote == RUN_REMOTE_ON ? " --remote" : " --no-remote");
+    if (o->has_clients_ahead)
+        printf(" --clients-ahead");
     if (o->judges_pauses)
         printf(" --pauses");
     if (o->profile != 0)

@@ -234,3 +234,16 @@ bool api_workload_is_settled(struct api_workload *w, char *why, size_t why_size)
         snprintf(why, why_size, "the clients of the HTTP API have not finished");
     return is_settled;
 }
+
+void api_workload_roll_back(struct api_workload *w, uint64_t instant_ms)
+{
+    if (w == NULL)
+        return;
+    for (unsigned i = 0; i < WRITERS; i++) {
+        struct writer *writer = &w->writers[i];
+        writer->sent = writer->acknowledged =
+            rank_count_kept(w->clients->history, TOPIC, i, writer->acknowledged);
+        w->followed[i] = rank_count_kept(w->clients->history, TOPIC, i, w->followed[i]);
+    }
+    lease_clients_roll_back(w->leases, instant_ms);
+}

@@ -21,5 +21,7 @@ void api_workload_end(struct api_workload *w);
 /* Returns true once the follower has all records, the workers have finished, and no call is pending.
  * Otherwise sets `why`. */
 bool api_workload_is_settled(struct api_workload *w, char *why, size_t why_size);
+/* Follows history_roll_back. The writers send their lost records again, with the same idempotency keys. */
+void api_workload_roll_back(struct api_workload *w, uint64_t instant_ms);
 
 #endif

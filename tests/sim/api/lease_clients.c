@@ -10,6 +10,7 @@ enum { LONG_LEASE_MS = 3000, LONG_LEASE_ONE_IN = 16 };
 
 struct message {
     bool is_confirmed;
+    uint64_t confirmed_ms;
     bool may_be_done;         /* True once a worker has sent `done`. */
     uint64_t done_ms;         /* The time of the first confirmation of `done`, or 0. */
     json_int_t kept_delivery; /* The last delivery with a long lease. */
@@ -60,6 +61,7 @@ static void on_published(struct caller *c, unsigned status, json_t *body)
     struct message *m = &l->messages[l->count - 1];
     (void)body;
     m->is_confirmed = status < 300;
+    m->confirmed_ms = (uint64_t)now_ms(l);
     l->backlog += m->is_confirmed && !m->may_be_done;
 }
 
@@ -200,4 +202,17 @@ void lease_clients_step(struct lease_clients *l, bool has_ended)
 bool lease_clients_have_finished(const struct lease_clients *l)
 {
     return l->backlog == 0;
+}
+
+void lease_clients_roll_back(struct lease_clients *l, uint64_t instant_ms)
+{
+    l->has_queue = false;
+    l->backlog = 0;
+    for (struct message *m = l->messages; m < l->messages + l->count; m++) {
+        m->is_confirmed &= m->confirmed_ms < instant_ms;
+        m->done_ms = m->done_ms < instant_ms ? m->done_ms : 0;
+        m->kept_until_ms = 0;
+        l->backlog += m->is_confirmed && !m->may_be_done;
+        l->has_queue |= m->is_confirmed;
+    }
 }

@@ -17,5 +17,7 @@ struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS],
 void lease_clients_step(struct lease_clients *l, bool has_ended);
 /* Returns true if a worker has sent `done` for every confirmed message. */
 bool lease_clients_have_finished(const struct lease_clients *l);
+/* Gives up what was confirmed from a restore point's instant on. The workers keep their receipts. */
+void lease_clients_roll_back(struct lease_clients *l, uint64_t instant_ms);
 
 #endif

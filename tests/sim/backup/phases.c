@@ -1,5 +1,6 @@
 /* A restore must equal a power failure at the restore point's instant. The repeated run makes that literal:
  * its checkers know exactly what had been sent and acknowledged by then, so they need no rule for restores.
+ * Real clients have seen a later state, so other runs are not repeated, and roll their checkers back instead.
  */
 #include "tests/sim/backup/phases.h"
 #include "node/archive/backup/backup.h"
@@ -8,12 +9,16 @@
 #include "node/cluster/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/api/api_workload.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/new_site.h"
+#include "tests/sim/backup/relay.h"
 #include "tests/sim/backup/survivors.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
+#include "tests/sim/webhooks/webhook_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -26,6 +31,9 @@ enum {
     NEW_FAULTS_MAX_MS = 600,
     REJECTION_MS = 300,
     DEMOTED_MS = 300,
+    AHEAD_MAX_MS = 1000,
+    OUTAGE_MS = 300,
+    RESUMED_MS = 1200,
     /* A restore point's time precedes its instant by the wait for the holds. A frozen controller waits
        longer. */
     HOLD_WAIT_MAX_MS = 20000,
@@ -39,6 +47,7 @@ struct past {
     struct sim_bucket *copies[COPIES_MAX]; /* The bucket as it was during the faults. */
     int64_t window_starts_ms[COPIES_MAX];
     unsigned copy_count;
+    struct sim_bucket *bucket; /* The one to restore. */
     struct archive_audit *audit;
     size_t position; /* Of the restore point to restore, in the audit. */
     const struct cut_instant *instant;
@@ -54,6 +63,15 @@ static bool has_failed(const struct run *r)
     return r->history.violation[0] != '\0';
 }
 
+/* Returns like run_step. */
+static bool run_for(struct run *r, uint64_t duration_ms)
+{
+    for (uint64_t end_ms = run_now_ms(r) + duration_ms; run_now_ms(r) < end_ms;)
+        if (!run_step(r))
+            return false;
+    return true;
+}
+
 static struct archive_audit *audit_bucket(struct run *r)
 {
     return archive_audit(r->cluster.options.bucket, archive_workload_window_start_ms(r->archive),
@@ -64,6 +82,7 @@ static struct archive_audit *audit_bucket(struct run *r)
  * may omit the announcements at the end of the metadata log. */
 static void check_commits(struct run *r, const struct catalog *catalog, const struct cut_instant *instant)
 {
+    counters_add(r->counters, "archive_stale_cuts_checked", catalog->header->stale != NULL);
     for (size_t i = 0; i < instant->commit_count; i++) {
         const struct commit_position *at = &instant->commits[i];
         const struct catalog_group *g = catalog_group(catalog, at->raft_group_id);
@@ -133,8 +152,7 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
     uint64_t end_ms = run_now_ms(r) + CATCH_UP_MS;
     counters_add(r->counters, "archive_garbage_awaited", json_object_size(g.names));
     do {
-        for (uint64_t poll_ms = run_now_ms(r) + POLL_MS; run_now_ms(r) < poll_ms && run_step(r);)
-            ;
+        run_for(r, POLL_MS);
         g.left[0] = '\0';
         sim_bucket_each(r->cluster.options.bucket, find_garbage, &g);
         if (g.left[0] != '\0' && run_now_ms(r) >= end_ms)
@@ -203,8 +221,7 @@ static void demote(struct run *r)
                          CATCH_UP_MS / 1000, backup_failure(r));
         step_healing(r);
     }
-    for (uint64_t end_ms = run_now_ms(r) + DEMOTED_MS; run_now_ms(r) < end_ms && run_step(r);)
-        ;
+    run_for(r, DEMOTED_MS);
 }
 
 /* The standby exists only in the second run, so this stands in for its registration. */
@@ -446,8 +463,7 @@ static void replay_to_snapshots(const struct past *p, struct run *r)
 static bool recover(const struct past *p, struct run *r)
 {
     const Flotilla__Archive__Header *restore_point = p->audit->cuts[p->position]->header;
-    struct site_plan plan = {.bucket = p->run->cluster.options.bucket,
-                             .restore_point_ms = restore_point->restore_point_ms};
+    struct site_plan plan = {.bucket = p->bucket, .restore_point_ms = restore_point->restore_point_ms};
     if (r->options->recovery == RUN_RECOVERY_RESTORE) {
         plan.has_own_archive = r->remote != NULL;
         plan.at_ms =
@@ -480,13 +496,8 @@ static bool replace_archive(struct run *r)
     return site_command(&r->cluster, &r->history, BACKUP_TAKE_OVER, step_run, r);
 }
 
-static void continue_after_disaster(const struct past *p, struct run *r)
+static void resume_clients(const struct past *p, struct run *r)
 {
-    replay_to_snapshots(p, r);
-    compaction_workload_lose_site(r->compaction, sim_wall_ms(r->sim));
-    if (!recover(p, r))
-        return;
-    compare_logs(p, r);
     int64_t producer_id = cluster_restored_producer_id(cluster_controller_node(&r->cluster)->node->cluster);
     txn_workload_restored(r->transactions, producer_id);
     compaction_workload_restored(r->compaction, producer_id);
@@ -495,6 +506,9 @@ static void continue_after_disaster(const struct past *p, struct run *r)
     sim_thaw_all(r->sim);
     survivors_resume(r->survivors, p->run->survivors);
     await_new_work(r);
+    /* The clients find out within their timeouts that their connections are dead, and then do new work. */
+    if (r->options->has_clients_ahead && !run_for(r, RESUMED_MS))
+        return;
     if (r->options->recovery == RUN_RECOVERY_RESTORE &&
         !site_submit(&r->cluster, &r->history, &(struct restore_req){.action = RESTORE_FINISH}, step_run, r))
         return;
@@ -505,6 +519,44 @@ static void continue_after_disaster(const struct past *p, struct run *r)
     run_settle(r);
     if (!has_failed(r))
         backup_check_archive(r);
+}
+
+static void continue_after_disaster(const struct past *p, struct run *r)
+{
+    replay_to_snapshots(p, r);
+    compaction_workload_lose_site(r->compaction, sim_wall_ms(r->sim));
+    if (!recover(p, r))
+        return;
+    compare_logs(p, r);
+    resume_clients(p, r);
+}
+
+/* Replaces the site under the clients of the first run. It serves them a little longer than its bucket shows,
+ * and they receive its last responses before the checkers take back what is lost. */
+static void continue_with_clients_ahead(struct past *p)
+{
+    struct run *r = p->run;
+    uint64_t instant_ns = p->instant->at_ns;
+    p->bucket = sim_bucket_clone(r->cluster.options.bucket);
+    nemesis_heal(&r->nemesis);
+    if (!run_for(r, draw(r, AHEAD_MAX_MS)))
+        return;
+    run_note(r, "the site fails under its clients");
+    for (struct sim_node *n = r->cluster.nodes; n < r->cluster.nodes + r->cluster.count; n++) {
+        cluster_crash(n, 0);
+        n->restart_ns = UINT64_MAX;
+    }
+    for (uint64_t end_ms = run_now_ms(r) + OUTAGE_MS; run_now_ms(r) < end_ms && run_step(r);)
+        sim_thaw_all(r->sim);
+    if (has_failed(r) || !recover(p, r))
+        return;
+    history_roll_back(&r->history);
+    protocol_workload_roll_back(r->protocols, instant_ns / NS_PER_MS);
+    api_workload_roll_back(r->api, instant_ns / NS_PER_MS);
+    webhook_workload_roll_back(r->webhooks, instant_ns);
+    relay_workload_roll_back(r->relay, instant_ns);
+    counters_add(r->counters, "restores_with_clients_ahead", 1);
+    resume_clients(p, r);
 }
 
 /* ---- the old primary ---- */
@@ -541,6 +593,9 @@ static void restart_old_site(struct run *old, struct history *writes)
     add_producer(old, writes);
     for (uint64_t end_ms = run_now_ms(old) + (is_down ? DOWN_MS : SLOW_MS); run_now_ms(old) < end_ms;)
         step_nodes(old);
+    CLUSTER_FOR_EACH_NODE (n, &old->cluster)
+        counters_add(old->counters, "starts_waiting_for_bucket",
+                     cluster_node_is_up(n) && cluster_role(n->node->cluster) == ROLE_WAITING);
     counters_add(old->counters, is_down ? "primaries_restarted_in_outage" : "primaries_restarted", 1);
 }
 
@@ -587,6 +642,7 @@ static void run_again(struct past *p)
     struct run *first = p->run, *r = run_create(first->options, counters);
     run_note(r, "repeat the run");
     r->archive->target = p->instant;
+    p->bucket = first->cluster.options.bucket;
     run_until_disaster(&(struct past){.run = r});
     if (!r->archive->is_at_target)
         history_fail(&r->history, "the repeated run has not passed the restore point's instant");
@@ -615,6 +671,10 @@ void backup_run_disaster(struct run *r)
         check_past(p);
     if (!has_failed(r))
         choose_restore_point(p);
-    if (!has_failed(r))
+    if (has_failed(r))
+        return;
+    if (r->options->has_clients_ahead)
+        continue_with_clients_ahead(p);
+    else
         run_again(p);
 }

@@ -23,8 +23,9 @@ struct relay_client {
 struct relay_workload {
     struct history *history;
     struct relay_client sender, worker, collector;
-    unsigned queue_count, sent;
-    bool is_confirmed[MESSAGES_MAX], has_arrived[MESSAGES_MAX];
+    unsigned queue_count, declaring, sent;
+    uint64_t confirmed_ns[MESSAGES_MAX]; /* 0 without a confirmation. */
+    bool has_arrived[MESSAGES_MAX];
     bool has_ended;
 };
 
@@ -89,18 +90,19 @@ static void acknowledge(struct relay_client *c, unsigned queue)
 static void on_declared(struct relay_client *c, json_t *result)
 {
     (void)result;
-    c->workload->queue_count++;
+    c->workload->queue_count += c->workload->declaring == c->workload->queue_count;
 }
 
 static void on_confirmed(struct relay_client *c, json_t *result)
 {
     (void)result;
-    c->workload->is_confirmed[c->workload->sent - 1] = true;
+    c->workload->confirmed_ns[c->workload->sent - 1] = sim_now_ns(c->client->sim);
 }
 
 static void send_next(struct relay_client *c)
 {
     struct relay_workload *w = c->workload;
+    w->declaring = w->queue_count;
     if (w->queue_count < QUEUES)
         call(c, "putQueue",
              json_pack("{ss s{ss ss ss}}", "queue", queue_names[w->queue_count], "settings", "max-attempts",
@@ -110,6 +112,8 @@ static void send_next(struct relay_client *c)
         call(c, "publishToQueue",
              json_pack("{ss so}", "queue", queue_names[INPUT], "value", json_sprintf("%u", w->sent++)),
              on_confirmed);
+    else
+        act_later(c);
 }
 
 /* ---- the worker and the collector ---- */
@@ -184,11 +188,21 @@ void relay_workload_end(struct relay_workload *w)
 bool relay_workload_is_settled(const struct relay_workload *w, char *why, size_t why_size)
 {
     for (unsigned i = 0; w != NULL && i < w->sent; i++) {
-        if (!w->is_confirmed[i] || w->has_arrived[i])
+        if (w->confirmed_ns[i] == 0 || w->has_arrived[i])
             continue;
         snprintf(why, why_size, "the confirmed message %u of %s has not reached %s", i, queue_names[INPUT],
                  queue_names[OUTPUT]);
         return false;
     }
     return true;
+}
+
+void relay_workload_roll_back(struct relay_workload *w, uint64_t instant_ns)
+{
+    if (w == NULL)
+        return;
+    w->queue_count = 0; /* The queues may be newer than the restore point. */
+    for (unsigned i = 0; i < w->sent; i++)
+        if (w->confirmed_ns[i] >= instant_ns)
+            w->confirmed_ns[i] = 0;
 }

@@ -16,5 +16,8 @@ struct relay_workload *relay_workload_create(struct workload *workload);
 void relay_workload_end(struct relay_workload *w);
 /* Returns true if every confirmed message has arrived. Otherwise `why` names one that has not. */
 bool relay_workload_is_settled(const struct relay_workload *w, char *why, size_t why_size);
+/* Gives up the messages that were confirmed from a restore point's instant on. The worker keeps its receipt.
+ */
+void relay_workload_roll_back(struct relay_workload *w, uint64_t instant_ns);
 
 #endif

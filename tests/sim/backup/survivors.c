@@ -176,10 +176,12 @@ void survivors_resume(struct survivors *all, const struct survivors *first_run)
             if (cluster_node_is_up(n))
                 cluster_each_group(n, find_restored_end, s);
         s->position = first_run->readers[i].position;
-        s->next_rank = min_i64(first_run->readers[i].next_rank, s->first_new_rank);
         snprintf(counter, sizeof(counter), "reader_ahead %s", s->name);
         counters_add(all->run->counters, counter, first_run->readers[i].next_rank > s->first_new_rank);
+        s->next_rank = min_i64(first_run->readers[i].next_rank, s->first_new_rank);
     }
+    if (all == first_run)
+        return;
     sim_host_kill(all->host);
     sim_host_restart(all->host);
     start_topic_readers(all);

@@ -1,5 +1,5 @@
-/* Readers that keep their own positions, one for each protocol that has such positions. Unlike the other
- * clients, they do not return to the restore point's instant, so they are ahead of the restored cluster.
+/* Readers that keep their own positions, one for each protocol that has such positions. They never
+ * return to the restore point's instant, so they are ahead of the restored cluster.
  * Each must get every record, in order and once, whether it is restored or new. */
 #ifndef SIM_BACKUP_SURVIVORS_H
 #define SIM_BACKUP_SURVIVORS_H
@@ -10,7 +10,8 @@
 struct survivors *survivors_create(struct run *r);
 void survivors_step(struct survivors *all); /* Accepts NULL. */
 /* Gives the readers the positions that they had in the first run, when the site was lost. The restored
- * cluster must have converged, and have no new record yet. */
+ * cluster must have converged, and have no new record yet. If `first_run` is `all`, they just keep running.
+ */
 void survivors_resume(struct survivors *all, const struct survivors *first_run);
 /* Returns the name of a reader that has no record from after the restore yet, or NULL. */
 const char *survivors_find_waiting(const struct survivors *all);

@@ -59,6 +59,8 @@ void group_history_processed(struct group_history *g, unsigned topic, unsigned p
 {
     struct group_history_partition *p = &g->partitions[topic][partition];
     int64_t rank = history_rank(g->history, topic, partition, offset);
+    if (history_is_lost(g->history, topic, partition, offset))
+        return;
     if (rank >= p->capacity) {
         int64_t capacity = p->capacity == 0 ? 1024 : p->capacity;
         while (rank >= capacity)
@@ -115,4 +117,21 @@ int64_t group_history_prefix(const struct group_history *g, unsigned topic, unsi
     char name[16];
     history_topic_name(topic, name);
     return rank_to_offset(g->history, name, partition, g->partitions[topic][partition].prefix);
+}
+
+void group_history_roll_back(struct group_history *g)
+{
+    for (unsigned t = 0; t < GROUP_TOPICS; t++) {
+        for (unsigned i = 0; i < HISTORY_PARTITIONS; i++) {
+            struct group_history_partition *p = &g->partitions[t][i];
+            counters_add(g->history->counters, "client_ahead member",
+                         history_is_lost(g->history, t, i, p->prefix - 1));
+            for (int64_t offset = p->capacity - 1; history_is_lost(g->history, t, i, offset); offset--)
+                p->processed[offset] = 0;
+            p->prefix = history_rank(g->history, t, i, p->prefix);
+            p->committed = 0;
+            p->committed_by = 0;
+            p->advance_count = 0;
+        }
+    }
 }

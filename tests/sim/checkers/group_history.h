@@ -55,5 +55,7 @@ void group_history_committed(struct group_history *g, const char *member, unsign
                              unsigned tenure, int64_t offset, bool was_superseded);
 /* Returns the first offset that the group has not processed. */
 int64_t group_history_prefix(const struct group_history *g, unsigned topic, unsigned partition);
+/* Takes back all commits, and the processing of lost records. Call it after history_roll_back. */
+void group_history_roll_back(struct group_history *g);
 
 #endif

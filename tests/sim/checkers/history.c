@@ -20,7 +20,7 @@ struct history_record {
 
 struct history_producer {
     int acks;
-    bool idempotent;
+    bool idempotent, has_lost_ack;
     struct history_record *records;
     uint32_t count, capacity;
 };
@@ -34,6 +34,7 @@ struct history_slot {
 struct history_partition {
     struct history_slot *slots; /* Indexed by rank. */
     int64_t end, capacity;
+    int64_t first_lost; /* Valid after history_roll_back. */
 };
 
 /* The first bytes of a record's value. The padding that follows is derived from `check`. */
@@ -303,7 +304,8 @@ void history_read(struct history *h, const char *reader, unsigned topic, unsigne
                      offset, topic, partition);
         return;
     }
-    read_record(h, reader, topic, partition, offset, &head);
+    if (!history_is_lost(h, topic, partition, offset))
+        read_record(h, reader, topic, partition, offset, &head);
 }
 
 void history_first_from_time(struct history *h, const char *reader, unsigned topic, unsigned partition,
@@ -338,6 +340,51 @@ void history_end_reported(struct history *h, unsigned topic, unsigned partition,
                      "the end of topic%u/%u was reported as %" PRId64 ", but it was %" PRId64
                      " before the request was sent",
                      topic, partition, reported_end, known_end);
+}
+
+/* ---- clients that are ahead of a restore ---- */
+
+bool history_is_lost(const struct history *h, unsigned topic, unsigned partition, int64_t offset)
+{
+    return rank_predates_loss(h, offset) && offset >= h->partitions[topic][partition]->first_lost;
+}
+
+bool history_has_lost_ack(const struct history *h, unsigned producer)
+{
+    return h->producers[producer]->has_lost_ack;
+}
+
+static void roll_back_producer(struct history *h, struct history_producer *p)
+{
+    for (uint32_t i = 0; i < p->count; i++) {
+        struct history_record *r = &p->records[i];
+        if (history_is_lost(h, r->topic, r->partition, r->read_offset))
+            r->read_offset = -1;
+        if (history_is_lost(h, r->topic, r->partition, r->acked_offset))
+            r->acked_offset = -1;
+        if (r->outcome == OUTCOME_WRITTEN && r->acked_offset < 0 && r->read_offset < 0) {
+            r->outcome = OUTCOME_UNKNOWN;
+            p->has_lost_ack = true;
+        }
+    }
+    counters_add(h->counters, "client_ahead idempotent producer", p->has_lost_ack && p->idempotent);
+}
+
+void history_roll_back(struct history *h)
+{
+    char name[16];
+    h->is_rolled_back = true;
+    for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
+        history_topic_name(t, name);
+        for (unsigned i = 0; i < HISTORY_PARTITIONS; i++) {
+            struct history_partition *p = h->partitions[t][i];
+            p->first_lost = rank_count_kept(h, name, i, INT64_MAX);
+            while (p->end > p->first_lost)
+                p->slots[--p->end] = (struct history_slot){0};
+        }
+    }
+    for (unsigned i = 0; i < h->producer_count; i++)
+        roll_back_producer(h, h->producers[i]);
 }
 
 /* ---- final check ---- */

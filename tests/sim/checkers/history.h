@@ -42,6 +42,7 @@ struct history {
     struct history_producer *producers[HISTORY_PRODUCERS];
     unsigned producer_count;
     uint64_t acked; /* Number of records acknowledged with acks=all. */
+    bool is_rolled_back;
 };
 
 void history_init(struct history *h, struct counters *counters);
@@ -85,6 +86,16 @@ int64_t history_end(const struct history *h, unsigned topic, unsigned partition)
  * request was sent. */
 void history_end_reported(struct history *h, unsigned topic, unsigned partition, int64_t known_end,
                           int64_t reported_end);
+
+/* ---- clients that are ahead of a restore ---- */
+
+/* Takes back the records that a restore has lost. The ranks must know its skips. A reader may still process
+ * lost records that it has fetched, and a producer may store those again that were not acknowledged. */
+void history_roll_back(struct history *h);
+/* Returns true if history_roll_back has taken back the record at this offset. */
+bool history_is_lost(const struct history *h, unsigned topic, unsigned partition, int64_t offset);
+/* Returns true if it has taken back an acknowledgement of this producer. */
+bool history_has_lost_ack(const struct history *h, unsigned producer);
 
 /* ---- final check ---- */
 

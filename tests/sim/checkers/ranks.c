@@ -77,3 +77,17 @@ int64_t rank_to_offset(const struct history *h, const char *topic, unsigned part
             offset += r->skips[i].run.end - r->skips[i].run.first;
     return offset;
 }
+
+/* Every restored partition skips from its end. One without a skip was created after the restore point. */
+int64_t rank_count_kept(const struct history *h, const char *topic, unsigned partition, int64_t count)
+{
+    for (size_t i = 0; i < h->ranks.count; i++)
+        if (precedes(&h->ranks.skips[i], topic, partition, INT64_MAX))
+            return min_i64(count, h->ranks.skips[i].run.first);
+    return 0;
+}
+
+bool rank_predates_loss(const struct history *h, int64_t offset)
+{
+    return h->is_rolled_back && offset < RANK_MAX;
+}

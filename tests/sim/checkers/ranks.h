@@ -7,6 +7,7 @@
 #ifndef SIM_CHECKERS_RANKS_H
 #define SIM_CHECKERS_RANKS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -27,5 +28,11 @@ void ranks_update(struct ranks *r);
 int64_t rank_of(struct history *h, const char *topic, unsigned partition, int64_t offset);
 /* Returns the offset of the record that has this rank. */
 int64_t rank_to_offset(const struct history *h, const char *topic, unsigned partition, int64_t rank);
+
+/* These two serve the checkers of clients that are ahead of a restored cluster (history_roll_back). */
+/* Returns how many of the partition's first `count` records the restore has kept. */
+int64_t rank_count_kept(const struct history *h, const char *topic, unsigned partition, int64_t count);
+/* Returns true if there was such a restore, and the lost site may have issued the offset. */
+bool rank_predates_loss(const struct history *h, int64_t offset);
 
 #endif

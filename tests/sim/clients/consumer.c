@@ -55,7 +55,8 @@ static void check_group_start(struct sim_consumer *c, unsigned partition, int64_
 {
     int64_t read = c->group->partitions[partition].read;
     counters_add(c->history->counters, "group_resumed", offset > 0);
-    if (offset < c->initial_offsets[partition])
+    if (offset < c->initial_offsets[partition] &&
+        !rank_predates_loss(c->history, c->initial_offsets[partition]))
         history_fail(c->history,
                      "group %s resumes at offset %" PRId64 " of topic%u/%u, but had committed %" PRId64,
                      c->group->name, offset, c->topic, partition, c->initial_offsets[partition]);

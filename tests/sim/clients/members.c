@@ -295,7 +295,9 @@ void members_step(struct members *m)
 
 void members_restored(struct members *m)
 {
-    if (m->monitor != NULL)
+    for (unsigned g = 0; g < MEMBERS_GROUPS && m->history->is_rolled_back; g++)
+        group_history_roll_back(&m->groups[g]);
+    if (m->monitor != NULL && !m->history->is_rolled_back)
         lag_monitor_restart(m->monitor);
     for (unsigned i = 0; i < m->count; i++)
         if (m->slots[i].state != SLOT_DOWN && m->slots[i].kafka == NULL)

@@ -453,6 +453,10 @@ void workload_step(struct workload *w)
         apply_client_fault(w, m);
         if (m->client == NULL && sim_now_ns(w->sim) >= m->restart_ns)
             machine_start(w, i);
+        if (m->kafka_producer != NULL && model_producer_close_if_broken(m->kafka_producer)) {
+            m->kafka_producer = NULL;
+            add_kafka_client(w, i);
+        }
         if (m->producer == NULL || !producer_is_broken(m->producer) || w->ended)
             continue;
         counters_add(w->history->counters, "producers_replaced", 1);

@@ -55,6 +55,7 @@ struct model_producer {
     bool init_in_flight;
     uint64_t init_retry_ms;
     bool bump_pending; /* If true, librdkafka sends nothing until all partitions are drained. */
+    bool is_broken;
     bool expires;      /* True if the delivery timeout is shorter than a run. */
     /* Maximum delay between two batches of a partition. It models the time that a real client needs to write
      * a large batch, so a node's state can change between two pipelined batches. */
@@ -209,12 +210,20 @@ static void expire_batches(struct model_producer *p, struct producer_partition *
 
 /* ---- responses ---- */
 
+/* librdkafka gives up. That is right only if the cluster has lost a batch that it had acknowledged. */
+static void raise_fatal_error(struct model_producer *p, int16_t error)
+{
+    p->is_broken = true;
+    if (!history_has_lost_ack(p->client.options.history, p->number))
+        model_fail_on_error(&p->client, KAFKA_API_PRODUCE, error);
+}
+
 static void handle_out_of_order(struct model_producer *p, struct model_batch *b)
 {
     int32_t gap = b->sequence - b->partition->next_ack;
     retry_batch(p, b);
     if (!is_java(p) && gap <= 0)
-        model_fail_on_error(&p->client, KAFKA_API_PRODUCE, KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+        raise_fatal_error(p, KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
     else if (!is_java(p) || (gap == 0 && !b->renumbered))
         request_epoch_bump(p, b->partition);
 }
@@ -223,7 +232,7 @@ static void handle_unknown_producer(struct model_producer *p, struct model_batch
 {
     retry_batch(p, b);
     if (!is_java(p) && b->maybe_stored)
-        model_fail_on_error(&p->client, KAFKA_API_PRODUCE, KAFKA_ERR_UNKNOWN_PRODUCER_ID);
+        raise_fatal_error(p, KAFKA_ERR_UNKNOWN_PRODUCER_ID);
     else if (!is_java(p) || (log_start_offset >= 0 && !b->renumbered))
         request_epoch_bump(p, b->partition);
 }
@@ -463,6 +472,8 @@ static void on_poll(void *data)
 {
     struct model_producer *p = data;
     unsigned bump_scope = is_java(p) ? 1 : PARTITIONS;
+    if (p->is_broken)
+        return;
     if (p->id < 0) {
         request_producer_id(p);
         return;
@@ -550,6 +561,16 @@ void model_producer_flush(struct model_producer *p)
 {
     env_timer_stop(p->client.env, &p->application);
     p->expires = false;
+}
+
+bool model_producer_close_if_broken(struct model_producer *p)
+{
+    if (!p->is_broken)
+        return false;
+    model_count(&p->client, "model_producers_broken");
+    model_producer_flush(p);
+    model_client_close(&p->client);
+    return true;
 }
 
 bool model_producer_is_idle(const struct model_producer *p, char *why, size_t why_size)

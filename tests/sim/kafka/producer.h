@@ -12,7 +12,8 @@
  *   an epoch bump          drains and renumbers all partitions  renumbers the one partition
  *
  * A renumbered batch that was stored without an acknowledgement is stored again (librdkafka issue 4953), so a
- * node must not provoke an epoch bump. A fatal error is a violation. */
+ * node must not provoke an epoch bump. A fatal error is a violation, unless a restore has lost an
+ * acknowledged batch. */
 #ifndef SIM_KAFKA_PRODUCER_H
 #define SIM_KAFKA_PRODUCER_H
 
@@ -27,5 +28,7 @@ struct model_producer *model_producer_create(const struct model_options *options
 void model_producer_flush(struct model_producer *p);
 /* Returns true if every record has an outcome. Otherwise `why` describes a pending batch. */
 bool model_producer_is_idle(const struct model_producer *p, char *why, size_t why_size);
+/* Closes the producer and returns true if it has had a fatal error. */
+bool model_producer_close_if_broken(struct model_producer *p);
 
 #endif

@@ -3,6 +3,7 @@
  *                     \--- KEY --> toggled                     each KEY is bound once, and later unbound
  *                      \-- * ----> fanN (auto-delete) --> subN  exclusive, transient or durable auto-delete
  */
+#include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/amqp_session.h"
@@ -484,4 +485,13 @@ bool amqp_clients_step(struct amqp_clients *c, bool has_started)
     for (unsigned i = 0; i < PUBLISHERS; i++)
         step_publisher(&c->publishers[i]);
     return true;
+}
+
+/* The restore point may or may not have the binding of the current key, so the binder takes the next one. */
+void amqp_clients_roll_back(struct amqp_clients *c)
+{
+    struct binder *b = &c->binder;
+    ASSERT(b->key + 1 < KEYS_MAX);
+    b->states[b->key++] = KEY_UNBINDING;
+    c->stream_end = rank_count_kept(c->history->history, "journal", 0, c->stream_end);
 }

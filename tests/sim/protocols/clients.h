@@ -57,4 +57,11 @@ bool http_clients_step(struct http_clients *c, bool has_started); /* Returns tru
 /* Does what a stopping HTTP listener does. */
 void http_clients_node_stopping(struct http_clients *c, const struct sim_node *n);
 
+/* These take back what the clients' checks know of lost records; see protocol_workload_roll_back. */
+void amqp_clients_roll_back(struct amqp_clients *c);
+void ordering_client_roll_back(struct ordering_client *c);
+void key_value_clients_roll_back(struct key_value_clients *c);
+void duplicate_clients_roll_back(struct duplicate_clients *c, uint64_t instant_ms);
+void pulsar_clients_roll_back(struct pulsar_clients *c);
+
 #endif

@@ -42,6 +42,8 @@ struct target {
     const struct removal *removal;
     unsigned id_count;
     int64_t offsets[IDS_MAX]; /* The confirmed offset of each id, or -1. */
+    uint64_t confirmed_ms[IDS_MAX]; /* When it got that offset. */
+    bool may_be_lost[IDS_MAX];
 };
 
 struct sent_id {
@@ -136,14 +138,17 @@ static void on_completed(void *data, const struct publish_result *result)
     struct target *t = sent.target;
     if (result->status != 0 || result->offset < 0)
         return;
-    if (t->offsets[sent.id] >= 0 && t->offsets[sent.id] != result->offset)
+    if (t->offsets[sent.id] >= 0 && t->offsets[sent.id] != result->offset && !t->may_be_lost[sent.id])
         message_history_fail(h, "%s stores the id %u twice, at the offsets %" PRId64 " and %" PRId64,
                              t->removal->name, sent.id, t->offsets[sent.id], result->offset);
     for (unsigned id = 0; id < t->id_count; id++)
         if (id != sent.id && t->offsets[id] == result->offset)
             message_history_fail(h, "%s confirms the ids %u and %u with the same offset", t->removal->name,
                                  id, sent.id);
+    if (t->offsets[sent.id] != result->offset)
+        t->confirmed_ms[sent.id] = message_history_now_ms(h);
     t->offsets[sent.id] = result->offset;
+    t->may_be_lost[sent.id] = false;
     if (result->is_duplicate)
         message_history_count(h, "duplicates_dropped_among_removals");
 }
@@ -252,4 +257,12 @@ struct duplicate_clients *duplicate_clients_create(struct message_history *h, co
     for (unsigned i = 0; i < PUBLISHERS; i++)
         all->publishers[i].all = all;
     return all;
+}
+
+/* A lost id keeps its offset until it is stored again, so that no other id may get that offset. */
+void duplicate_clients_roll_back(struct duplicate_clients *all, uint64_t instant_ms)
+{
+    for (struct target *t = all->targets; t < all->targets + TARGETS; t++)
+        for (unsigned id = 0; id < t->id_count; id++)
+            t->may_be_lost[id] = t->confirmed_ms[id] >= instant_ms;
 }

@@ -17,6 +17,9 @@ enum { CLIENTS = 5, GAP_MS = 40, PATIENCE_MS = 250, SET_UP_MS = 100, STREAMS = 2
 enum { HOT_KEYS = 3, OPERATIONS_PER_KEY = 64, DEPTH_MAX = 3, CAP_MAX = 20 };
 enum { WRONG_LAST_SEQUENCE = 10071, NO_MESSAGE = 10037, NOT_FOUND = 404 };
 
+/* Marks a revision that a restore has lost. The client still uses its sequence, which must match nothing. */
+static const uint64_t LOST = UINT64_C(1) << 63;
+
 struct client {
     struct key_value_clients *all;
     struct nats_connection connection;
@@ -49,6 +52,8 @@ static uint64_t revision_of(const struct key_value_clients *all, const char *str
 
 static uint64_t sequence_of(const struct key_value_clients *all, uint64_t revision)
 {
+    if (revision >= LOST)
+        return revision - LOST;
     return (uint64_t)(rank_to_offset(all->shared->history, BUCKET_STREAM, 0, (int64_t)revision - 1) + 1);
 }
 
@@ -87,7 +92,8 @@ static void on_written(struct client *c, unsigned number, const json_t *response
             message_history_fail(all->shared, "a rejection names no revision: %s", description);
         revision = revision_of(all, BUCKET_STREAM, revision);
         kv_history_rejected(&all->history, number, revision);
-        message_history_count(all->shared, "key_value_conflicts");
+        message_history_count(all->shared, write->expected >= LOST ? "key_value_lost_revisions_rejected"
+                                                                   : "key_value_conflicts");
     } else {
         return;
     }
@@ -312,4 +318,14 @@ struct key_value_clients *key_value_clients_create(struct message_history *h, st
         snprintf(c->connection.name, sizeof c->connection.name, "kv%u", i);
     }
     return all;
+}
+
+void key_value_clients_roll_back(struct key_value_clients *all)
+{
+    uint64_t kept = (uint64_t)rank_count_kept(all->shared->history, BUCKET_STREAM, 0, INT64_MAX);
+    kv_history_roll_back(&all->history, kept);
+    all->scans = kv_replicas_create(all->shared->cluster, &all->history);
+    for (struct client *c = all->clients; c < all->clients + CLIENTS; c++)
+        for (unsigned key = 0; key < KV_KEYS; key++)
+            c->seen[key] += c->seen[key] > kept ? LOST : 0;
 }

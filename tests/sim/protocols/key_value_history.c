@@ -144,3 +144,12 @@ void kv_history_read_revision(struct kv_history *h, unsigned read, uint64_t revi
                      revision);
     check_value(h, read, revision, value);
 }
+
+void kv_history_roll_back(struct kv_history *h, uint64_t kept)
+{
+    while (h->newest > kept)
+        h->revisions[h->newest--] = (struct kv_revision){0};
+    for (unsigned key = 0; key < KV_KEYS; key++)
+        while (h->newest_of[key] > 0 && !is_of_key(h, h->newest_of[key], key))
+            h->newest_of[key]--;
+}

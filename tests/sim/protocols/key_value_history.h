@@ -24,7 +24,7 @@ struct kv_operation {
     bool is_write;
     bool is_purge; /* The write removes the older revisions of its key. */
     bool is_conditional;
-    uint64_t expected; /* 0 or a known revision of its key. */
+    uint64_t expected; /* 0, a known revision of its key, or a number that no revision can have. */
 
     /* The remaining fields are read-only. */
     uint64_t floor, key_floor; /* The newest known revision at its start, of any key and of its key. */
@@ -61,5 +61,7 @@ void kv_history_read_revision(struct kv_history *h, unsigned read, uint64_t revi
 
 /* Returns the revision of the key below which all must be removed, given those that are known. */
 uint64_t kv_history_first_kept(const struct kv_history *h, unsigned key);
+/* Takes back the revisions above `kept`, whose writes must not appear again. */
+void kv_history_roll_back(struct kv_history *h, uint64_t kept);
 
 #endif

@@ -83,6 +83,7 @@ unsigned message_history_send(struct message_history *h, unsigned required, unsi
 void message_history_confirm(struct message_history *h, unsigned number)
 {
     h->messages[number].is_confirmed = true;
+    h->messages[number].confirmed_ms = message_history_now_ms(h);
     message_history_count(h, "protocol_messages_confirmed");
 }
 
@@ -91,6 +92,20 @@ void message_history_release(struct message_history *h, enum destination d, bool
     for (struct sent_message *m = h->messages + h->complete_below[d]; m < h->messages + h->count; m++)
         if (includes_confirmed || !m->is_confirmed)
             m->required &= ~TO(d);
+}
+
+void message_history_roll_back(struct message_history *h, uint64_t instant_ms)
+{
+    for (struct sent_message *m = h->messages; m < h->messages + h->count; m++) {
+        m->received_as_new = 0;
+        if (!m->is_confirmed || m->confirmed_ms < instant_ms)
+            continue;
+        message_history_count(h, "protocol_messages_rolled_back");
+        m->required = 0;
+        /* SNS accepts the duplicate of a lost message, which has other attributes. */
+        if ((m->allowed & TO(TO_RAW_SUBSCRIPTION)) != 0)
+            m->allowed |= TO(TO_FILTERED_SUBSCRIPTION);
+    }
 }
 
 /* ---- consumers ---- */

@@ -43,6 +43,7 @@ struct sent_message {
     unsigned required, allowed;
     unsigned received_as_new, processed;
     bool is_confirmed, is_poison;
+    uint64_t confirmed_ms;
     uint8_t crashes[DESTINATIONS];
 };
 
@@ -76,6 +77,9 @@ unsigned message_history_send(struct message_history *h, unsigned required, unsi
 void message_history_confirm(struct message_history *h, unsigned number);
 /* Makes a destination optional for the messages so far: for all, or only for the unconfirmed ones. */
 void message_history_release(struct message_history *h, enum destination d, bool includes_confirmed);
+/* Gives up the messages that were confirmed from a restore point's instant on. Any may be delivered as new
+ * again. */
+void message_history_roll_back(struct message_history *h, uint64_t instant_ms);
 
 /* Checks a delivery, and returns the message's number. `is_new` means that the broker has marked it as the
  * first one. */

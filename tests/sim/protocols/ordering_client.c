@@ -17,6 +17,7 @@ struct ordering_client {
     unsigned replicas, set_up, sent, pull;
     uint64_t request_ms, pulled_ms; /* The second is 0 without a pull. */
     int64_t confirmed, current;     /* The highest sequences that the stream has confirmed and delivered. */
+    bool is_ahead;                  /* A restored consumer has not reached `current` again. */
     struct step {
         enum { UNDECIDED, ACKNOWLEDGED, TERMINATED } decision;
         int64_t advisory; /* Its sequence, or 0. */
@@ -52,13 +53,15 @@ static void on_step(struct ordering_client *c, const struct nats_message *m, int
     struct message_history *h = history_of(c);
     bool is_next =
         sequence == c->current + 1 && (c->current == 0 || c->steps[c->current].decision != UNDECIDED);
-    if (sequence != c->current && !is_next) {
+    c->is_ahead &= sequence < c->current;
+    if (sequence != c->current && !is_next && !c->is_ahead) {
         message_history_fail(
             h, "max_ack_pending is 1, but sequence %" PRId64 " arrives after %" PRId64 " out of turn",
             sequence, c->current);
         return;
     }
-    struct step *s = &c->steps[c->current = sequence];
+    c->current += is_next;
+    struct step *s = &c->steps[sequence];
     if (s->decision == UNDECIDED && (h->has_ended || message_history_draw(h, 5) > 0))
         s->decision = message_history_draw(h, 4) == 0 ? ACKNOWLEDGED : TERMINATED;
     if (s->decision == UNDECIDED)
@@ -186,4 +189,16 @@ struct ordering_client *ordering_client_create(struct message_history *h, struct
     c->connection = (struct nats_connection){{h, env, .port = CLUSTER_NATS_PORT}, .name = "order"};
     c->replicas = replicas;
     return c;
+}
+
+void ordering_client_roll_back(struct ordering_client *c)
+{
+    const struct history *h = history_of(c)->history;
+    c->is_ahead = true;
+    c->confirmed = rank_count_kept(h, "steps", 0, c->confirmed);
+    for (int64_t kept = rank_count_kept(h, "steps", 0, c->current); c->current > kept;)
+        c->steps[c->current--] = (struct step){0};
+    for (struct step *s = c->steps; s <= c->steps + c->current; s++)
+        if (s->advisory > rank_count_kept(h, "advice", 0, s->advisory))
+            s->advisory = 0;
 }

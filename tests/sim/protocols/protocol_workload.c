@@ -106,3 +106,15 @@ bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t
                          ordering_client_is_settled(w->ordering, why, why_size) &&
                          key_value_clients_are_settled(w->key_value, why, why_size));
 }
+
+void protocol_workload_roll_back(struct protocol_workload *w, uint64_t instant_ms)
+{
+    if (w == NULL)
+        return;
+    message_history_roll_back(&w->history, instant_ms);
+    amqp_clients_roll_back(w->amqp);
+    ordering_client_roll_back(w->ordering);
+    key_value_clients_roll_back(w->key_value);
+    duplicate_clients_roll_back(w->duplicates, instant_ms);
+    pulsar_clients_roll_back(w->pulsar);
+}

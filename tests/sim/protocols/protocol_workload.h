@@ -19,5 +19,8 @@ bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t
 
 /* Returns the history for further clients. `w` must not be NULL. */
 struct message_history *protocol_workload_history(struct protocol_workload *w);
+/* Follows history_roll_back. The clients keep their positions, ids and receipts. They must have handled all
+ * input from the lost site. */
+void protocol_workload_roll_back(struct protocol_workload *w, uint64_t instant_ms);
 
 #endif

@@ -461,3 +461,12 @@ void pulsar_clients_step(struct pulsar_clients *c)
     for (enum role role = 0; role < ROLES; role++)
         step(&c->clients[role]);
 }
+
+void pulsar_clients_roll_back(struct pulsar_clients *c)
+{
+    struct client *reader = &c->clients[READER];
+    /* Only the cluster knows of a seek by time. If that is lost, the reader continues where it was before. */
+    if (reader->start > reader->processed_end)
+        reader->processed_end = reader->start;
+    c->log.size = 4 * (size_t)rank_count_kept(c->history->history, OWN_TOPIC, 0, (int64_t)c->log.size / 4);
+}

@@ -27,7 +27,8 @@ struct tiered_fetch {
     struct fetch_call call;
     struct fetch_partition partitions[2];
     struct tiered_partition *targets[2];
-    bool is_below_start; /* The replica had applied a higher start than the first partition's offset. */
+    int64_t start_offset; /* The start that the replica of the first partition had applied, or 0. */
+    bool is_below_start;  /* A deleted offset lies between the requested one and that start. */
     bool is_done, is_judged;
     uint32_t crc; /* Of the records from the requested offset on, in the first batch that has any. */
     bool has_records;
@@ -51,6 +52,9 @@ static void check_records(struct tiered_fetch *fetch, unsigned position, const u
     if (batch_reader_init(&reader, data, size, BATCH_MAX_SIZE) != 0)
         return;
     for (bool is_first = !fetch->has_records; batch_reader_next(&reader, &r) > 0;) {
+        if (p->offset < fetch->start_offset && r.offset < fetch->start_offset)
+            history_fail(history, "node %u serves the deleted record at offset %" PRId64 " of %s",
+                         fetch->node->id, r.offset, fetch->targets[position]->name);
         if (tracked >= 0)
             history_read(history, "a fetch", (unsigned)tracked, p->id.index, r.offset, r.value, r.value_size);
         if (!is_first || r.offset < p->offset)
@@ -143,7 +147,8 @@ static struct tiered_fetch *start(struct tiered_fetches *f, struct sim_node *n, 
         return NULL;
     add_partition(fetch, k, offset);
     const struct partition *p = tiered_replica_on(k, n);
-    /* A reader that only skipped offsets separate from the start has missed no record. */
+    fetch->start_offset = p != NULL ? p->start_offset : 0;
+    /* A fetch in a skip that reaches the start has missed nothing. check_records verifies what it gets. */
     fetch->is_below_start = p != NULL && offset_set_skip(&p->skips, offset) < p->start_offset;
     service_fetch(&fetch->session, &fetch->call, on_fetched);
     return fetch;

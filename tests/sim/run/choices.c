@@ -53,13 +53,6 @@ bool run_is_short(const struct run_options *o)
     return run_is_disaster(o) || o->remote == RUN_REMOTE_ON;
 }
 
-/* Returns true if a workload that the seed has selected takes part. A short run omits half of them. A
- * switchover omits all, because their clients take a rejection for a fault. */
-static bool takes_part(const struct run_options *o, unsigned workload)
-{
-    return !run_is_short(o) || (o->recovery != RUN_RECOVERY_SWITCHOVER && one_run_in(o, 2, workload));
-}
-
 enum {
     KAFKA,
     QUEUES,
@@ -77,6 +70,20 @@ enum {
     FIRST_OTHER_CHOICE
 };
 
+/* The checkers of these workloads model the cluster's state, and cannot take back what a restore loses. */
+enum {
+    NEED_RESTORE_POINT = 1 << QUEUES | 1 << CHECKED_QUEUES | 1 << SCHEMAS | 1 << COMPACTION | 1 << SECURITY
+};
+
+/* Returns true if a workload that the seed has selected takes part. A short run omits half of them. A
+ * switchover omits all, because their clients take a rejection for a fault. */
+static bool takes_part(const struct run_options *o, unsigned workload)
+{
+    if (o->has_clients_ahead && (NEED_RESTORE_POINT >> workload & 1) != 0)
+        return false;
+    return !run_is_short(o) || (o->recovery != RUN_RECOVERY_SWITCHOVER && one_run_in(o, 2, workload));
+}
+
 /* Returns true if the topics have remote storage. By default, they do in half of the runs with a backup. */
 bool run_has_remote(const struct run_options *o)
 {
@@ -84,7 +91,7 @@ bool run_has_remote(const struct run_options *o)
         return o->remote == RUN_REMOTE_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return needs_remote(o->sabotage);
-    return run_has_backup(o) && !o->judges_pauses && o->seed / 11 % 2 == 0;
+    return run_has_backup(o) && !o->judges_pauses && !o->has_clients_ahead && o->seed / 11 % 2 == 0;
 }
 
 /* Returns the number of native group members. By default, a run with a deliberate bug (sabotage) has none. */
@@ -302,7 +309,8 @@ bool run_changes_access(const struct run_options *o)
 {
     const bool is_own =
         o->sabotage == SABOTAGE_ACCESS_READY_EARLY || o->sabotage == SABOTAGE_ACCESS_CHANGE_REPEATED;
-    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 == 2;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own
+                                                              : o->seed % 5 == 2 && !o->has_clients_ahead;
 }
 
 /* Returns true if the run has the relay workload, as a third of the disasters without queues do. */
@@ -359,7 +367,14 @@ bool run_has_disk_copy(const struct run_options *o)
 {
     if (o->sabotage != SABOTAGE_NONE)
         return o->sabotage == SABOTAGE_OWNED_BY_TERM || o->sabotage == SABOTAGE_CLAIM_IGNORED;
-    return run_is_disaster(o) && o->membership != RUN_MEMBERSHIP_ON && o->seed % 5 == 4;
+    return run_is_disaster(o) && o->membership != RUN_MEMBERSHIP_ON && !o->has_clients_ahead &&
+           o->seed % 5 == 4;
+}
+
+bool run_allows_clients_ahead(const struct run_options *o)
+{
+    return run_is_disaster(o) && !run_has_disk_copy(o) && o->queues != RUN_QUEUES_ON &&
+           o->compaction != RUN_COMPACTION_ON && o->security != RUN_SECURITY_ON && o->remote != RUN_REMOTE_ON;
 }
 
 /* Keeps a disaster short and small, so that thousands of seeds are affordable. */
@@ -368,7 +383,9 @@ static void choose_for_disaster(struct run_options *o)
     unsigned choice = FIRST_OTHER_CHOICE;
     bool is_standby = one_run_in(o, 3, choice++) || o->sabotage == SABOTAGE_FENCE_IGNORED ||
                       o->sabotage == SABOTAGE_START_UNCHECKED;
-    bool has_other_clients = o->kafka == RUN_KAFKA_ON || o->queues == RUN_QUEUES_ON ||
+    o->has_clients_ahead |=
+        run_allows_clients_ahead(o) && o->sabotage == SABOTAGE_NONE && one_run_in(o, 3, choice + 3);
+    bool has_other_clients = o->has_clients_ahead || o->kafka == RUN_KAFKA_ON || o->queues == RUN_QUEUES_ON ||
                              o->protocols == RUN_PROTOCOLS_ON || o->transactions == RUN_TRANSACTIONS_ON ||
                              o->compaction == RUN_COMPACTION_ON || o->security == RUN_SECURITY_ON ||
                              o->members > 1;

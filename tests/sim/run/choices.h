@@ -9,6 +9,7 @@
 void run_complete_options(struct run_options *o);
 
 bool run_is_disaster(const struct run_options *o);
+bool run_allows_clients_ahead(const struct run_options *o);
 bool run_has_disk_copy(const struct run_options *o);
 bool run_has_backup(const struct run_options *o);
 bool run_has_remote(const struct run_options *o);

@@ -42,6 +42,8 @@ static unsigned draw_cluster(struct run *r)
     const struct run_options *o = r->options;
     unsigned count = counts[sim_random(r->sim, sizeof(counts) / sizeof(counts[0]))];
     r->faults = o->faults;
+    if (o->has_clients_ahead) /* The models of the clients never forget a partition. */
+        r->faults &= ~FAULT_BIT(FAULT_GROW);
     r->scenario = scenario_choose(r->sim, o->faults, (enum scenario_kind)o->scenario);
     if (run_is_disaster(o) && r->scenario == SCENARIO_LOST_MAJORITY)
         r->scenario = NO_SCENARIO;

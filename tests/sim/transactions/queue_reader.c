@@ -72,6 +72,11 @@ static void on_iteration_end(void *data)
             &(struct record){.offset = m->offset, .value = m->body, .value_size = m->body_size});
         (void)lease_buffer_settle(m, OUTCOME_DONE, FLOTILLA_QUEUE_DEFAULT, NULL); /* Or it is sent again. */
     }
+    if (status == ERR_UNKNOWN_QUEUE && r->history->history->is_rolled_back) {
+        r->leases = NULL; /* The queue was newer than the restore point. */
+        on_timer(&r->timer);
+        return;
+    }
     if (status != ERR_TIMED_OUT)
         history_fail(r->history->history, "the receiver of the attached queue has ended: %s", text);
     if (r->is_woken) {

@@ -23,6 +23,21 @@ void txn_history_init(struct txn_history *h, struct history *history)
         h->markers[p].producer_id = -1;
 }
 
+void txn_history_roll_back(struct txn_history *h)
+{
+    h->offsets_floor = -1;
+    for (unsigned p = 0; p < TXN_PARTITIONS; p++)
+        h->markers[p].producer_id = -1;
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct txn *t = h->txns[i];
+        t->outcomes = 0;
+        for (struct txn_record *r = t->records; r < t->records + t->record_count; r++) {
+            r->outcomes = 0;
+            r->output = NULL;
+        }
+    }
+}
+
 /* ---- outcomes ---- */
 
 /* `witness` describes the source of the outcome. An outcome that a delayed EndTxn may have caused proves

@@ -72,6 +72,8 @@ struct txn_history {
 };
 
 void txn_history_init(struct txn_history *h, struct history *history);
+/* Follows history_roll_back, and takes back all outcomes. The last reader of the run finds them again. */
+void txn_history_roll_back(struct txn_history *h);
 
 /* ---- producers ---- */
 

@@ -220,8 +220,14 @@ void txn_workload_step(struct txn_workload *w)
 
 void txn_workload_restored(struct txn_workload *w, int64_t producer_id)
 {
-    if (w != NULL)
-        w->history.restored_producer_id = producer_id;
+    if (w == NULL)
+        return;
+    w->history.restored_producer_id = producer_id;
+    if (!w->workload->history->is_rolled_back)
+        return;
+    txn_history_roll_back(&w->history);
+    for (unsigned p = 0; p < TXN_PARTITIONS; p++)
+        w->replicas.partitions[p].stable_offset = 0;
 }
 
 void txn_workload_end(struct txn_workload *w)
@@ -232,7 +238,9 @@ void txn_workload_end(struct txn_workload *w)
     for (struct slot *s = w->slots; s < w->slots + SLOTS; s++) {
         s->start_ns = 0;
         crash(&s->zombie);
-        if (s->options.role == TXN_COMMITTED_READER)
+        /* The processor is no member, so without new input it never learns that it is ahead of a restore. */
+        if (s->options.role == TXN_COMMITTED_READER ||
+            (s->options.role == TXN_PROCESSOR && w->workload->history->is_rolled_back))
             crash(&s->current);
     }
 }

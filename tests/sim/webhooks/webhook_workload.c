@@ -13,8 +13,8 @@
 
 enum { JOBS_MAX = 100, ROUND_MS = 100, TIMEOUT_MS = 2000, WAIT_MS = 500 };
 
-/* A job's calls, in order. Only the first job declares the queue. A failed call is repeated, except for a
- * submission without an idempotency key, which ends the job. */
+/* A job's calls, in order. Only the first job of a site declares the queue. A failed call is repeated, except
+ * for a submission without an idempotency key, which ends the job. */
 enum stage { DECLARING, SUBMITTING, REPLYING, FETCHING, FETCHED, ABANDONED };
 
 struct job {
@@ -22,6 +22,7 @@ struct job {
     unsigned char number; /* The body of the request and of its reply. */
     enum stage stage;
     bool awaits_callback;
+    uint64_t submitted_ns;
     char key[4];                   /* The idempotency key, or empty. */
     char id[ENDPOINT_HEADER_SIZE]; /* The request's id, as the endpoint has received it. */
     char webhook_id[ENDPOINT_HEADER_SIZE];
@@ -110,6 +111,7 @@ static void on_submitted(struct submit_req *req, int status)
     struct job *j = container_of(req, struct job, submit);
     bool is_response_lost = req->idempotency_key != NULL && sim_random(j->workload->cluster->sim, 3) == 0;
     counters_add(j->workload->cluster->counters, "webhook_requests_repeated", req->is_duplicate);
+    j->submitted_ns = sim_now_ns(j->workload->cluster->sim);
     end_call(j, status == 0 && !is_response_lost);
 }
 
@@ -227,7 +229,7 @@ void webhook_workload_step(struct webhook_workload *w)
     if (w == NULL || sim_now_ns(w->cluster->sim) < w->round_ns)
         return;
     w->round_ns = sim_now_ns(w->cluster->sim) + sim_random(w->cluster->sim, 2 * ROUND_MS * NS_PER_MS);
-    if (!w->has_ended && w->count < JOBS_MAX && w->jobs[0].stage != DECLARING) {
+    if (!w->has_ended && w->count > 0 && w->count < JOBS_MAX && w->jobs[w->count - 1].stage != DECLARING) {
         w->jobs[w->count] = (struct job){.workload = w, .number = w->count, .stage = SUBMITTING};
         w->count++;
     }
@@ -252,4 +254,17 @@ bool webhook_workload_is_settled(const struct webhook_workload *w, char *why, si
         }
     }
     return true;
+}
+
+void webhook_workload_roll_back(struct webhook_workload *w, uint64_t instant_ns)
+{
+    if (w == NULL)
+        return;
+    for (struct job *j = w->jobs; j < w->jobs + w->count; j++)
+        j->stage = j->stage > SUBMITTING && j->stage != ABANDONED && j->submitted_ns < instant_ns ? REPLYING
+                                                                                                  : ABANDONED;
+    if (w->count < JOBS_MAX) {
+        w->jobs[w->count] = (struct job){.workload = w, .number = w->count, .stage = DECLARING};
+        w->count++;
+    }
 }

@@ -18,5 +18,8 @@ void webhook_workload_step(struct webhook_workload *w);
 /* Ends the new requests and the endpoint's failures. */
 void webhook_workload_end(struct webhook_workload *w);
 bool webhook_workload_is_settled(const struct webhook_workload *w, char *why, size_t why_size);
+/* Gives up the requests that were not confirmed before a restore point's instant. The endpoint keeps their
+ * ids. */
+void webhook_workload_roll_back(struct webhook_workload *w, uint64_t instant_ns);
 
 #endif
