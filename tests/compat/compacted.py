@@ -5,8 +5,7 @@ ends in an empty batch. It must then pass that batch and a transaction's marker 
 
 Some clients have limitations, which they also have with Kafka:
 
-    markers         A marker reaches the application as if it were a record.
-    empty batches   A response with only an empty batch is misread. The log ends in a tombstone instead."""
+    markers         A marker reaches the application as if it were a record."""
 import json
 import socket
 import struct
@@ -52,15 +51,14 @@ def run(cluster, command, limitations):
     def is_cleaned():
         counts = record_counts(cluster, topic)
         # The marker stays with its transaction's record.
-        return sum(counts[:-1]) == len(table) + 1 and counts[-1] == int(ends_in_tombstone)
+        return sum(counts[:-1]) == len(table) + 1 and counts[-1] == 0
 
     def configure(*settings):
         cluster.flotilla("topic", "alter", topic, *(word for setting in settings for word in ("--config", setting)))
 
     topic, table = "compacted-%d" % time.time_ns(), {}
     cluster.flotilla("topic", "create", topic, "--partitions", "1")
-    ends_in_tombstone = "empty batches" in limitations
-    for number, keys in enumerate([*BATCHES, "W" if ends_in_tombstone else "-"]):
+    for number, keys in enumerate([*BATCHES, "-"]):
         produce(keys, *(["--transactional-id", topic] if number == 1 else []))
     configure("cleanup.policy=compact", "delete.retention.ms=0", "max.compaction.lag.ms=100")
     wait_for(is_cleaned, lambda: "the batches have %s records" % record_counts(cluster, topic))
@@ -72,8 +70,6 @@ def run(cluster, command, limitations):
         produce("z")
         consumer.receive(set(table.values()))
         received = [line.split(" ", 1)[1] for line in consumer.lines if line.startswith("received ")]
-        if ends_in_tombstone:
-            received = [value for value in received if value]
         if "markers" in limitations:
             received = [value for value in received if not value.startswith("\0")]
         check(received == list(table.values()), "received %s" % received)

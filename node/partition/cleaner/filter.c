@@ -126,7 +126,7 @@ static enum log_verdict judge_marker(struct compaction_filter *f, const struct b
 }
 
 /* An earlier batch that cannot be decoded may hold the record that a tombstone deletes. The last record below
- * the target stays, so an idle log does not end in an empty batch, after which kafka-go reads it again. */
+ * the target stays, so a reader that ignores empty batches reaches the end of an idle log. */
 static bool is_expired_tombstone(const struct compaction_filter *f, const struct record *r)
 {
     return r->value == NULL && r->offset < f->options.horizon_offset &&

@@ -86,6 +86,8 @@ struct fetch_call {
     uint64_t max_wait_ms;
     struct isolation isolation;
     bool is_kafka_client;    /* Such a client receives the records of __consumer_offsets in Kafka's format. */
+    /* A partition's result never consists of batches without records. Only `next_offset` passes them. */
+    bool omits_empty_batches;
     struct client_rack rack; /* See read_replica.h. The name must stay valid until the callback. */
 
     /* Results. */

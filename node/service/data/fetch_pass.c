@@ -10,6 +10,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions/transactions.h"
+#include "node/queue/log/batch_walk.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
@@ -332,6 +333,22 @@ static int translate(struct fetch_read *read)
     return fetch_translate(f, partition, &read->req.read, read->reserved_bytes);
 }
 
+/* Releases the batches of a read if the caller must not get them. Returns true if it did. */
+static bool omit_empty_batches(const struct fetch_item *item, struct log_read_req *read)
+{
+    if (!item->fetch->call->omits_empty_batches || item->partition->size_bytes > 0)
+        return false;
+    struct batch_walk walk = {.slices = read->slices, .count = read->n};
+    struct batch_header header;
+    for (struct slice batch; batch_walk_next(&walk, &header, &batch);)
+        if (header.record_count > 0)
+            return false;
+    while (read->n > 0)
+        slice_unref(&read->slices[--read->n]);
+    read->size = 0;
+    return true;
+}
+
 static void handle_read(struct fetch_read *read, int status)
 {
     struct fetch_item *item = read->item;
@@ -350,8 +367,10 @@ static void handle_read(struct fetch_read *read, int status)
     } else if (exceeds_caller_limits(item, result->size)) {
         discard(item->fetch, result);
     } else {
+        /* The client does not pass omitted batches, so a pass that ended at them would do so forever. */
+        if (!omit_empty_batches(item, result))
+            item->fetch->discarded_bytes += read->req.hidden_bytes;
         add_chunks(item, result);
-        item->fetch->discarded_bytes += read->req.hidden_bytes;
         bool advanced = result->next_offset > read->offset;
         /* The new position is a result too. A fetch that waited would read the hidden batches again. */
         if (advanced && item->partition->size_bytes == 0 && read->req.isolation.is_filtered)

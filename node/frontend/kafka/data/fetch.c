@@ -13,6 +13,10 @@
 enum {
     WAIT_MAX_MS = 10 * 60 * 1000,
     OLDEST_WITH_HINTS = 12,
+    /* kafka-go's Reader sends this version without a session. After a response that has only empty batches,
+     * it starts again at offset 1. Other clients need those batches to reach the end offset (decision 179).
+     */
+    MISREADS_EMPTY_BATCHES = 10,
 };
 
 struct kafka_fetch {
@@ -40,6 +44,10 @@ static void encode_partition(struct request *r, const struct fetch_partition *re
     p->error_code = fetch_error(r, result);
     p->high_watermark = result->high_watermark;
     p->last_stable_offset = result->last_stable_offset;
+    /* Empty batches were omitted. kafka-go accepts a response without batches only at the high watermark. */
+    if (result->status == 0 && result->size_bytes == 0 && result->next_offset > result->offset &&
+        result->next_offset >= result->readable_end)
+        p->high_watermark = p->last_stable_offset = result->offset;
     p->log_start_offset = result->log_start_offset;
     p->preferred_read_replica = result->read_replica != 0 ? (int32_t)result->read_replica : -1;
     p->records = (struct kafka_bytes){NULL, (int32_t)result->size_bytes};
@@ -199,6 +207,8 @@ static void start_fetch(struct request *r, const struct kafka_fetch_request *m,
                                       .is_kafka_client = true,
                                       .min_bytes = m->min_bytes > 0 ? (size_t)m->min_bytes : 0,
                                       .max_wait_ms = wait_ms > 0 ? (uint64_t)wait_ms : 0};
+    fetch->call.omits_empty_batches =
+        r->version == MISREADS_EMPTY_BATCHES && m->session_epoch == FETCH_EPOCH_FINAL;
     if (m->rack_id.size > 0)
         fetch->call.rack = (struct client_rack){m->rack_id.data, (size_t)m->rack_id.size};
     request_reserve_records(r, fetch->call.max_bytes);
