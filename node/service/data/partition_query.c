@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 
 #include "node/env/sabotage.h"
+#include "node/partition/skips.h"
 #include "node/service/data/query_execution.h"
 #include "node/service/data/stream_execution.h"
 #include "node/service/data/stream_removal.h"
@@ -220,6 +221,7 @@ static void handle_response(struct pending_query *p, int status, const Flotilla_
             (struct partition_summary){r->start_offset,       r->end_offset,        r->size_bytes,
                                        r->first_timestamp_ms, r->last_timestamp_ms, r->records};
         p->query->batches = (struct slice){NULL, r->batch.data, r->batch.len};
+        p->query->skips = (struct slice){NULL, r->skips.data, r->skips.len};
         p->query->next_offset = r->next_offset;
         finish(p, 0);
     }
@@ -353,6 +355,15 @@ void partition_query_locate(const struct session *session, struct partition_quer
                             partition_query_cb cb)
 {
     start(session, query, FLOTILLA__QUERY__ACTION__LOCATE, ACL_READ, target, cb);
+}
+
+int64_t partition_query_count(const struct partition_query *query, int64_t first, int64_t end)
+{
+    struct offset_set skips = {0};
+    (void)skips_decode(&skips, query->skips.data, query->skips.size);
+    int64_t count = skips_distance(&skips, first, end);
+    offset_set_clear(&skips);
+    return count;
 }
 
 void partition_query_fetch(const struct session *session, struct partition_query *query, int64_t offset,

@@ -45,6 +45,7 @@ struct partition_query {
     struct slice items; /* Valid during the callback. It has no owner. */
 
     /* Private. */
+    struct slice skips;
     struct pending_query *pending;
     void (*cb)(struct partition_query *query, int status);
 };
@@ -79,6 +80,9 @@ enum { LOCATE_END = -1, LOCATE_LAST = -2 };
  * topic. */
 void partition_query_locate(const struct session *session, struct partition_query *query, int64_t target,
                             partition_query_cb cb);
+/* Returns the number of offsets in [first, end) that were not skipped. Only a successful locate's callback
+ * may call it. */
+int64_t partition_query_count(const struct partition_query *query, int64_t first, int64_t end);
 /* Sets `batches` to committed batches from `offset` on, without aborted ones and markers, and `next_offset`
  * to the offset after them. Deleted records are passed over. With `waits`, it waits up to two seconds for a
  * record. `summary.end_offset` is the last stable offset. The result may lack the newest writes. Fails with

@@ -32,7 +32,7 @@ struct query_execution {
     struct fetch_call fetch;
     struct fetch_partition fetched;
     struct stream_execution *stream;
-    struct bytes batch;
+    struct bytes batch, skips;
     Flotilla__Query__Response response;
 };
 
@@ -41,6 +41,7 @@ static void finish(struct query_execution *e, int status)
     if (e->cb != NULL)
         e->cb(e->data, status, &e->response);
     bytes_close(&e->batch);
+    bytes_close(&e->skips);
     free(e);
 }
 
@@ -162,6 +163,8 @@ static void locate(struct query_execution *e, const struct topic_meta *topic)
     e->response.next_offset = e->response.end_offset = e->lookup.end_offset;
     e->response.start_offset = MIN(replica.start_offset, e->lookup.end_offset);
     e->response.records = skips_distance(replica.skips, e->response.start_offset, e->response.end_offset);
+    skips_encode(replica.skips, &e->skips);
+    e->response.skips = (ProtobufCBinaryData){e->skips.size, e->skips.data};
     if (e->offset >= 0) {
         look_up(e, e->offset, on_time_found);
     } else if (e->offset == LOCATE_LAST) {

@@ -82,7 +82,9 @@ static void on_last_located(struct partition_query *query, int status)
     struct call *call = container_of(query, struct call, query);
     const struct topic_consumer *c = call->consumer;
     call->public.last_offset = query->next_offset < query->summary.end_offset ? query->next_offset : -1;
-    call->public.backlog = (uint64_t)max_i64(0, call->public.last_offset + 1 - call->public.offset);
+    if (status == 0)
+        call->public.backlog =
+            (uint64_t)partition_query_count(query, call->public.offset, call->public.last_offset + 1);
     if (status == 0 && c->options.subscription != NULL)
         queue_describe(&c->session, &call->inspection, c->queue_id, false, on_inspected);
     else

@@ -464,9 +464,8 @@ int topic_consumer_acknowledge(struct topic_consumer *c, int64_t offset, bool is
     bool covers_others = c->ignores_delays && c->marked.size == 0 && offset >= c->dropped_end;
     if (is_cumulative && offset < INBOX_FIRST_OFFSET)
         c->dropped_end = max_i64(c->dropped_end, min_i64(offset + 1, c->delivered_end));
-    return is_held
-               ? 0
-               : receiver_acknowledge_any(c->receiver, partition, covers_others ? first : offset, offset + 1);
+    return is_held ? 0
+                   : receiver_acknowledge_any(c->receiver, partition, offset, is_cumulative && covers_others);
 }
 
 /* A client that acknowledges rarely stalls before all of its messages are skipped ones. */

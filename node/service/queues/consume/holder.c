@@ -28,6 +28,7 @@ struct settlement {
     enum message_outcome outcome;
     int64_t delay_ms;
     char *error;
+    int64_t done_below; /* As in QueueSettlement. */
 };
 
 struct settle_request {
@@ -238,6 +239,7 @@ static void send_settle_request(struct receiver_holder *h, struct settle_request
              j < s->leases.range_count && s->outcome == OUTCOME_DONE && h->owner->is_topic_consumer; j++)
             settlements[i].ranges[j]->delivery = 0;
         settlements[i].outcome = s->outcome;
+        settlements[i].done_below = s->done_below;
         settlements[i].delay_ms = s->delay_ms;
         if (s->error != NULL)
             settlements[i].error = s->error;
@@ -301,19 +303,22 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
     return 0;
 }
 
-int holder_acknowledge_any(struct receiver_holder *h, int64_t first, int64_t end)
+int holder_acknowledge_any(struct receiver_holder *h, int64_t offset, bool is_cumulative)
 {
     if (h->has_ended)
         return 0;
     if (h->foreign_acks >= PREFETCH_MAX || h->settle_count >= SETTLE_REQUESTS_MAX)
         return ERR_OVERLOADED;
-    first = max_i64(max_i64(first, h->first_offset), end - INT32_MAX);
-    for (struct lease_range range; lease_set_find(&h->buffered, first, end, &range);) {
+    const int64_t first = is_cumulative ? h->first_offset : offset;
+    for (struct lease_range range; lease_set_find(&h->buffered, first, offset + 1, &range);) {
         lease_set_remove(&h->buffered, range);
         add_settlement(h, range, OUTCOME_DONE, -1, "");
     }
-    add_settlement(h, (struct lease_range){first, (uint32_t)(end - first), 0}, OUTCOME_DONE, -1, "");
-    settle_request_of(list_last(&h->settlements))->foreign_acks++;
+    add_settlement(h, (struct lease_range){offset, 1, 0}, OUTCOME_DONE, -1, "");
+    struct settle_request *r = settle_request_of(list_last(&h->settlements));
+    struct settlement *s = &r->settlements[r->count - 1];
+    s->done_below = max_i64(s->done_below, offset - first);
+    r->foreign_acks++;
     h->foreign_acks++;
     return 0;
 }

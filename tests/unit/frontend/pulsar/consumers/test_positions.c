@@ -166,15 +166,11 @@ static void test_id_from_pulsar_is_rejected(void **state)
     assert_non_null(call(a, TYPE(SEEK), &command)->error);
 }
 
-static void test_recovery_keeps_earlier_ids_valid(void **state)
+/* Makes "t" skip offsets, publishes a message, and connects both clients again. */
+static void recover_and_publish(void)
 {
     struct recovery_report report = {0};
     struct cluster_op op = {0};
-    (void)state;
-    subscribe(a, reader_at(NULL), 10);
-    publish(2);
-    EXPECT(a, 0, 1);
-    Pulsar__MessageId old = id_of(1);
     pulsar_client_close(b);
     pulsar_client_open(b, cluster, (leader + 1) % 3);
     local_nodes_kill_node(cluster, leader);
@@ -188,11 +184,40 @@ static void test_recovery_keeps_earlier_ids_valid(void **state)
     publish(1);
     pulsar_client_close(a);
     pulsar_client_open(a, cluster, (leader + 1) % 3);
+}
+
+static void test_recovery_keeps_earlier_ids_valid(void **state)
+{
+    (void)state;
+    subscribe(a, reader_at(NULL), 10);
+    publish(2);
+    EXPECT(a, 0, 1);
+    Pulsar__MessageId old = id_of(1);
+    recover_and_publish();
     subscribe(a, reader_at(&old), 10);
     assert_int_equal(receive(a)->delivery->id->entry, old.entry);
     const Pulsar__MessageId *next = receive(a)->delivery->id;
     assert_int_equal(next->ledger, old.ledger);
     assert_true(next->entry > UINT32_MAX);
+    assert_int_equal(call(a, TYPE(STATS), &(Pulsar__Stats)PULSAR__STATS__INIT)->stats_response->backlog, 2);
+}
+
+static void test_cumulative_acknowledgement_after_a_reconnect_crosses_a_skip(void **state)
+{
+    (void)state;
+    publish(2);
+    recover_and_publish();
+    publish(1);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
+    expect_delivery(a, 0);
+    expect_delivery(a, 1);
+    const int64_t first_new = (int64_t)receive(a)->delivery->id->entry / 2;
+    EXPECT(a, first_new + 1);
+    close_consumer(a);
+    subscribe(a, SUBSCRIPTION(EXCLUSIVE), 0);
+    assert_true(acknowledge(a, first_new, true));
+    flow(a, 10);
+    EXPECT(a, first_new + 1);
 }
 
 static int64_t held_offset_of_wide(void)
@@ -362,6 +387,7 @@ int main(void)
         TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
         TEST(test_id_from_pulsar_is_rejected),
         TEST(test_recovery_keeps_earlier_ids_valid),
+        TEST(test_cumulative_acknowledgement_after_a_reconnect_crosses_a_skip),
         TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew),
         TEST(test_seek_without_an_index_gets_the_batch_as_one_entry),
         TEST(test_seek_to_the_delivered_id_of_a_batchs_first_message_gets_no_batch),
