@@ -29,24 +29,19 @@ static int call(struct trim *t, bool dry_run, json_t **result)
     return cli_call(&t->session, "trimTopic", arguments, result);
 }
 
-static int64_t records_of(const json_t *row)
-{
-    return cli_member_integer(row, "after") - cli_member_integer(row, "before");
-}
-
 static int64_t total_of(const json_t *result)
 {
     const json_t *row;
     int64_t total = 0;
     for (size_t i = 0; (row = json_array_get(cli_member(result, "partitions"), i)) != NULL; i++) {
-        total += records_of(row);
+        total += cli_member_integer(row, "records");
     }
     return total;
 }
 
 static void records_cell(struct cli_table *table, const json_t *row)
 {
-    cli_table_count(table, records_of(row));
+    cli_table_count(table, cli_member_integer(row, "records"));
 }
 
 static void print_table(const struct trim *t, const json_t *result)

@@ -41,14 +41,19 @@ static void read_skips(const json_t *row, struct offset_set *skips)
         offset_set_add(skips, row_integer(run, "start_offset"), row_integer(run, "end_offset"));
 }
 
-int64_t offsets_count(const json_t *row)
+static int64_t count_below(const json_t *row, int64_t end)
 {
-    int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
+    int64_t start = row_integer(row, "start_offset");
     struct offset_set skips = {0};
     read_skips(row, &skips);
     int64_t count = start < 0 || end < 0 ? -1 : skips_distance(&skips, start, end);
     offset_set_clear(&skips);
     return count;
+}
+
+int64_t offsets_count(const json_t *row)
+{
+    return count_below(row, row_integer(row, "end_offset"));
 }
 
 int64_t offsets_shift(const json_t *row, int64_t offset, int64_t by)
@@ -164,6 +169,7 @@ static const struct field changed_fields[] = {
     ROW_FIELDS,
     INTEGER("before", OPTIONAL, "The previous offset, if there was one."),
     INTEGER("after", REQUIRED, "The new offset."),
+    INTEGER("records", OPTIONAL, "For a trim: the number of offsets in between that were not skipped."),
     {0},
 };
 
@@ -220,6 +226,8 @@ void position_respond(struct api_call *call, json_t *rows)
         if (row_integer(row, "before") >= 0)
             row_set_integer(change, "before", row_integer(row, "before"));
         row_set_integer(change, "after", row_integer(row, "after"));
+        if (row_integer(row, "records") >= 0)
+            row_set_integer(change, "records", row_integer(row, "records"));
         json_array_append_new(partitions, change);
     }
     api_respond(call,
@@ -294,6 +302,7 @@ static void on_trim_planned(struct api_call *call, json_t *rows)
         }
         row_set_integer(row, "before", row_integer(row, "start_offset"));
         row_set_integer(row, "after", position_target(call, row));
+        row_set_integer(row, "records", count_below(row, row_integer(row, "after")));
     }
     if (api_boolean(call, "dry_run"))
         position_respond(call, rows);

@@ -53,7 +53,7 @@ void position_plan(struct api_call *call, json_t *rows, rows_cb done);
 /* Returns the offset that the arguments select in a row without an error, limited to the partition's range.
  */
 int64_t position_target(const struct api_call *call, const json_t *row);
-/* Responds with the rows' members "before" and "after". */
+/* Responds with the rows' members "before", "after" and "records". */
 void position_respond(struct api_call *call, json_t *rows);
 
 #endif

@@ -67,7 +67,7 @@ bool cleaner_describe(const struct partition *p, struct cleaner_view *view)
         .target_offset = r->state.target_offset,
         .cleaned_offset = progress.cleaned_offset,
         .horizon_offset = progress.purged_offset,
-        .dirty_bytes = policy_bytes_between(segments, count, progress.cleaned_offset, INT64_MAX),
+        .dirty_bytes = policy_bytes_between(segments, count, &p->skips, progress.cleaned_offset, INT64_MAX),
         .is_cleaning = r->pass != NULL,
         .status = r->status,
         .held_by = waits ? r->held_by : 0,

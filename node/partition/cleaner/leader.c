@@ -117,6 +117,7 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
     struct policy_input input = {
         .config = &config,
         .state = &state,
+        .skips = &p->skips,
         .now_ms = partition_clock_trusted(p) ? partition_time_ms(p) : -1,
         .wall_ms = env_wall_ms(p->broker->env),
         .age_margin_ms = partition_age_margin_ms(p),

@@ -7,15 +7,17 @@ static bool has_passed(const struct policy_input *in, int64_t since_ms, int64_t 
     return in->now_ms >= 0 && since_ms <= in->now_ms - duration_ms;
 }
 
-uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t count, int64_t from_offset,
-                              int64_t to_offset)
+uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t count,
+                              const struct offset_set *skips, int64_t from_offset, int64_t to_offset)
 {
     double bytes = 0;
     for (const struct log_segment_summary *s = segments; s < segments + count; s++) {
         int64_t from = s->base_offset > from_offset ? s->base_offset : from_offset;
         int64_t to = s->end_offset < to_offset ? s->end_offset : to_offset;
-        if (from < to)
-            bytes += (double)s->size_bytes * (double)(to - from) / (double)(s->end_offset - s->base_offset);
+        int64_t offsets = skips_distance(skips, from, to);
+        if (offsets > 0)
+            bytes += (double)s->size_bytes * (double)offsets /
+                     (double)skips_distance(skips, s->base_offset, s->end_offset);
     }
     return (uint64_t)bytes;
 }
@@ -71,9 +73,9 @@ static bool is_idle(const struct policy_input *in)
 
 static bool exceeds_dirty_ratio(const struct policy_input *in, int64_t end_offset)
 {
-    uint64_t total = policy_bytes_between(in->segments, in->segment_count, 0, end_offset);
-    uint64_t dirty =
-        policy_bytes_between(in->segments, in->segment_count, in->state->target_offset, end_offset);
+    uint64_t total = policy_bytes_between(in->segments, in->segment_count, in->skips, 0, end_offset);
+    uint64_t dirty = policy_bytes_between(in->segments, in->segment_count, in->skips,
+                                          in->state->target_offset, end_offset);
     return (double)dirty * TOPIC_RATIO_ONE > (double)total * in->config->min_dirty_ratio;
 }
 

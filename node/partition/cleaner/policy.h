@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/topic_config.h"
 #include "node/partition/cleaner/compaction.h"
+#include "node/partition/skips.h"
 #include "node/storage/log/log_cleaning.h"
 
 struct policy_input {
@@ -19,12 +20,13 @@ struct policy_input {
     int64_t limit_offset;  /* Records from this offset on must stay as they are. */
     /* Offset below which every replica has just reported its log as cleaned; 0 if a report is missing. */
     int64_t cleaned_by_all;
+    const struct offset_set *skips;
 };
 
 /* Fills in the next command. Returns true if it would change the state. */
 bool policy_decide(const struct policy_input *in, struct batch_compact *command);
 /* Estimates the size of the records in [from_offset, to_offset). */
-uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t count, int64_t from_offset,
-                              int64_t to_offset);
+uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t count,
+                              const struct offset_set *skips, int64_t from_offset, int64_t to_offset);
 
 #endif

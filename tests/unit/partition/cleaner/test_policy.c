@@ -14,6 +14,7 @@ static struct log_segment_summary segments[SEGMENTS];
 static struct topic_config config;
 static struct compaction compaction;
 static struct policy_input input;
+static struct offset_set skips;
 static int64_t clock_error_ms;
 
 static int set_up(void **state)
@@ -24,8 +25,8 @@ static int set_up(void **state)
     clock_error_ms = 0;
     topic_config_defaults(&config);
     compaction = (struct compaction){0};
-    input = (struct policy_input){&config,  &compaction,        segments,
-                                  SEGMENTS, .now_ms = 4 * HOUR, .limit_offset = 400};
+    input = (struct policy_input){
+        &config, &compaction, segments, SEGMENTS, .now_ms = 4 * HOUR, .limit_offset = 400, .skips = &skips};
     return 0;
 }
 
@@ -76,6 +77,19 @@ static void test_target_waits_for_dirty_ratio_unless_max_lag_has_passed(void **s
     assert_int_equal(decide().target_offset, 300);
     config.max_compaction_lag_ms = HOUR;
     assert_int_equal(decide().target_offset, 400);
+}
+
+static void test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty(void **state)
+{
+    (void)state;
+    const int64_t skipped = INT64_C(1) << 46;
+    offset_set_add(&skips, 10, 10 + skipped);
+    segments[1].base_offset = segments[0].end_offset += skipped;
+    input.limit_offset = segments[1].end_offset += skipped;
+    input.segment_count = 2;
+    compaction.target_offset = skipped + 20;
+    assert_int_equal(decide().target_offset, skipped + 100);
+    offset_set_clear(&skips);
 }
 
 static void test_target_of_idle_partition_reaches_end_despite_dirty_ratio(void **state)
@@ -231,6 +245,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_target_excludes_active_segment_until_segment_ms),
         TEST(test_target_stops_at_limit_and_min_lag),
+        TEST(test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty),
         TEST(test_target_waits_for_dirty_ratio_unless_max_lag_has_passed),
         TEST(test_target_of_idle_partition_reaches_end_despite_dirty_ratio),
         TEST(test_target_with_wrong_wall_clock_advances_on_time),
