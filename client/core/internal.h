@@ -207,6 +207,7 @@ struct core_metadata {
     /* Incremented when the requested topics change or the cache becomes stale, to force full responses. */
     uint64_t generation;
     char cluster_id[OPTION_TEXT_SIZE];
+    uint64_t lineage; /* As in MetadataResponse. */
 };
 
 void core_metadata_init(struct core *core);

@@ -395,23 +395,14 @@ static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
     contacts_choose(core);
 }
 
-/* Returns true if the known cluster is out of reach, and `m` is from one that was restored from it. Only a
- * restore copies a topic's random id, and it raises the leader epochs, so the client never moves back. */
+/* Returns true if the known cluster is out of reach, and `m` is from one that was restored from it. A
+ * restore raises the version, so the client never moves back. */
 static bool is_successor(struct core *core, const Flotilla__MetadataResponse *m)
 {
     for (uint32_t i = 0; i < core->endpoint_count; i++)
         if (core->endpoints[i]->state == ENDPOINT_READY && core->endpoints[i]->is_in_cluster)
             return false;
-    for (size_t i = 0; i < m->n_topics; i++) {
-        const Flotilla__TopicInfo *info = m->topics[i];
-        const struct core_topic *topic = topic_find(core, info->name);
-        if (topic != NULL && info->id.len == CORE_TOPIC_ID_SIZE &&
-            memcmp(topic->id, info->id.data, CORE_TOPIC_ID_SIZE) == 0 && info->n_partitions > 0 &&
-            info->partitions[0]->index < topic->partition_count &&
-            info->partitions[0]->leader_epoch > topic->leaders[info->partitions[0]->index].epoch)
-            return true;
-    }
-    return false;
+    return m->lineage != 0 && m->lineage == core->metadata.lineage && m->version > core->metadata.version;
 }
 
 /* Returns true if the node belongs to the known cluster or to its successor. Otherwise closes the connection,
@@ -444,6 +435,8 @@ static void metadata_apply(struct core *core, struct core_endpoint *e, const Flo
     if (!cluster_accepts(core, e, m))
         return;
     e->is_in_cluster = true;
+    if (!is_old)
+        core->metadata.lineage = m->lineage;
     if (!is_old && m->n_nodes > 0)
         nodes_apply(core, m);
     if (!is_old)

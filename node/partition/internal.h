@@ -90,6 +90,7 @@ struct partition {
     struct cleaner_replica cleaner;
     struct removals removals;
     struct offset_set skips;
+    struct bytes skip_epochs; /* The leader epoch (u32) and the first offset (u64) of each skip. */
     int64_t offset_floor; /* As in struct topic_meta. */
     struct tiering tiering;
     int64_t high_watermark;

@@ -98,12 +98,19 @@ static void apply_to_producers(struct partition *p, const struct batch_header *h
         producer_table_apply_marker(p->producers, &marker, header->base_offset, now_ns);
 }
 
+static void apply_skip(struct partition *p, const struct batch_header *header)
+{
+    offset_set_add(&p->skips, header->base_offset, batch_next_offset(header));
+    bytes_put_u32(&p->skip_epochs, (uint32_t)header->leader_epoch);
+    bytes_put_u64(&p->skip_epochs, (uint64_t)header->base_offset);
+}
+
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
     struct partition *p = data;
     apply_to_producers(p, header, bytes);
     if (batch_is_skip(header))
-        offset_set_add(&p->skips, header->base_offset, batch_next_offset(header));
+        apply_skip(p, header);
     else if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
@@ -327,6 +334,7 @@ void partition_destroy(struct partition *p)
         p->extension->destroy(p->extension_state);
     removals_close(p);
     offset_set_clear(&p->skips);
+    bytes_close(&p->skip_epochs);
     tiering_close(p);
     producer_table_destroy(p->producers);
     producer_table_destroy(p->keys);
@@ -528,6 +536,16 @@ int64_t partition_high_watermark(const struct partition *p)
 const struct offset_set *partition_skips(const struct partition *p)
 {
     return &p->skips;
+}
+
+int64_t partition_skip_after_epoch(const struct partition *p, int32_t epoch)
+{
+    enum { OFFSET_AT = 4, ENTRY_SIZE = 12 };
+    int64_t first = INT64_MAX;
+    for (size_t at = 0; at + ENTRY_SIZE <= p->skip_epochs.size; at += ENTRY_SIZE)
+        if ((int32_t)load_be32(p->skip_epochs.data + at) > epoch)
+            first = MIN(first, (int64_t)load_be64(p->skip_epochs.data + at + OFFSET_AT));
+    return first;
 }
 
 int64_t partition_committed_start_offset(const struct partition *p)

@@ -12,6 +12,8 @@ struct partition;
 /* Returns the skipped offsets. The set stays in place as long as the partition, and does not change while
  * this replica is the ready leader. */
 const struct offset_set *partition_skips(const struct partition *p);
+/* Returns the first offset that a leader with a later epoch has skipped, or INT64_MAX. */
+int64_t partition_skip_after_epoch(const struct partition *p, int32_t epoch);
 
 /* Returns the number of offsets from `first` to before `end` that are not skipped. */
 int64_t skips_distance(const struct offset_set *skips, int64_t first, int64_t end);

@@ -123,6 +123,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     state.remote = (ProtobufCBinaryData){remote.size, remote.data};
     state.skips = (ProtobufCBinaryData){skips.size, skips.data};
+    state.skip_epochs = (ProtobufCBinaryData){p->skip_epochs.size, p->skip_epochs.data};
     state.has_had_markers = p->has_had_markers;
     state.evicted_offset = p->tiering.evicted_offset;
     state.producers = e.producer_pointers;
@@ -199,6 +200,8 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
         status = removal_state_decode(&p->removals.state, state->removals.data, state->removals.len);
     if (status == 0)
         status = skips_decode(&p->skips, state->skips.data, state->skips.len);
+    p->skip_epochs.size = 0;
+    bytes_append(&p->skip_epochs, state->skip_epochs.data, state->skip_epochs.len);
     p->has_had_markers = state->has_had_markers;
     p->tiering.evicted_offset = state->evicted_offset;
     if (status == 0)

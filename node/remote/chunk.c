@@ -78,12 +78,13 @@ static uint32_t append_batches(struct chunk_builder *b, struct slice batches, st
         size_t left = batches.size - at;
         int status = batch_header_decode(batches.data + at, left, left, &h);
         ASSERT(status == 0);
+        if (!batch_is_control(&h)) /* A consumer that passes a skip must get its epoch. */
+            block->last_epoch = h.leader_epoch;
         if (!batch_is_served(&h))
             continue;
         append(b, batches.data + at, h.size);
         crc = crc32c(crc, batches.data + at, BATCH_PREFIX_SIZE);
         block->end_byte += h.size;
-        block->last_epoch = h.leader_epoch;
         if (h.record_count > 0)
             block->max_timestamp_ms = max_i64(block->max_timestamp_ms, h.max_timestamp_ms);
     }

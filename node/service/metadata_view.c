@@ -63,6 +63,13 @@ uint64_t view_metadata_version(const struct service *s)
     return metadata_version(view_metadata(s));
 }
 
+/* Every cluster creates this topic first, and only a restore copies its id. */
+uint64_t view_lineage(const struct service *s)
+{
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
+    return topic != NULL ? load_be64(topic->id) ^ load_be64(topic->id + sizeof(uint64_t)) : 0;
+}
+
 uint32_t view_feature_level(const struct service *s)
 {
     return metadata_feature_level(view_metadata(s));

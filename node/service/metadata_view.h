@@ -43,6 +43,8 @@ uint64_t view_version(const struct service *s);
 /* Return metadata_version and metadata_feature_level. */
 uint64_t view_metadata_version(const struct service *s);
 uint32_t view_feature_level(const struct service *s);
+/* Returns a random number that a restored cluster shares with its origin, or 0 if there is none yet. */
+uint64_t view_lineage(const struct service *s);
 
 /* ---- topics and partitions ---- */
 

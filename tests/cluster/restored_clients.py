@@ -1,4 +1,4 @@
-"""restored_clients.py ROLE [ARGUMENT...]: the applications of test_restored_clients.py, which share one key-value bucket.
+"""restored_clients.py ROLE [ARGUMENT...]: the applications of test_restored_clients.py. The readers share one key-value bucket.
 
 A reader prints each value. It leaves reconnecting to its library, or else resumes at the position that it has kept."""
 import asyncio
@@ -34,13 +34,32 @@ async def watcher():
             show(entry.value)
 
 
+def kafka_settings(**more):
+    return {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP"]} | {name.replace("_", "."): value for name, value in more.items()}
+
+
 async def kafka():
     from confluent_kafka import Consumer, TopicPartition
-    consumer = Consumer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP"], "group.id": "reader", "enable.auto.commit": False})
+    consumer = Consumer(kafka_settings(group_id="reader", enable_auto_commit=False))
     consumer.assign([TopicPartition(TOPIC, 0, 0)])
     while True:
         if (message := consumer.poll(1)) and not message.error():
             show(message.value())
+
+
+async def kafka_without_reset():
+    from confluent_kafka import Consumer, TopicPartition
+    consumer, offset = Consumer(kafka_settings(group_id="strict", enable_auto_commit=False, auto_offset_reset="error")), 0
+    consumer.assign([TopicPartition(TOPIC, 0, offset)])
+    while True:
+        if (message := consumer.poll(1)) is None:
+            continue
+        if not message.error():
+            offset = message.offset() + 1
+            show(message.value())
+        elif "truncation" in message.error().str():
+            print("truncated", file=sys.stderr, flush=True)
+            consumer.assign([TopicPartition(TOPIC, 0, offset)])
 
 
 async def kafka_without_epochs():
@@ -114,6 +133,82 @@ async def check_after_writes(count, key, lost_revision):
     await js.purge_stream(TOPIC, keep=count - 1)
     state = (await js.stream_info(TOPIC)).state
     assert (state.messages, state.first_seq, state.num_deleted) == (count - 1, 2, None), state
+
+
+def transact(**outcomes):
+    """Writes each name in a transaction, and commits it, aborts it or leaves it open."""
+    from confluent_kafka import Producer
+    producer = Producer(kafka_settings(transactional_id="writer"))
+    producer.init_transactions(60)
+    for value, outcome in outcomes.items():
+        producer.begin_transaction()
+        producer.produce("ledger", value)
+        assert producer.flush(60) == 0
+        if outcome:
+            getattr(producer, outcome + "_transaction")(60)
+
+
+def open_sqs():
+    import boto3
+    sqs = boto3.resource("sqs", "us-east-1", endpoint_url=os.environ["SQS_ENDPOINT"], aws_access_key_id="a", aws_secret_access_key="a")
+    return sqs.create_queue(QueueName="jobs.fifo", Attributes={"FifoQueue": "true", "ContentBasedDeduplication": "true"})
+
+
+def receive_sqs(queue, *bodies):
+    messages = queue.receive_messages(MaxNumberOfMessages=10, WaitTimeSeconds=20, AttributeNames=["All"])
+    assert tuple(message.body for message in messages) == bodies, [message.body for message in messages]
+    return messages
+
+
+async def write_before_loss():
+    transact(old="commit", aborted="abort", open=None)
+    open_sqs().send_message(MessageBody="old", MessageGroupId="g")
+
+
+async def receive_lost_message():
+    (queue := open_sqs()).send_message(MessageBody="lost", MessageGroupId="g")
+    lost = receive_sqs(queue, "old", "lost")[1]
+    print(lost.message_id, lost.attributes["SequenceNumber"], lost.receipt_handle)
+
+
+async def check_sqs(lost_id, lost_sequence, lost_receipt):
+    from botocore.exceptions import ClientError
+    sent = (queue := open_sqs()).send_message(MessageBody="new", MessageGroupId="g")
+    old, new = receive_sqs(queue, "old", "new")
+    assert sent["MessageId"] == new.message_id not in (lost_id, old.message_id)
+    assert int(sent["SequenceNumber"]) == int(new.attributes["SequenceNumber"]) > int(lost_sequence)
+    with contextlib.suppress(ClientError):
+        queue.Message(lost_receipt).delete()
+    old.delete()
+    new.change_visibility(VisibilityTimeout=0)
+    receive_sqs(queue, "new")[0].delete()
+    assert queue.attributes["ApproximateNumberOfMessages"] == queue.attributes["ApproximateNumberOfMessagesNotVisible"] == "0"
+
+
+def expect_committed(poll):
+    values, deadline = [], time.monotonic() + 60
+    while b"new" not in values and time.monotonic() < deadline:
+        values += [message.value() for message in poll()]
+    assert values == [b"old", b"new"], values
+
+
+async def check_transactions_and_share_group():
+    """The open transaction has its record before the skip, and its marker after it."""
+    from confluent_kafka import Consumer, ShareConsumer, TopicPartition
+    from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+    transact(aborted="abort", new="commit")
+    consumer = Consumer(kafka_settings(group_id="committed"))
+    consumer.assign([TopicPartition("ledger", 0, 0)])
+    expect_committed(lambda: consumer.consume(1, 1))
+    group = ConfigResource("group", "shared", incremental_configs=[
+        ConfigEntry("share." + name, value, incremental_operation=AlterConfigOpType.SET)
+        for name, value in [("auto.offset.reset", "earliest"), ("isolation.level", "read_committed")]])
+    admin = AdminClient(kafka_settings())
+    admin.incremental_alter_configs([group])[group].result()
+    with ShareConsumer(kafka_settings(group_id="shared")) as member:
+        member.subscribe(["ledger"])
+        expect_committed(lambda: member.poll(1))
+        assert list(member.commit_sync().values()) == [None]
 
 
 if __name__ == "__main__":

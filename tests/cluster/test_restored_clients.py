@@ -3,25 +3,25 @@
 
 They have read records that the archive lacks, and reconnect only after the new cluster has stored more than that."""
 import contextlib
-import json
 import os
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "compat"))
 import install  # noqa: E402
+from restored import await_restore_point  # noqa: E402
 from restored_clients import TOPIC  # noqa: E402
 from test_http_api import cluster, eventually, run_cases  # noqa: E402
 
 SKIPPED = 77
 APPLICATION = [install.PYTHON, os.path.join(HERE, "restored_clients.py")]
-READERS = {name: [*APPLICATION, name] for name in ("watcher", "kafka", "kafka_without_epochs", "amqp", "pulsar", "events")}
+READERS = {name: [*APPLICATION, name] for name in ("watcher", "kafka", "kafka_without_reset", "kafka_without_epochs", "amqp", "pulsar", "events")}
 READERS["native"] = ["flotilla", "consume", TOPIC, "--from", "beginning"]
+READERS["worker"] = ["flotilla", "queue", "receive", "work", "--follow"]
 KEPT, LOST, NEW = ([f"{word}{i}" for i in range(count)] for word, count in [("kept", 10), ("lost", 10), ("new", 15)])
 
 
@@ -48,53 +48,81 @@ def run(c, *arguments):
     return subprocess.check_output([*APPLICATION, *map(str, arguments)], env=c.environment, text=True).split()
 
 
-def await_restore_point(c):
-    def archived_until_ms():
-        now_ms = time.time() * 1000
-        status = json.loads(subprocess.run(["flotilla", "backup", "status", "--json"], env=c.environment, stdout=subprocess.PIPE).stdout)
-        return now_ms - status.get("lag_ms", now_ms)
-    wanted_ms = time.time() * 1000 + 1000
-    eventually(lambda: archived_until_ms() > wanted_ms)
+def write(c, values):
+    """Returns the revisions."""
+    c.tool("queue", "send", "work", *values)
+    return run(c, "put", *values)
 
 
 def consume(c, *options):
     return c.tool("consume", TOPIC, *options).split()
 
 
+def open_origin(root):
+    return cluster("--nodes", "1", "--archive", root + "/archive", "--node-option=--archive-interval=500ms")
+
+
+def keep_archive(old, root):
+    """Later writes will be lost."""
+    await_restore_point(old.environment)
+    with old.frozen(1):
+        shutil.copytree(root + "/archive", root + "/survivor")
+
+
+@contextlib.contextmanager
+def open_restored(old, root):
+    port_base = old.environment["FLOTILLA_BOOTSTRAP"].rpartition(":")[2]
+    with cluster("--nodes", "1", "--archive-key", root + "/archive.key", "--port-base", port_base) as new:
+        assert new.addresses == old.addresses
+        new.tool("restore", root + "/survivor")
+        new.tool("restore", "finish")
+        yield new
+
+
 def test_clients_that_are_ahead_get_every_new_record():
     with tempfile.TemporaryDirectory() as root, contextlib.ExitStack() as stack:
-        with cluster("--nodes", "1", "--archive", root + "/archive", "--node-option=--archive-interval=500ms") as old:
-            run(old, "put", *KEPT)
+        with open_origin(root) as old:
+            old.tool("queue", "create", "work")
+            write(old, KEPT)
             readers = [stack.enter_context(Reader(old, name)) for name in READERS]
             for reader in readers:
                 reader.expect(KEPT)
-            await_restore_point(old)
-            with old.frozen(1):
-                shutil.copytree(root + "/archive", root + "/survivor")
-            lost_revisions = run(old, "put", *LOST)
+            keep_archive(old, root)
+            lost_revisions = write(old, LOST)
             for reader in readers:
                 reader.expect(KEPT + LOST)
                 reader.process.send_signal(signal.SIGSTOP)
             old.local("kill", "1")
-        port_base = old.environment["FLOTILLA_BOOTSTRAP"].rpartition(":")[2]
-        with cluster("--nodes", "1", "--archive-key", root + "/archive.key", "--port-base", port_base) as new:
-            assert new.addresses == old.addresses
-            new.tool("restore", root + "/survivor")
-            new.tool("restore", "finish")
+        with open_restored(old, root) as new:
             run(new, "check_before_writes", len(KEPT))
             assert consume(new, "--from", "beginning", "--exit-at-end") == KEPT
-            run(new, "put", *NEW)
+            write(new, NEW)
             for reader in readers:
                 reader.process.send_signal(signal.SIGCONT)
             for reader in readers:
                 reader.expect(KEPT + LOST + NEW)
+                assert reader.name != "kafka_without_reset" or "truncated" in open(reader.errors.name).read().split("\n")
             assert consume(new, "--last", str(len(NEW) + 2)) == KEPT[-2:] + NEW
             run(new, "check_after_writes", len(KEPT + NEW), NEW[0], lost_revisions[0])
 
 
+def test_transactions_share_groups_and_sqs_cross_the_skip():
+    with tempfile.TemporaryDirectory() as root:
+        with open_origin(root) as old:
+            old.tool("topic", "create", "ledger", "--partitions", "1")
+            run(old, "write_before_loss")
+            keep_archive(old, root)
+            lost = run(old, "receive_lost_message")
+        with open_restored(old, root) as new:
+            run(new, "check_transactions_and_share_group")
+            assert new.tool("consume", "ledger", "--from", "beginning", "--exit-at-end").split() == ["old", "new"]
+            run(new, "check_sqs", *lost)
+
+
 if __name__ == "__main__":
     try:
-        for package in [("nats-py", "nats.js"), ("confluent-kafka", "confluent_kafka"), ("aiokafka", "aiokafka"), ("pika", "pika"), ("pulsar-client", "pulsar")]:
+        for package in [("nats-py", "nats.js"), ("confluent-kafka", "confluent_kafka"), ("aiokafka", "aiokafka"), ("pika", "pika"),
+                        ("boto3", "boto3"), ("pulsar-client", "pulsar")]:
             install.pip(*package)()
     except install.NotInstalled as error:
         print(f"cannot install the clients: {error}")

@@ -57,6 +57,7 @@ struct core_consumer_partition {
     enum core_hold hold;             /* HOLD_NONE unless the consumer is a group member. */
     bool is_assigned;                /* The coordinator's latest assignment includes this partition. */
     int64_t position;                /* The next offset expected from the leader. */
+    int64_t delivered_end;           /* The offset after the last batch with records, or 0; see check_loss. */
     bool is_before_log_start;        /* Retention has moved a leader's log start offset past `position`. */
     bool is_new_to_group;            /* The group has no committed offset for this partition. */
     uint8_t log_id[CORE_TOPIC_ID_SIZE]; /* Id of the topic to which `position` refers. */

@@ -170,6 +170,7 @@ static void partition_found(struct core_consumer_partition *p, int64_t offset)
             inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
     }
     p->position = offset;
+    p->delivered_end = 0;
     memcpy(p->log_id, p->topic->id, CORE_TOPIC_ID_SIZE);
     p->state = CONSUMER_SUBSCRIBING;
     core_work_queue(core_of(p), &p->work);
@@ -450,6 +451,7 @@ void core_consumer_partition_rewind(struct core_consumer_partition *p, int64_t o
         progress.committed < 0)
         inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
     p->position = offset;
+    p->delivered_end = 0;
     p->end_reported_at = -1;
     p->is_before_log_start = false;
     p->state = CONSUMER_SUBSCRIBING;

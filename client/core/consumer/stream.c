@@ -106,6 +106,29 @@ void core_consumer_stream_begin(struct core_consumer_partition *p, struct core_e
     core_endpoint_request(e, &p->request, FRAME_SUBSCRIBE, &m.base, NULL);
 }
 
+/* Reports delivered records whose offsets the partition has skipped since. Returns false after stopping the
+ * partition. The position needs no reset, because it precedes all new records. */
+static bool check_loss(struct core_consumer_partition *p, const Flotilla__SubscribeResponse *m)
+{
+    for (size_t i = 0; i + 1 < m->n_skips; i += 2) {
+        if (p->delivered_end <= m->skips[i] || p->delivered_end > m->skips[i + 1])
+            continue;
+        char why[200];
+        snprintf(why, sizeof(why),
+                 "a restore or recovery has lost records that were read, from offset %lld on; "
+                 "new records start at offset %lld",
+                 (long long)m->skips[i], (long long)m->skips[i + 1]);
+        p->delivered_end = 0;
+        if (p->consumer->settings.reset == RESET_ERROR) {
+            core_consumer_partition_stop(p, ERR_OFFSET_OUT_OF_RANGE, why);
+            return false;
+        }
+        core_log(p->consumer->core, FLOTILLA_LOG_WARNING,
+                 "msg=\"log truncated\" partition=%s/%u reason=\"%s\"", p->topic->name, p->index, why);
+    }
+    return true;
+}
+
 void core_consumer_on_subscribe(struct core *core, struct core_request *request, int status,
                                 const struct core_frame *frame)
 {
@@ -128,6 +151,8 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
         core_consumer_partition_on_error(p, e->node_id, m->status, m->log_start_offset);
         return;
     }
+    if (!check_loss(p, m))
+        return;
     p->failing_since_ns = 0;
     p->access_error = 0;
     core_log(core, FLOTILLA_LOG_DEBUG, "msg=subscribed partition=%s/%u node=%u offset=%lld", p->topic->name,
@@ -170,7 +195,7 @@ static void partition_deliver(struct core_consumer_partition *p, const struct ba
     batch->next_offset = batch_next_offset(header);
     batch->high_watermark = p->high_watermark;
     batch->leader_epoch = header->leader_epoch;
-    p->position = batch->next_offset;
+    p->position = p->delivered_end = batch->next_offset;
     inbox_push(p->consumer->inbox, p->shared, batch);
 }
 

@@ -147,6 +147,7 @@ static void respond(struct request *r)
     response.nodes = nodes.infos;
     response.n_nodes = nodes.count;
     response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
+    response.lineage = view_lineage(s);
     response.controller_id = view_controller(s);
     if (a.has_topic_error)
         response.view = 0;

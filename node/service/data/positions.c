@@ -90,14 +90,16 @@ struct epoch_search {
     bool has_block; /* True once the remote log has been asked for the block in which the epoch ends. */
 };
 
-/* The epoch of a skip is not known here. A consumer may have passed it in the wanted one, and would take an
- * end before its position for a truncation. */
+/* Reads do not return skips. An epoch includes its own skip, which a consumer may have passed. It ends before
+ * a later one, so a consumer that has read lost records detects the truncation. */
 static void end_search(struct epoch_search *search, int status)
 {
     search->call->end_offset = max_i64(search->from, search->end);
     const struct partition *partition = status == 0 ? router_replica(&search->call->partition) : NULL;
     if (partition != NULL)
-        search->call->end_offset = offset_set_skip(partition_skips(partition), search->call->end_offset);
+        search->call->end_offset =
+            min_i64(offset_set_skip(partition_skips(partition), search->call->end_offset),
+                    partition_skip_after_epoch(partition, search->call->wanted_epoch));
     router_finish_later(&search->call->partition, status);
     free(search);
 }

@@ -99,6 +99,7 @@ static void on_record(void *data, unsigned topic, unsigned partition, int64_t of
     struct kafka_reader *k = data;
     survivor_receive(k->survivor, offset);
     k->survivor->position.leader_epoch = k->fetcher.positions[topic][partition].last_epoch;
+    k->fetcher.may_be_ahead = false;
 }
 
 static void poll_kafka(void *data)
@@ -121,6 +122,7 @@ static void start_kafka(struct survivors *all, enum survivor_kind kind)
     model_fetcher_init(&k->fetcher, &k->client, on_record, k);
     model_fetcher_assign(&k->fetcher, 0, 0, s->position.next_offset,
                          has_epochs ? s->position.leader_epoch : -1);
+    k->fetcher.may_be_ahead = s->position.next_offset > s->first_new_rank;
 }
 
 /* ---- all readers ---- */

@@ -123,7 +123,10 @@ static void on_epoch_end(void *data, const void *response)
     if (position != NULL) {
         model_count(r->fetcher->client, "model_positions_validated");
         position->validated_epoch = r->leader_epoch;
-        if (result->leader_epoch < 0 || result->end_offset < position->offset)
+        /* As in KIP-320, a consumer that has read lost records continues where the logs diverge. */
+        if (result->leader_epoch >= 0 && result->end_offset < position->offset && r->fetcher->may_be_ahead)
+            position->offset = result->end_offset;
+        else if (result->leader_epoch < 0 || result->end_offset < position->offset)
             reset_position(r->fetcher, r->topic, r->partition, "appears truncated to OffsetForLeaderEpoch");
     }
     free(r);

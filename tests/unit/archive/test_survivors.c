@@ -261,18 +261,23 @@ static void produce_plainly(unsigned count)
         assert_int_equal(produce_idempotently(-1, -1, -1), 0);
 }
 
+static int32_t leader_epoch(void)
+{
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster->nodes[0]->cluster), "t");
+    const struct node *leader = cluster->nodes[await_partition_leader(cluster, "t", 0)];
+    return (int32_t)partition_leader_term(
+        broker_partition(leader->broker, topic->partitions[0].raft_group_id));
+}
+
 /* Restores a partition with one record, which had two. Returns the old epoch. */
 static int32_t lose_one_record(void)
 {
     produce_plainly(1);
     int64_t at_ms = await_restore_point();
     produce_plainly(1);
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster->nodes[0]->cluster), "t");
-    const struct node *leader = cluster->nodes[await_partition_leader(cluster, "t", 0)];
-    uint64_t epoch =
-        partition_leader_term(broker_partition(leader->broker, topic->partitions[0].raft_group_id));
+    int32_t epoch = leader_epoch();
     restore(at_ms);
-    return (int32_t)epoch;
+    return epoch;
 }
 
 static int64_t end_of_epoch(int32_t epoch)
@@ -288,14 +293,45 @@ static int64_t end_of_epoch(int32_t epoch)
     return end;
 }
 
-static void test_kafka_epoch_ends_at_the_first_new_offset(void **state)
+static void test_kafka_epoch_ends_before_a_later_skip_and_after_its_own(void **state)
 {
     (void)state;
     int32_t epoch = lose_one_record();
     int64_t first_new = partition_outcome(cluster, "t", 0).high_watermark;
-    assert_int_equal(end_of_epoch(epoch), first_new);
+    const int32_t restored = leader_epoch();
+    assert_int_equal(end_of_epoch(epoch), 1);
+    client_close(&client);
+    for (unsigned i = 0; i < NODES; i++) {
+        local_nodes_stop_node(cluster, i, false);
+        local_nodes_start_node(cluster, i);
+    }
+    run_ms(ARCHIVED_MS);
+    AWAIT(leaders_are_preferred());
+    local_nodes_connect(cluster, 0, &client);
+    assert_int_equal(end_of_epoch(restored), first_new);
     produce_plainly(2);
-    assert_int_equal(end_of_epoch(epoch), first_new);
+    assert_int_equal(end_of_epoch(epoch), 1);
+    assert_int_equal(end_of_epoch(restored), first_new);
+}
+
+static void test_fetch_of_kafka_go_waits_before_a_trailing_skip(void **state)
+{
+    struct kafka_client c;
+    (void)state;
+    lose_one_record();
+    unsigned leader = await_partition_leader(cluster, "t", 0);
+    kafka_client_open(&c, local_nodes_env(cluster, leader), node_kafka_port(cluster->nodes[leader]));
+    for (int16_t version = 9; version <= 11; version++) {
+        const uint64_t started_ms = env_now_ms(cluster->env);
+        const struct kafka_fetch_response *r = kafka_client_call_text(
+            &c, KAFKA_API_FETCH, version,
+            "max_wait_ms=2000 min_bytes=1 topics.topic=t topics.partitions.fetch_offset=2");
+        const struct kafka_fetch_response_partition *p = r->responses.items[0].partitions.items;
+        assert_int_equal(p->records.size, version == 10 ? 0 : BATCH_HEADER_SIZE);
+        assert_int_equal(p->high_watermark == 2, version == 10);
+        assert_int_equal(env_now_ms(cluster->env) - started_ms > 1900, version == 10);
+    }
+    kafka_client_close(&c);
 }
 
 static void test_event_id_from_before_restore_stays_valid(void **state)
@@ -422,7 +458,8 @@ int main(void)
         TEST(test_producer_cannot_continue_transaction_that_began_after_the_restore_point),
         TEST(test_decided_transaction_commits_everywhere),
         TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
-        TEST(test_kafka_epoch_ends_at_the_first_new_offset),
+        TEST(test_kafka_epoch_ends_before_a_later_skip_and_after_its_own),
+        TEST(test_fetch_of_kafka_go_waits_before_a_trailing_skip),
         TEST(test_event_id_from_before_restore_stays_valid),
         TEST(test_member_must_join_again_and_finds_restored_offset),
         TEST(test_receipt_of_lost_message_does_not_settle_a_new_one),

@@ -421,6 +421,8 @@ static void on_subscribe(struct broker_session *s, const struct frame_head *head
         request->offset--;
     if (status.error == 0) {
         m.high_watermark = p->next_offset;
+        m.skips = (int64_t *)(uintptr_t)p->skip;
+        m.n_skips = p->skip[1] > 0 ? 2 : 0;
         for (int i = 0; i < BROKER_SUBSCRIPTIONS; i++) {
             if (s->subscriptions[i].active)
                 continue;

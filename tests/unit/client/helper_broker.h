@@ -36,6 +36,7 @@ struct broker_partition {
     size_t batch_count;
     int64_t start_offset;
     int64_t next_offset;
+    int64_t skip[2]; /* As in SubscribeResponse. */
     uint32_t leader; /* The leader's node id, or 0 if there is no leader. */
     int32_t epoch;
     int64_t committed[4]; /* Committed offsets of the groups "g0" to "g3", or -1. */

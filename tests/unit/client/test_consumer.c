@@ -472,6 +472,33 @@ static void test_consumer_with_one_connection_left_opens_another(void **state)
     consumer_stop(c);
 }
 
+/* Reads 20 records. While the consumer is away, the log skips from `lost_from` to 20, and gets 10 more. */
+static void consume_across_restore(const char *reset, int64_t lost_from, bool fails)
+{
+    struct consumer *c = consumer_start(1, (const char *const[]){"offset.reset", reset, NULL});
+    consumer_append(c, 0, 20);
+    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
+    consumer_await(c, &c->count, 20);
+    network_kill_all(&c->n);
+    c->n.broker.partitions[0].skip[0] = lost_from;
+    c->n.broker.partitions[0].skip[1] = 20;
+    consumer_append(c, 0, 10);
+    network_revive_all(&c->n);
+    consumer_await(c, fails ? &c->errors : &c->count, fails ? 1 : 30);
+    assert_int_equal(c->last_error, fails ? ERR_OFFSET_OUT_OF_RANGE : 0);
+    assert_int_equal(c->count, fails ? 20 : 30);
+    consumer_stop(c);
+}
+
+static void test_consumer_that_has_read_lost_records_fails_only_without_reset(void **state)
+{
+    (void)state;
+    consume_across_restore("error", 19, true);
+    consume_across_restore("error", 20, false);
+    consume_across_restore("earliest", 19, false);
+    consume_across_restore("latest", 19, false);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -496,6 +523,7 @@ int main(void)
         cmocka_unit_test(test_consumer_waits_for_partition_missing_from_outdated_metadata),
         cmocka_unit_test(test_consumer_reports_error_instead_of_records_for_corrupt_batch),
         cmocka_unit_test(test_seek_drops_prefetched_batches),
+        cmocka_unit_test(test_consumer_that_has_read_lost_records_fails_only_without_reset),
     };
     return cmocka_run_group_tests_name("client/consumer", tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Compares reads, searches and walks of a random remote log with a model. */
+#include "node/remote/chunk.h"
 #include "node/remote/walk.h"
 #include "proto/util/minmax.h"
 #include "tests/unit/remote/helper_store.h"
@@ -237,6 +238,22 @@ static void test_walk_reports_a_missing_page_and_skips_its_children(void **state
     remote_walk_close(&w);
 }
 
+static void test_chunk_that_ends_with_a_skip_has_its_epoch(void **state)
+{
+    unsigned char batches[2][BATCH_HEADER_SIZE];
+    struct remote_part chunk;
+    (void)state;
+    batch_empty_encode(batches[0], 0, 1, 1);
+    batch_skip_encode(batches[1], 1, 100, 2);
+    const struct slice slice = {NULL, (unsigned char *)batches, sizeof batches};
+    struct chunk_builder *b = chunk_builder_create((struct remote_object){0}, 0, 0, sizeof batches);
+    chunk_builder_add(b, &(struct block_source){.end_offset = 100, .slices = &slice, .slice_count = 1});
+    struct slice content = chunk_builder_finish(b, (struct slice){0}, &chunk);
+    assert_int_equal(chunk.last_epoch, 2);
+    slice_unref(&content);
+    chunk_builder_destroy(b);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, set_up_log, tear_down)
 #define WITH_BOTH_BUDGETS(test)                                                                              \
     TEST(test),                                                                                              \
@@ -254,6 +271,7 @@ int main(void)
         WITH_BOTH_BUDGETS(test_find_timestamp_returns_the_first_record_of_the_range),
         WITH_BOTH_BUDGETS(test_filter_is_that_of_the_chunk),
         WITH_BOTH_BUDGETS(test_requests_can_be_canceled_and_the_store_destroyed_at_any_time),
+        cmocka_unit_test(test_chunk_that_ends_with_a_skip_has_its_epoch),
         TEST(test_walk_visits_and_verifies_the_objects_that_are_not_trimmed),
         TEST(test_walk_reports_a_missing_page_and_skips_its_children),
     };

@@ -3,6 +3,7 @@
 #include "node/cluster/recovery/offset_floor.h"
 #include "node/coordinator/offsets/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
+#include "node/storage/log/log_cleaning.h"
 #include "tests/unit/app/removal/fixture.h"
 
 static void on_raised(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
@@ -106,6 +107,7 @@ static void test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip(
     write_batches(1);
     const int64_t floor = raise_floor();
     CALL("trimTopic", "{'topic': 't', 'to': 'end'}");
+    assert_int_equal(first_of("partitions", "records"), 10);
     run(3000);
     assert_int_equal(partition_start_offset(replica(leader())), floor);
     assert_int_equal(count_from(10), 0);
@@ -250,6 +252,44 @@ static void test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk(
     close_cluster();
 }
 
+static void put(const char *key)
+{
+    CALL("produceRecord", "{'topic': 't', 'key': '%s', 'value': 'v'}", key);
+}
+
+static void move_to(unsigned node)
+{
+    CALL("movePartition", "{'topic': 't', 'partition': 0, 'replicas': [%u]}", node + 1);
+    run(30000);
+    assert_int_equal(leader(), node);
+    assert_null(replica((node + 1) % NODES));
+    assert_null(replica((node + 2) % NODES));
+}
+
+static void test_compaction_and_a_moved_replica_keep_the_skips(void **state)
+{
+    (void)state;
+    open_topic(10, "'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000'");
+    move_to(0);
+    put("kept");
+    put("replaced");
+    const int32_t epoch = (int32_t)partition_leader_term(replica(0));
+    const int64_t floor = raise_floor();
+    put("replaced");
+    put("replaced");
+    const int64_t end = raise_floor();
+    WAIT_UNTIL(log_cleaning(raft_group_log(replica(0)->group)).cleaned_offset >= floor + 2);
+    for (unsigned node = 0; node < NODES; node++) {
+        move_to(node);
+        assert_int_equal(end_offset(), end);
+        assert_int_equal(count_from(0), 2);
+        assert_int_equal(count_from(7), 1);
+        assert_int_equal(partition_count_offsets(replica(node), 0, end), 4);
+        assert_int_equal(partition_skip_after_epoch(replica(node), epoch), 2);
+    }
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -262,6 +302,7 @@ int main(void)
         cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
         cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
         cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
+        cmocka_unit_test(test_compaction_and_a_moved_replica_keep_the_skips),
         cmocka_unit_test(test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
