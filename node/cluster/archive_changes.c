@@ -27,6 +27,17 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
 }
 
+void cluster_set_integrity(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
+                           void (*cb)(struct cluster_op *op))
+{
+    Flotilla__SetArchive body = FLOTILLA__SET_ARCHIVE__INIT;
+    Flotilla__ArchiveRecord record;
+    body.record = archive_encode(wanted, &record);
+    body.expected_revision = wanted->revision;
+    body.integrity_revision = env_random(c->env) | 1;
+    cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
+}
+
 void cluster_announce_cut(struct cluster *c, struct cluster_op *op, uint64_t id, uint64_t previous_id,
                           void (*cb)(struct cluster_op *op))
 {

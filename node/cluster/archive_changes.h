@@ -16,6 +16,10 @@ void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct 
 /* Works likewise, but also fails with ERR_CONFLICT unless `version` is 0 or still the metadata's version. */
 void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
                             uint64_t version, void (*cb)(struct cluster_op *op));
+/* Replaces only the integrity, which those two leave alone. Both revisions must still be those of `wanted`.
+ */
+void cluster_set_integrity(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
+                           void (*cb)(struct cluster_op *op));
 /* Adds `id` to the own cuts of struct archive_ownership, and keeps `previous_id` if it is among them. */
 void cluster_announce_cut(struct cluster *c, struct cluster_op *op, uint64_t id, uint64_t previous_id,
                           void (*cb)(struct cluster_op *op));

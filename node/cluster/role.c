@@ -94,7 +94,8 @@ static void note_logged_role(void *data, const struct slice *batch)
             flotilla__metadata_entry__unpack(NULL, record.value_size, record.value);
         const Flotilla__MetadataCommand *m = entry != NULL ? entry->command : NULL;
         const Flotilla__ArchiveRecord *archive =
-            m != NULL && m->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE
+            m != NULL && m->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE &&
+                    m->set_archive->integrity_revision == 0
                 ? m->set_archive->record
                 : NULL;
         if (archive != NULL && archive->role < CLUSTER_ROLES)

@@ -5,7 +5,8 @@
  * away needs no state: any request can stay pending forever, or be abandoned with or without its effect.
  *
  * test_archive.sh defines the limits (CUTS, FAULTS, COPIES, STANDBYS, WIPES, TAKEOVERS, SWEEPS), and a wrong rule in RULE.
- * The model omits the nodes within a site, demotion, damage, the release of a claim, the deletion of old cuts, and a
+ * With MOVED, the copy runs at another place than production.
+ * The model omits the nodes within a site, demotion, damage, uploads, the release of a claim, the deletion of old cuts, and a
  * second create request of one site while the first is in flight. */
 #define SITES      3
 #define PRODUCTION 0
@@ -15,7 +16,8 @@
 
 mtype = { Absent, Following, Checking, Serving, Superseded, Idle, Listed, Announced, Claiming };
 mtype = { Current, TermProvesOwnership, AnnouncedAfterWrite, PermitReused, ClaimIgnored, TakeoverUnclaimed,
-          WindowAfterListing, UnknownIsPrimary, StandbyForgotten, WipedSiteServes };
+          WindowAfterListing, UnknownIsPrimary, StandbyForgotten, WipedSiteServes, MoveIgnored, SupersededUnclaimed,
+          ServesBeforeSkip, SkipForgotten };
 
 typedef Cut {
     byte id, owner, term, restarts;
@@ -32,7 +34,7 @@ typedef Site {
     /* On disk. */
     byte owner, term, restarts;
     byte own_cuts;          /* A set of bits. */
-    bool needs_object, has_conflict, is_taking_over, has_standby, is_empty;
+    bool needs_object, has_conflict, is_taking_over, must_skip, has_standby, is_empty;
     /* In memory. */
     mtype role = Absent, step = Idle;
     byte listed;            /* The newest cut of this round's listing. */
@@ -43,7 +45,7 @@ typedef Site {
     Cut sent;
     /* For the properties. */
     byte checked;           /* The newest cut to which the site has reacted. */
-    bool was_away, has_permit, started_replaced
+    bool was_away, has_permit, started_replaced, started_outdated
 };
 Site sites[SITES];
 #define me   sites[s]
@@ -59,8 +61,10 @@ byte i = SITES; /* Each loop ends with this value, so it adds no states. */
 #define NEVER_TAKES_ARCHIVE ((last.writers & BIT(s)) || me.has_permit)
 /* Restarts, lost responses and late writes never lock a site out of its own archive. */
 #define NO_FALSE_CONFLICT (!(last.writers & BIT(s)))
-/* A site keeps its object, unless it was replaced, or did not reach the bucket for a whole window. */
-#define KEEPS_NEEDED_OBJECT (!sites[i].needs_object || sites[i].was_away || (last.former_owners & BIT(sites[i].owner)))
+/* A site keeps its object, unless it did not reach the bucket for a whole window. That does not excuse a moved copy. */
+#define KEEPS_NEEDED_OBJECT (!sites[i].needs_object || sites[i].was_away && !HAS_MOVED)
+/* A site that starts behind its archive and reads the bucket confirms no write before it has skipped offsets. */
+#define SKIPS_BEFORE_SERVING (!me.started_outdated)
 /* A site that starts after it was replaced confirms no write, if it reads the bucket or has recorded a standby. */
 #define REPLACED_SITE_REJECTS (!me.started_replaced)
 
@@ -73,6 +77,11 @@ byte i = SITES; /* Each loop ends with this value, so it adds no states. */
 #define IS_OWN (last.owner == me.owner && \
                 ((me.own_cuts & BIT(last.id)) || (RULE == TermProvesOwnership && last.term < me.term)))
 #define MAY_TAKE_OVER (last.owner == me.owner && me.is_taking_over && (last.restarts < me.restarts || RULE == PermitReused))
+/* These are in backup/survey.c and backup/clearance.c. */
+#define HAS_MOVED (MOVED && s == COPY)
+#define MUST_CLAIM (HAS_MOVED && !has_claim && RULE != MoveIgnored)
+#define FINDS_COPY (last.owner == me.owner && !IS_OWN && !me.has_conflict && !me.is_taking_over)
+#define AWAITS_SKIP ((me.must_skip || FINDS_COPY) && RULE != ServesBeforeSkip)
 
 inline set_cut(to, from) {
     to.id = from.id; to.owner = from.owner; to.term = from.term; to.restarts = from.restarts;
@@ -95,6 +104,8 @@ inline start_process() {
     me.boundary = 0;
     me.term = me.term + (RULE == TermProvesOwnership);
     me.role = (STANDBYS -> Checking : Serving);
+    me.must_skip = me.must_skip && RULE != SkipForgotten;
+    me.started_outdated = me.started_outdated || STANDBYS && FINDS_COPY;
     me.started_replaced = last.owner != me.owner
 }
 
@@ -106,12 +117,14 @@ inline list_cuts() {
     :: !IS_SUPERSEDED && !me.has_conflict && (IS_OWN || MAY_TAKE_OVER && (has_claim || RULE == TakeoverUnclaimed)) ->
         me.step = Listed; me.listed = newest; me.checked = newest * me.needs_object;
         if
-        :: SWEEPS && IS_OWN && !me.needs_object && (!has_claim || RULE == ClaimIgnored) ->
+        :: MUST_CLAIM -> me.step = Claiming
+        :: !MUST_CLAIM && SWEEPS && IS_OWN && !me.needs_object && (!has_claim || RULE == ClaimIgnored) ->
             me.boundary = (RULE == WindowAfterListing -> newest : expired)
         :: else
         fi
     :: else ->
         CHECK(NO_FALSE_CONFLICT);
+        me.must_skip = FINDS_COPY && me.started_outdated;
         me.has_conflict = !MAY_TAKE_OVER; me.is_taking_over = MAY_TAKE_OVER;
         me.step = (last.owner == me.owner -> Claiming : Idle)
     fi
@@ -145,14 +158,17 @@ proctype site(byte s)
 end:
     do
     /* The backup. */
-    :: d_step { RUNS && me.step == Idle -> list_cuts() }
+    :: d_step { RUNS && me.step == Idle && !me.must_skip -> list_cuts() }
+    :: d_step { RUNS && me.must_skip -> me.must_skip = false; me.started_outdated = false }
     :: d_step { me.step == Listed && !me.number && ids <= CUTS ->
                 send_cut(me.listed);
                 me.sent.has_object = me.needs_object;
                 me.own_cuts = me.own_cuts | (RULE == AnnouncedAfterWrite -> 0 : BIT(ids));
                 me.step = Announced; me.listed = 0 }
     :: d_step { me.number -> create_cut() }
-    :: d_step { me.step == Claiming -> has_claim = true; me.checked = (CUTS + 1) * me.needs_object; end_round() }
+    :: d_step { me.step == Claiming || me.role == Superseded && me.needs_object ->
+                has_claim = has_claim || RULE != SupersededUnclaimed;
+                me.checked = (CUTS + 1) * me.needs_object; end_round() }
     :: d_step { me.step != Idle -> end_round() } /* The round ends, or a request times out. */
 
     /* Retention and the sweep. */
@@ -162,8 +178,10 @@ end:
 
     /* The start (backup/clearance.c): the bucket responds, or the wait for it ends. */
     :: d_step { me.role == Checking && (RULE == UnknownIsPrimary ||
-                    !IS_SUPERSEDED && (last.owner == me.owner || !me.is_empty || RULE == WipedSiteServes)) ->
-                CHECK(REPLACED_SITE_REJECTS); me.role = Serving }
+                    !IS_SUPERSEDED && !AWAITS_SKIP && (last.owner == me.owner || !me.is_empty || RULE == WipedSiteServes)) ->
+                CHECK(REPLACED_SITE_REJECTS);
+                if :: RULE != UnknownIsPrimary -> CHECK(SKIPS_BEFORE_SERVING) :: else fi;
+                me.role = Serving }
     :: d_step { me.role == Checking && (!me.has_standby || RULE == StandbyForgotten) ->
                 me.started_replaced = me.started_replaced && me.has_standby;
                 CHECK(REPLACED_SITE_REJECTS); me.role = Serving }
@@ -188,6 +206,7 @@ end:
     :: d_step { s == PRODUCTION && IS_SUPERSEDED && wipes < WIPES ->
                 wipes++;
                 me.owner = 3; me.own_cuts = 0; me.needs_object = false; me.has_standby = false; me.is_empty = true;
+                me.must_skip = false; me.started_outdated = false;
                 start_process() }
 
     /* Faults. */

@@ -11,8 +11,8 @@ status=0
 # check RULE VIOLATED_PROPERTY LIMIT=VALUE...: the other limits are 0. A failure prints the shortest counterexample.
 check() {
     local options=("-DRULE=$1") limit found=nothing
-    local CUTS=0 FAULTS=0 COPIES=0 STANDBYS=0 WIPES=0 TAKEOVERS=0 SWEEPS=0 "${@:3}"
-    for limit in CUTS FAULTS COPIES STANDBYS WIPES TAKEOVERS SWEEPS; do options+=("-D$limit=${!limit}"); done
+    local CUTS=0 FAULTS=0 COPIES=0 STANDBYS=0 WIPES=0 TAKEOVERS=0 SWEEPS=0 MOVED=0 "${@:3}"
+    for limit in CUTS FAULTS COPIES STANDBYS WIPES TAKEOVERS SWEEPS MOVED; do options+=("-D$limit=${!limit}"); done
     rm -f archive.pml.trail
     spin "${options[@]}" -a archive.pml
     cc -w -DBFS -DNOREDUCE -DMEMLIM=1024 -o pan pan.c
@@ -32,18 +32,26 @@ check() {
 ownership=(CUTS=4 FAULTS=2 COPIES=1 TAKEOVERS=2)
 deletion=(CUTS=2 FAULTS=1 COPIES=1 TAKEOVERS=1 SWEEPS=1)
 promotion=(CUTS=2 FAULTS=1 COPIES=1 STANDBYS=1 WIPES=1)
+failover=(CUTS=2 FAULTS=1 STANDBYS=1 SWEEPS=1)
+move=(CUTS=2 FAULTS=1 COPIES=1 SWEEPS=1 MOVED=1)
 
 check Current nothing "${ownership[@]}"
 check Current nothing "${deletion[@]}"
 check Current nothing "${promotion[@]}"
-check Current nothing CUTS=2 FAULTS=1 STANDBYS=1 SWEEPS=1
+check Current nothing "${promotion[@]}" CUTS=1 FAULTS=2
+check Current nothing "${failover[@]}"
+check Current nothing "${move[@]}"
 
 check TermProvesOwnership NEVER_TAKES_ARCHIVE "${ownership[@]}"
 check AnnouncedAfterWrite NO_FALSE_CONFLICT "${ownership[@]}"
-check PermitReused NEVER_TAKES_ARCHIVE "${ownership[@]}"
-check ClaimIgnored KEEPS_NEEDED_OBJECT "${deletion[@]}"
-check TakeoverUnclaimed KEEPS_NEEDED_OBJECT "${deletion[@]}"
-check WindowAfterListing KEEPS_NEEDED_OBJECT "${deletion[@]}"
+check PermitReused NEVER_TAKES_ARCHIVE "${ownership[@]}" FAULTS=0
+check ClaimIgnored KEEPS_NEEDED_OBJECT "${deletion[@]}" FAULTS=0
+check TakeoverUnclaimed KEEPS_NEEDED_OBJECT "${deletion[@]}" FAULTS=0
+check WindowAfterListing KEEPS_NEEDED_OBJECT "${deletion[@]}" FAULTS=0
+check MoveIgnored KEEPS_NEEDED_OBJECT "${move[@]}" FAULTS=0
+check SupersededUnclaimed KEEPS_NEEDED_OBJECT "${failover[@]}" FAULTS=0
+check ServesBeforeSkip SKIPS_BEFORE_SERVING "${promotion[@]}"
+check SkipForgotten SKIPS_BEFORE_SERVING "${promotion[@]}" CUTS=1 FAULTS=2
 check UnknownIsPrimary REPLACED_SITE_REJECTS "${promotion[@]}"
 check StandbyForgotten REPLACED_SITE_REJECTS "${promotion[@]}"
 check WipedSiteServes REPLACED_SITE_REJECTS "${promotion[@]}"

@@ -201,6 +201,7 @@ static void release(struct agent *a)
     struct reporter r = {.agent = a, .report = FLOTILLA__ARCHIVE__REPORT__INIT};
     Flotilla__Archive__Response response = FLOTILLA__ARCHIVE__RESPONSE__INIT;
     r.report.is_read_only = metadata_archive(cluster_metadata(o->cluster))->role == ROLE_DEMOTED;
+    r.report.place = backup_place(a->backup);
     r.report.key_id = a->backup->access.keys.items[0];
     consensus_each_intact_group(o->consensus, report_group, &r);
     consensus_release(o->consensus);

@@ -194,6 +194,8 @@ static void on_role_check(struct env_timer *timer)
     }
     if (b->coordinator == NULL && term != 0)
         b->coordinator = coordinator_create(b, term);
+    if (g != NULL && raft_group_is_ready_leader(g))
+        backup_renew_former_claim(b);
     damage_keeper_poll(b->damage);
     calls_expire(b);
     env_timer_start(b->options.env, timer, ROLE_CHECK_MS * NS_PER_MS, on_role_check);
@@ -226,6 +228,7 @@ void backup_destroy(struct backup *b)
     env_timer_stop(b->options.env, &b->role_timer);
     if (b->coordinator != NULL)
         coordinator_destroy(b->coordinator);
+    bucket_req_stop(&b->former_claim);
     damage_keeper_destroy(b->damage);
     adopter_destroy(b->adopter);
     guard_destroy(b->guard);

@@ -27,8 +27,8 @@
     "the archive belongs to another cluster, such as a copy or a later state of this one; if this one is "   \
     "production, run `flotilla backup take-over`"
 #define BACKUP_CLAIMED                                                                                       \
-    "a copy of this cluster, or its original, may need the archive, so nothing in it is deleted; once that " \
-    "cluster is gone, run `flotilla backup release`"
+    "a copy of this cluster, its original or a former primary may need the archive, so nothing in it is "    \
+    "deleted; once none is left, run `flotilla backup release`"
 
 struct backup;
 struct broker;

@@ -19,11 +19,12 @@ enum {
     /* An outage of the cluster is an interruption once a standby could have been promoted during it. */
     NO_MAJORITY_MS = 1000,
     NO_CONTROLLER_MS = 3000,
+    SKIP_PATIENCE_MS = 60000, /* A backup that is stuck must not stop a rolled-back cluster for good. */
     CHECKING_REVIEW_MS = 50,
     REVIEW_MS = 250,
     ASK_TIMEOUT_MS = 1000,
     RETRY_MS = 500,
-    /* A read starts over after a stall, so that one lost request does not use up the patience. */
+    /* A listing starts over after a stall, so that one lost request does not use up the patience. */
     STALL_MIN_MS = 1000,
     STALL_MAX_MS = 120000,
 };
@@ -35,6 +36,8 @@ struct evidence {
     unsigned reads, stalls;
     unsigned responses, most_responses; /* In the current read, and in any. */
     bool is_reading;
+    bool is_downloading; /* Only the bucket sees the progress of a download, and ends it after a stall. */
+    int64_t read_ms;     /* When the last complete read ended. */
     Flotilla__Archive__Header *newest; /* NULL unless the last complete read has succeeded. */
     bool has_no_cut, has_unreadable_cut;
     bool is_granted; /* By a peer or the operator. */
@@ -47,6 +50,9 @@ struct clearance {
     struct role_finding finding;
     struct evidence evidence;
     int64_t reviewed_ms, majority_ms, controller_ms; /* When the node last ran, and had each of these. */
+    bool is_in_outage;
+    bool was_cleared; /* The node has accepted writes, so it knows its owner without a controller. */
+    bool is_accepted; /* The operator has cleared the node, and the bucket has not done so since. */
     unsigned asked_peer;
     struct bucket_req request;
     struct history_req history;
@@ -78,6 +84,12 @@ static bool has_standby(const struct clearance *c)
     return c->backup->options.bucket != NULL && (meta_of(c)->has_standby || c->backup->has_seen_standby);
 }
 
+/* Returns true if an interruption ends the node's clearance. */
+static bool fears_promotion(const struct clearance *c)
+{
+    return has_standby(c) && !c->is_accepted;
+}
+
 static bool is_cleared(const struct clearance *c)
 {
     return c->finding.role == ROLE_PRIMARY && !c->finding.is_checking;
@@ -102,16 +114,21 @@ static void note_progress(struct clearance *c)
     }
 }
 
-/* Only the first reads follow each other quickly, because each one may download a full cut. */
+/* The reads back off, unless the clearance depends on them. */
 static void end_read(struct clearance *c, int status, const char *message)
 {
     struct evidence *e = &c->evidence;
-    archive_header_free(e->newest);
-    e->newest = status == 0 ? archive_header_copy(c->history.found) : NULL;
+    if (status != 0 || e->is_downloading) {
+        archive_header_free(e->newest);
+        e->newest = status == 0 ? archive_header_copy(c->history.found) : NULL;
+    }
     e->has_no_cut = status == ERR_NOT_FOUND;
     e->has_unreadable_cut =
         status == ERR_CORRUPT || status == ERR_WRONG_KEY || status == ERR_UNSUPPORTED_VERSION;
-    e->is_reading = false;
+    e->is_reading = e->is_downloading = false;
+    e->read_ms = now_ms(c);
+    if (status == 0 && c->is_in_outage)
+        e->reads = 0;
     e->next_read_ms = now_ms(c) + (int64_t)backoff_delay(RETRY_MS, PATIENCE_MS, e->reads++);
     snprintf(c->failure, sizeof c->failure, "%s", message);
     review(&c->timer);
@@ -144,7 +161,10 @@ static void on_cuts_listed(struct bucket_req *req, int status)
         bucket_list(bucket, req, ARCHIVE_CUTS, archive_cut_name(c->probed, name), on_cuts_listed);
     } else if (c->low == 0) {
         end_read(c, ERR_NOT_FOUND, "the archive has disappeared; check its mount");
+    } else if (c->is_in_outage && c->evidence.newest != NULL && c->evidence.newest->number == c->low) {
+        end_read(c, 0, "");
     } else {
+        c->evidence.is_downloading = true;
         history_load(&c->history, bucket, (struct history_query){.target = HISTORY_CUT, .number = c->low},
                      NULL, on_cut);
     }
@@ -168,6 +188,7 @@ static void stop_read(struct clearance *c)
 {
     bucket_req_stop(&c->request);
     history_close(&c->history);
+    c->evidence.is_downloading = false;
 }
 
 static void start_read(struct clearance *c)
@@ -202,6 +223,7 @@ static void ask_next_peer(struct clearance *c)
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     const struct cluster *cluster = cluster_of(c);
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_ASK_CLEARANCE;
+    request.ask_clearance = meta_of(c)->revision;
     for (unsigned i = 0; i < cluster_peer_count(cluster); i++) {
         uint32_t id = cluster_peer_at(cluster, c->asked_peer++ % cluster_peer_count(cluster)).id;
         if (id != cluster_self(cluster) && cluster_node_alive(cluster, id)) {
@@ -214,11 +236,17 @@ static void ask_next_peer(struct clearance *c)
 bool clearance_serve(struct clearance *c, const Flotilla__Archive__Request *request,
                      struct responder *responder)
 {
-    if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_GRANT_CLEARANCE)
+    if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_GRANT_CLEARANCE) {
+        c->is_accepted = !c->evidence.is_settled;
         grant(c);
-    else if (request->step_case != FLOTILLA__ARCHIVE__REQUEST__STEP_ASK_CLEARANCE)
+        responder_send(responder, 0, NULL);
+        return true;
+    }
+    if (request->step_case != FLOTILLA__ARCHIVE__REQUEST__STEP_ASK_CLEARANCE)
         return false;
+    /* A peer with another revision may not have applied a skip yet. */
     bool accepts_writes = c->backup->options.bucket != NULL && cluster_metadata_loaded(cluster_of(c)) &&
+                          request->ask_clearance == meta_of(c)->revision && !c->is_in_outage &&
                           has_controller(c) && cluster_role(cluster_of(c)) == ROLE_PRIMARY &&
                           !cluster_is_checking_role(cluster_of(c));
     responder_send(responder, accepts_writes ? 0 : ERR_NOT_READY, NULL);
@@ -249,19 +277,40 @@ bool clearance_is_reserved(const struct clearance *c)
 static void conclude(struct clearance *c, enum cluster_role role)
 {
     c->finding = (struct role_finding){.role = role};
+    c->was_cleared |= role == ROLE_PRIMARY;
 }
 
 static void settle(struct clearance *c, enum cluster_role role)
 {
     stop_read(c);
     c->evidence.is_settled = true;
+    c->is_accepted = false;
     conclude(c, role);
+}
+
+static bool shows_promotion(const struct clearance *c)
+{
+    return c->evidence.newest != NULL && archive_has_superseded(c->evidence.newest, meta_of(c)->owner) &&
+           !env_sabotaged(c->backup->options.env, SABOTAGE_FENCE_IGNORED);
+}
+
+/* Returns true if the disks may have been rolled back, and the controller has yet to skip the lost offsets.
+ * A node that only lags behind the announcement of the cut soon applies it. */
+static bool awaits_skip(const struct clearance *c)
+{
+    const struct archive_ownership *o = &meta_of(c)->ownership;
+    const Flotilla__Archive__Header *h = c->evidence.newest;
+    if (c->was_cleared || !backup_is_expected(c->backup) ||
+        (c->evidence.deadline_ms != 0 && now_ms(c) >= c->evidence.deadline_ms + SKIP_PATIENCE_MS))
+        return false;
+    return o->must_skip || (h != NULL && h->owner == meta_of(c)->owner && !archive_is_own_cut(o, h->id) &&
+                            !o->is_taking_over && !backup_has_conflict(c->backup));
 }
 
 static void judge_cut(struct clearance *c, const Flotilla__Archive__Header *h)
 {
     uint64_t owner = meta_of(c)->owner;
-    if (archive_has_superseded(h, owner) && !env_sabotaged(c->backup->options.env, SABOTAGE_FENCE_IGNORED)) {
+    if (shows_promotion(c)) {
         settle(c, ROLE_SUPERSEDED);
     } else if (h->owner != owner && is_new(c)) {
         conclude(c, ROLE_UNASSIGNED);
@@ -276,14 +325,16 @@ static void decide(struct clearance *c)
 {
     const struct backup_options *o = &c->backup->options;
     const struct evidence *e = &c->evidence;
-    bool is_overdue = e->deadline_ms != 0 && now_ms(c) >= e->deadline_ms;
+    bool is_overdue = e->deadline_ms != 0 && now_ms(c) >= e->deadline_ms && !e->is_downloading;
+    if (awaits_skip(c))
+        return;
     if (clearance_is_reserved(c) || (e->has_unreadable_cut && is_overdue && is_new(c))) {
         conclude(c, ROLE_UNASSIGNED);
     } else if (o->bucket == NULL || (e->has_no_cut && !has_standby(c))) {
         settle(c, ROLE_PRIMARY);
     } else if (e->newest != NULL && (meta_of(c)->owner != 0 || is_overdue)) {
         judge_cut(c, e->newest);
-    } else if (e->is_granted && (c->finding.role != ROLE_UNASSIGNED || !is_new(c))) {
+    } else if ((e->is_granted || c->is_accepted) && (c->finding.role != ROLE_UNASSIGNED || !is_new(c))) {
         conclude(c, ROLE_PRIMARY);
     } else if (c->finding.is_checking && is_overdue) {
         LOG(o->logger, LOG_WARN, "cannot read the archive to rule out a promotion", "accepts_writes=%s",
@@ -299,33 +350,62 @@ static void discard_evidence(struct clearance *c)
     c->evidence = (struct evidence){0};
 }
 
-/* Returns true during an outage of the cluster, and once after this process was frozen. */
+/* Returns true when an outage of the cluster begins or ends, and after this process was frozen. */
 static bool is_interrupted(struct clearance *c)
 {
     int64_t now = now_ms(c);
-    bool was_frozen = now - c->reviewed_ms >= NO_CONTROLLER_MS;
+    bool was_frozen = now - c->reviewed_ms >= NO_CONTROLLER_MS, was_in_outage = c->is_in_outage;
     c->reviewed_ms = now;
     if (cluster_reaches_majority(cluster_of(c)))
         c->majority_ms = now;
     if (has_controller(c))
         c->controller_ms = now;
-    return was_frozen || now - c->majority_ms >= NO_MAJORITY_MS || now - c->controller_ms >= NO_CONTROLLER_MS;
+    c->is_in_outage = now - c->majority_ms >= NO_MAJORITY_MS || now - c->controller_ms >= NO_CONTROLLER_MS;
+    return was_frozen || c->is_in_outage != was_in_outage;
+}
+
+static void poll_bucket(struct clearance *c)
+{
+    if (now_ms(c) >= c->evidence.next_read_ms && !c->evidence.is_downloading)
+        start_read(c);
+}
+
+/* No coordinator watches for a promotion during an outage, so each of the node's own reads clears it briefly.
+ */
+static void bridge_outage(struct clearance *c)
+{
+    const struct evidence *e = &c->evidence;
+    if (shows_promotion(c)) {
+        settle(c, ROLE_SUPERSEDED);
+        return;
+    }
+    if (e->newest != NULL && now_ms(c) - e->read_ms < NO_CONTROLLER_MS)
+        conclude(c, ROLE_PRIMARY);
+    else
+        c->finding.is_checking = c->finding.role == ROLE_PRIMARY;
+    poll_bucket(c);
 }
 
 static void advance(struct clearance *c)
 {
     bool is_host = meta_of(c)->role == ROLE_RESTORING || meta_of(c)->role == ROLE_STANDBY;
-    if ((is_interrupted(c) && (has_standby(c) || !is_cleared(c))) || is_host) {
+    bool is_final = c->finding.role == ROLE_SUPERSEDED && c->evidence.is_settled;
+    bool is_in_doubt = !is_final && (fears_promotion(c) || !is_cleared(c));
+    if ((is_interrupted(c) && is_in_doubt) || is_host) {
         discard_evidence(c);
         c->finding.is_checking = c->finding.role == ROLE_PRIMARY;
+        return;
+    }
+    if (c->is_in_outage && is_in_doubt) {
+        if (c->was_cleared && has_standby(c) && meta_of(c)->role == ROLE_PRIMARY)
+            bridge_outage(c);
         return;
     }
     if (!c->evidence.is_settled && cluster_metadata_current(cluster_of(c)))
         decide(c);
     if (c->evidence.is_settled || c->backup->options.bucket == NULL || clearance_is_reserved(c))
         return;
-    if (now_ms(c) >= c->evidence.next_read_ms)
-        start_read(c);
+    poll_bucket(c);
     if (!is_cleared(c) && !c->evidence.is_granted)
         ask_next_peer(c);
 }
@@ -336,7 +416,7 @@ static void review(struct env_timer *timer)
     if (cluster_metadata_loaded(cluster_of(c))) {
         advance(c);
         /* A process that thaws may serve a request before this timer. */
-        c->finding.expires_ms = has_standby(c) ? c->reviewed_ms + NO_CONTROLLER_MS : 0;
+        c->finding.expires_ms = fears_promotion(c) ? c->reviewed_ms + NO_CONTROLLER_MS : 0;
     } else {
         c->reviewed_ms = now_ms(c);
     }

@@ -42,8 +42,10 @@ void backup_submit(struct backup *b, struct cluster_op *op, enum backup_command 
         wanted.location = 0;
         wanted.ownership.is_taking_over = command == BACKUP_TAKE_OVER;
     }
-    if (command == BACKUP_TAKE_OVER)
+    if (command == BACKUP_TAKE_OVER) {
         wanted.ownership.conflict = 0;
+        wanted.ownership.must_skip = true;
+    }
     if (command == BACKUP_RESTART_WITH_LOSS && wanted.remote.len > 0) {
         packed = location_write_off(&wanted);
         wanted.remote = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};

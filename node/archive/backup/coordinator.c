@@ -54,6 +54,7 @@ static struct cut_participant *participant(struct backup_coordinator *c, uint32_
 static void clear_round(struct backup_coordinator *c)
 {
     cut_plan_destroy(c->round.plan);
+    id_map_close(&c->round.images);
     slice_unref(&c->round.content);
     for (unsigned i = 0; i < c->round.count; i++) {
         flotilla__archive__response__free_unpacked(c->round.participants[i].report, NULL);
@@ -244,7 +245,7 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
         coordinator_finish_cut(c);
 }
 
-static void start_uploads(struct backup_coordinator *c)
+void coordinator_start_uploads(struct backup_coordinator *c)
 {
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     cut_plan_omit_announcements(c->round.plan, c->announcements_after, c->announcements_end);
@@ -304,7 +305,7 @@ static void judge_reports(struct backup_coordinator *c)
         c->leaderless_groups = c->stale_groups;
         c->leaderless_rounds = 0;
         choose_conductor(c);
-        start_uploads(c);
+        coordinator_survey(c);
     }
 }
 
@@ -428,7 +429,7 @@ static void begin_round(struct env_timer *timer)
         coordinator_store_meta(c);
     } else if (!coordinator_can_read_location(c)) {
         coordinator_fail_round(c, "");
-    } else {
+    } else if (!coordinator_skip_if_due(c)) {
         bucket_probe(options(c)->bucket, &c->request, coordinator_on_probed);
     }
 }
@@ -444,6 +445,7 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     flotilla__archive__conduct__init(&c->conduct);
     c->confirmed_ms = backup_status(b)->confirmed_ms;
     c->anchor_cut = backup_status(b)->anchor_cut;
+    c->has_surveyed = c->anchor_cut != 0;
     c->is_claimed = backup_status(b)->is_claimed;
     c->scrubber = archive_scrubber_create(c);
     c->policy.final_bytes =

@@ -41,10 +41,15 @@ struct cut_attempt {
     uint64_t settled_group_id;
     char failure[2 * BUCKET_MESSAGE_SIZE];
     bool has_other_owner, awaits_accepted_loss;
-    int64_t rival_restarted_ms; /* See Status. */
-    struct slice content;       /* The packed cut, while it is being announced. */
-    uint64_t announced_after;   /* The applied index of the metadata log before that. */
-    uint64_t damaged_cut;       /* The newest cut, if it cannot be loaded. */
+    int64_t rival_restarted_ms;         /* See Status. */
+    struct slice content;               /* The packed cut, while it is being announced. */
+    uint64_t announced_after;           /* The applied index of the metadata log before that. */
+    uint64_t damaged_cut;               /* The newest cut, if it cannot be loaded. */
+    uint64_t places[CLUSTER_NODES_MAX]; /* See Header. */
+    size_t place_count;
+    bool has_moved;           /* No host has reported the place that the newest cut has for it. */
+    bool has_unjudged_upload; /* The survey has met an upload of a partition without a leader. */
+    struct id_map images;     /* The reported ones by their group ids, for the survey. */
 };
 
 struct backup_coordinator {
@@ -61,9 +66,7 @@ struct backup_coordinator {
     /* The newest cut of the last listing if it was this cluster's, and otherwise 0. A successful write proves
      * less, because another owner's sweep frees old numbers. */
     uint64_t listed_cut;
-    bool must_skip;      /* The cluster may have lost records that the archive has, and has not skipped their
-                            offsets. */
-    int64_t takeover_ms; /* The restarted_ms of the last takeover that has set `must_skip`. */
+    bool has_surveyed;           /* No upload from before the start of the cluster remains to be checked. */
     uint64_t revoking_cut_id;    /* A demotion ends once this cut has been listed. */
     bool is_claimed;             /* See Status. */
     uint64_t protected_until_ms; /* After a release, the env_now_ms by which a running claimant has claimed
@@ -130,6 +133,8 @@ void coordinator_store_meta(struct backup_coordinator *c);
 void coordinator_change_role(struct backup_coordinator *c, enum cluster_role role);
 /* Continues a round whose archive has been checked. */
 void coordinator_hold_nodes(struct backup_coordinator *c);
+/* Continues a round after its survey. */
+void coordinator_start_uploads(struct backup_coordinator *c);
 
 /* ---- coordinator_check.c ---- */
 
@@ -143,6 +148,16 @@ void coordinator_on_probed(struct bucket_req *req, int status);
 bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h);
 /* Ends the round by deleting the claim on the archive. */
 void coordinator_release_claim(struct backup_coordinator *c);
+/* Ends the round by taking the next step of a conflict about the cut `h`. */
+void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h);
+/* Returns true, and ends the round, if the cluster has to skip offsets first. That needs no bucket. */
+bool coordinator_skip_if_due(struct backup_coordinator *c);
+void coordinator_put_claim(struct backup_coordinator *c, bucket_cb cb);
+
+/* ---- survey.c ---- */
+
+/* Checks the reports for signs that this cluster is a copy, and then continues or ends the round. */
+void coordinator_survey(struct backup_coordinator *c);
 
 /* ---- coordinator_cut.c ---- */
 

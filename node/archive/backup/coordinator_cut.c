@@ -39,6 +39,20 @@ static uint64_t window_ms(const struct backup_coordinator *c)
                                                                    : c->round.meta.history.window_ms;
 }
 
+/* Returns the time at which the window begins. After a start or a promotion, clocks that are far ahead look
+ * like a long outage, so the window does not count the gaps of `h`. A gap that is still open counts from this
+ * node's start on, which lets stale cuts expire. */
+static int64_t find_window_start_ms(const struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+{
+    int64_t now_ms = cluster_time_ms(options(c)->cluster), start_ms = now_ms - (int64_t)window_ms(c);
+    int64_t running_since_ms = now_ms - (int64_t)(env_now_ms(c->env) - c->backup->expected_since_ms);
+    if (running_since_ms > start_ms)
+        start_ms -= max_i64(running_since_ms - max_i64(c->confirmed_ms, h->restore_point_ms), 0);
+    for (size_t i = h->n_gaps; i-- > 0 && h->gaps[i]->to_ms > start_ms;)
+        start_ms -= max_i64(min_i64(h->gaps[i]->to_ms, now_ms) - h->gaps[i]->from_ms, 0);
+    return start_ms;
+}
+
 static uint64_t period_ms(const struct backup_coordinator *c)
 {
     const struct archive_config *config = options(c)->config;
@@ -79,7 +93,7 @@ static bool keeps_stale_groups(const struct backup_coordinator *c, const Flotill
 static void maintain_bucket(struct backup_coordinator *c)
 {
     int64_t now_ms = cluster_time_ms(options(c)->cluster);
-    int64_t window_start_ms = now_ms - (int64_t)window_ms(c);
+    int64_t window_start_ms = find_window_start_ms(c, c->catalog.header);
     /* A command may have shortened the period. */
     c->next_period_ms = min_u64(c->next_period_ms, env_now_ms(c->env) + period_ms(c));
     if (env_now_ms(c->env) < c->next_period_ms)
@@ -250,6 +264,10 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
     h.is_promotion = false;
     if (c->round.meta.ownership.is_taking_over)
         h.branch = h.id;
+    if (c->round.plan != NULL || c->round.meta.ownership.is_taking_over) {
+        h.places = c->round.places;
+        h.n_places = c->round.place_count;
+    }
     return h;
 }
 
@@ -290,11 +308,9 @@ static bool is_final(const struct backup_coordinator *c)
 static void make_restore_point(const struct backup_coordinator *c, Flotilla__Archive__Header *h,
                                Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
-    int64_t window_start_ms = h->time_ms - (int64_t)window_ms(c);
     size_t count = 0;
     for (size_t i = h->n_gaps >= GAPS_MAX ? h->n_gaps - GAPS_MAX + 1 : 0; i < h->n_gaps; i++)
-        if (h->gaps[i]->to_ms > window_start_ms)
-            gaps[count++] = h->gaps[i];
+        gaps[count++] = h->gaps[i];
     flotilla__archive__gap__init(gap);
     gap->from_ms = c->confirmed_ms > h->restore_point_ms ? c->confirmed_ms : h->restore_point_ms;
     gap->to_ms = h->time_ms;
@@ -304,6 +320,9 @@ static void make_restore_point(const struct backup_coordinator *c, Flotilla__Arc
     h->n_gaps = count;
     h->restore_point = h->number;
     h->restore_point_ms = h->time_ms;
+    for (int64_t start_ms = find_window_start_ms(c, h); h->n_gaps > 0 && h->gaps[0]->to_ms <= start_ms;
+         h->n_gaps--)
+        h->gaps++;
     h->first_restore_point_ms = h->first_restore_point_ms != 0 ? h->first_restore_point_ms : h->time_ms;
     h->is_final = is_final(c);
     h->stale = NULL;
@@ -331,8 +350,8 @@ static void make_stale_cut(struct backup_coordinator *c, Flotilla__Archive__Head
     h->n_stale_group_ids = env_sabotaged(c->env, SABOTAGE_STALE_UNNAMED) ? 0 : h->stale_groups;
     /* A promotion may build on the restore point that the newest cut names, so a cut must give it up before
      * the sweep does. */
-    int64_t age_ms = c->round.time_ms - max_i64(c->confirmed_ms, h->restore_point_ms);
-    if (c->catalog.header->stale != NULL && age_ms > (int64_t)window_ms(c) && keeps_stale_groups(c, h))
+    bool has_expired = max_i64(c->confirmed_ms, h->restore_point_ms) < find_window_start_ms(c, h);
+    if (c->catalog.header->stale != NULL && has_expired && keeps_stale_groups(c, h))
         h->restore_point = 0;
 }
 

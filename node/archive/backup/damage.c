@@ -48,10 +48,10 @@ static archive_integrity *unpack(ProtobufCBinaryData packed)
 const archive_integrity *damage_list(const struct backup *b)
 {
     struct damage_keeper *k = b->damage;
-    if (k->list == NULL || k->revision != meta_of(b)->revision) {
+    if (k->list == NULL || k->revision != (meta_of(b)->revision ^ meta_of(b)->integrity_revision)) {
         flotilla__archive__integrity__free_unpacked(k->list, NULL);
         k->list = unpack(meta_of(b)->integrity);
-        k->revision = meta_of(b)->revision;
+        k->revision = meta_of(b)->revision ^ meta_of(b)->integrity_revision;
     }
     return k->list;
 }
@@ -157,7 +157,7 @@ void damage_commit(const struct backup *b, archive_integrity *list)
         wanted.integrity = (ProtobufCBinaryData){packed.size, packed.data};
         k->change = memory_alloc(sizeof *k->change);
         *k->change = (struct list_change){.keeper = k, .suspect_count = count};
-        cluster_set_archive(b->options.cluster, &k->change->op, &wanted, on_stored);
+        cluster_set_integrity(b->options.cluster, &k->change->op, &wanted, on_stored);
     }
     slice_unref(&packed);
 }

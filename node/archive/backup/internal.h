@@ -43,6 +43,8 @@ struct backup {
     uint64_t expected_since_ms;             /* The env_now_ms since which the cluster should have a backup. */
     struct list calls;                      /* Of struct backup_call. */
     struct env_timer role_timer;
+    struct bucket_req former_claim; /* This field and the next belong to backup_renew_former_claim. */
+    uint64_t next_claim_ms;
     struct backup_probe probe;
     uint64_t cuts, failures;
     struct metric metrics[14];
@@ -143,6 +145,12 @@ uint64_t backup_location(const struct backup *b);
 /* Returns NULL if the coordinator may delete objects, and otherwise the reason. */
 const char *coordinator_protection(const struct backup_coordinator *c);
 const char *backup_guard_object(void *backup, const char *name); /* The bucket_guard. */
+/* Keeps the claim of a superseded cluster in the bucket. The controller calls it periodically. */
+void backup_renew_former_claim(struct backup *b);
+
+/* ---- survey.c ---- */
+
+uint64_t backup_place(const struct backup *b); /* Returns the value of Report.place. */
 
 /* ---- sweep.c ---- */
 

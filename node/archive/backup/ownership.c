@@ -8,6 +8,7 @@
 #include "node/cluster/recovery/offset_floor.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
+#include "proto/error.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 
@@ -46,7 +47,7 @@ const char *coordinator_protection(const struct backup_coordinator *c)
 const char *backup_guard_object(void *backup, const char *name)
 {
     const struct backup *b = backup;
-    if (strcmp(name, ARCHIVE_CLAIM) == 0)
+    if (strcmp(name, ARCHIVE_CLAIM) == 0 || strcmp(name, ARCHIVE_FORMER_CLAIM) == 0)
         return NULL;
     return b->coordinator != NULL ? coordinator_protection(b->coordinator)
                                   : protection(b, b->status->anchor_cut != 0, b->status->is_claimed);
@@ -63,10 +64,45 @@ static void on_claim_written(struct bucket_req *req, int status)
         coordinator_end_round(c, options(c)->config->interval_ms);
 }
 
-static void write_claim(struct backup_coordinator *c)
+static struct slice claim_content(void)
 {
-    bucket_put(options(c)->bucket, &c->request, ARCHIVE_CLAIM, slice_copy("claim", strlen("claim")),
-               on_claim_written);
+    return slice_copy("claim", strlen("claim"));
+}
+
+void coordinator_put_claim(struct backup_coordinator *c, bucket_cb cb)
+{
+    bucket_put(options(c)->bucket, &c->request, ARCHIVE_CLAIM, claim_content(), cb);
+}
+
+/* The next renewal makes up for a failure. */
+static void on_former_claim_renewed(struct bucket_req *req, int status)
+{
+    struct backup *b = container_of(req, struct backup, former_claim);
+    (void)status;
+    b->next_claim_ms = env_now_ms(b->options.env) + b->options.config->interval_ms;
+}
+
+static void on_former_claim_read(struct bucket_req *req, int status)
+{
+    struct backup *b = container_of(req, struct backup, former_claim);
+    if (status == 0)
+        slice_unref(&req->content);
+    if (status == ERR_NOT_FOUND)
+        bucket_put(b->options.bucket, req, ARCHIVE_FORMER_CLAIM, claim_content(), on_former_claim_renewed);
+    else
+        on_former_claim_renewed(req, status);
+}
+
+/* The claim follows the change of the role, because the fence must not depend on a write to the bucket. */
+void backup_renew_former_claim(struct backup *b)
+{
+    const struct archive_meta *meta = metadata_archive(cluster_metadata(b->options.cluster));
+    if (meta->role != ROLE_SUPERSEDED || meta->ownership.conflict != backup_location(b) ||
+        env_now_ms(b->options.env) < b->next_claim_ms)
+        return;
+    b->next_claim_ms = UINT64_MAX;
+    bucket_get(b->options.bucket, &b->former_claim, ARCHIVE_FORMER_CLAIM, 0, BUCKET_WHOLE,
+               on_former_claim_read);
 }
 
 static void on_claim_deleted(struct bucket_req *req, int status)
@@ -76,21 +112,26 @@ static void on_claim_deleted(struct bucket_req *req, int status)
     c->round.meta.ownership.is_releasing = false;
     if (status != 0)
         coordinator_fail_round(c, req->message);
+    else if (c->history.is_claimed)
+        coordinator_release_claim(c);
     else
         coordinator_store_meta(c);
 }
 
 void coordinator_release_claim(struct backup_coordinator *c)
 {
-    bucket_delete(options(c)->bucket, &c->request, ARCHIVE_CLAIM, on_claim_deleted);
+    const char *name = c->history.has_former_claim ? ARCHIVE_FORMER_CLAIM : ARCHIVE_CLAIM;
+    c->history.is_claimed &= c->history.has_former_claim; /* It is then deleted next. */
+    c->history.has_former_claim = false;
+    bucket_delete(options(c)->bucket, &c->request, name, on_claim_deleted);
 }
 
 /* ---- lost records ---- */
 
 static void on_skipped(struct backup_coordinator *c)
 {
-    c->must_skip = false;
-    coordinator_end_round(c, 0);
+    c->round.meta.ownership.must_skip = false;
+    coordinator_store_meta(c);
 }
 
 /* Clients may have read the records that only the other cluster has, so no new record may get their offsets.
@@ -105,6 +146,17 @@ static void skip_offsets(struct backup_coordinator *c)
     body.raises_all_floors = true;
     cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
                    METADATA_COMMAND(RECOVER, .recover = &body), coordinator_on_changed);
+}
+
+bool coordinator_skip_if_due(struct backup_coordinator *c)
+{
+    if (!c->round.meta.ownership.must_skip)
+        return false;
+    if (backup_has_conflict(c->backup))
+        coordinator_note_failure(c, "%s", BACKUP_OF_COPY);
+    c->round.rival_restarted_ms = backup_status(c->backup)->rival_restarted_ms;
+    skip_offsets(c);
+    return true;
 }
 
 /* ---- the newest cut ---- */
@@ -125,7 +177,7 @@ static bool may_take_over(const struct backup_coordinator *c, const Flotilla__Ar
 }
 
 /* A cluster with another owner has nothing in this archive, unless it has remote records there. */
-static void yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
+void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h)
 {
     struct archive_ownership *o = &c->round.meta.ownership;
     bool has_owned_since_start = c->anchor_cut != 0; /* Its disks have then not been rolled back. */
@@ -144,12 +196,10 @@ static void yield(struct backup_coordinator *c, const Flotilla__Archive__Header 
     } else if (o->conflict != backup_location(c->backup)) {
         o->conflict = backup_location(c->backup);
         o->is_taking_over = o->is_releasing = false;
-        c->must_skip = !c->round.has_other_owner && !has_owned_since_start;
+        o->must_skip = !c->round.has_other_owner && !has_owned_since_start;
         coordinator_store_meta(c);
-    } else if (c->must_skip) {
-        skip_offsets(c);
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
-        write_claim(c);
+        coordinator_put_claim(c, on_claim_written);
     } else {
         coordinator_fail_round(c, "");
     }
@@ -163,19 +213,20 @@ bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archi
     if (archive_has_superseded(h, c->round.meta.owner) && !env_sabotaged(c->env, SABOTAGE_FENCE_IGNORED)) {
         LOG(options(c)->logger, LOG_ERROR,
             "a standby has been promoted, so this cluster stops accepting writes", "cut=%" PRIu64, h->number);
+        /* After a switchover, the new primary has every record. */
+        bool claims = coordinator_has_own_location(c) &&
+                      (c->round.meta.role == ROLE_PRIMARY || backup_has_conflict(c->backup));
+        c->round.meta.ownership.conflict = claims ? backup_location(c->backup) : 0;
         coordinator_change_role(c, ROLE_SUPERSEDED);
+    } else if (has_same_owner && may_take_over(c, h) && !c->history.is_claimed) {
+        /* The claim protects the displaced cluster, which may be stopped. */
+        coordinator_put_claim(c, on_claim_written);
     } else if (has_same_owner && is_own(c, h)) {
         c->listed_cut = c->round.damaged_cut == 0 ? h->number : 0;
-        c->is_claimed = c->history.is_claimed;
+        c->is_claimed = c->history.is_claimed || c->history.has_former_claim;
         return true;
     } else if (!has_same_owner || !may_take_over(c, h)) {
-        yield(c, h);
-    } else if (!c->history.is_claimed) {
-        write_claim(c); /* The claim protects the displaced cluster, which may be stopped. */
-    } else if (c->must_skip || c->takeover_ms != c->round.meta.restarted_ms) {
-        c->must_skip = true;
-        c->takeover_ms = c->round.meta.restarted_ms;
-        skip_offsets(c);
+        coordinator_yield(c, h);
     } else {
         c->is_claimed = true;
         return true;

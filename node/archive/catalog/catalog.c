@@ -274,6 +274,7 @@ struct slice catalog_pack_promotion(const struct catalog *c, const Flotilla__Arc
     h.is_final = false;
     h.owner = owner;
     h.restarted_ms = 0;
+    h.n_places = 0;
     h.is_promotion = true;
     return catalog_pack(c, &h);
 }

@@ -22,6 +22,8 @@ enum { ARCHIVE_FORMAT = 6 };
 /* While this object exists, a cluster other than the owner may need the archive. Its name follows those of
  * all cuts, so the listing that finds the newest cut also finds it. */
 #define ARCHIVE_CLAIM ARCHIVE_CUTS "claim"
+/* The claim of a superseded primary has the same effect, but casts no doubt on the owner. */
+#define ARCHIVE_FORMER_CLAIM ARCHIVE_CLAIM "-superseded"
 
 /* A copy of the leader's replica. All fields are read-only. */
 struct catalog_group {

@@ -322,6 +322,7 @@ static void on_listed(struct bucket_req *req, int status)
     for (size_t i = 0; i < req->name_count; i++) {
         uint64_t number, id;
         s->req->is_claimed |= strcmp(req->names[i], ARCHIVE_CLAIM) == 0;
+        s->req->has_former_claim |= strcmp(req->names[i], ARCHIVE_FORMER_CLAIM) == 0;
         if (archive_parse_name(req->names[i], &number, &id) &&
             (s->query.number == 0 || number < s->query.number))
             s->numbers[s->count++] = number;

@@ -28,6 +28,7 @@ struct history_req {
     uint64_t oldest_cut;               /* 0 if the listing began at the catalog's cut. */
     uint64_t newest_cut;               /* 0 if no cut was listed. */
     bool is_claimed;                   /* The listing had ARCHIVE_CLAIM. */
+    bool has_former_claim;             /* The listing had ARCHIVE_FORMER_CLAIM. */
     uint64_t bad_cut;                  /* After ERR_CORRUPT or ERR_WRONG_KEY, the cut that caused it. */
     bool is_invalid;                   /* That cut could be read, but has the wrong content. */
     uint64_t read_bytes;

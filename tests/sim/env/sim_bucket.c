@@ -359,6 +359,7 @@ static void route(struct http_transfer *t, uint64_t patience_ns)
                                   [DELETE] = &b->counts.deletes};
     uint64_t latency_ns =
         HOP_NS + sim_random_between(sim, f->latency_min_ns, max_u64(f->latency_min_ns, f->latency_max_ns));
+    latency_ns += t->verb == GET ? f->download_ns : 0;
     uint64_t arrival_ns = sim_random(sim, latency_ns), fate = sim_random(sim, MILLION);
     ++*counters[t->verb];
     b->counts.archive_deletes += t->verb == DELETE && strncmp(t->name, "probe/", strlen("probe/")) != 0;

@@ -37,6 +37,7 @@ void sim_bucket_observe(struct sim *sim, struct sim_bucket_observer observer);
 /* The rates are per million requests. */
 struct sim_bucket_faults {
     uint64_t latency_min_ns, latency_max_ns;
+    uint64_t download_ns;    /* A read of an object takes this much longer. */
     unsigned errors;         /* The request has no effect, and gets the status 500 or 503. */
     unsigned lost_responses; /* The request takes effect, and gets no response. */
     unsigned late_writes;    /* The request gets no response, and takes effect up to a minute later. */

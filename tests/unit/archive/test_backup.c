@@ -581,6 +581,21 @@ static void reset_time(int64_t by_ms)
     restart_nodes();
 }
 
+static void test_clocks_far_ahead_expire_no_restore_point(void **state)
+{
+    (void)state;
+    int64_t empty_ms = now_ms();
+    for (unsigned i = 0; i < 2; i++) {
+        run_ms(WINDOW_MS / 8);
+        produce_to("t", topic_id, 0);
+    }
+    run_ms(2 * INTERVAL_MS);
+    reset_time(1000 * WINDOW_MS);
+    assert_int_equal(archived_records(empty_ms, false), 0);
+    run_ms(2 * WINDOW_MS);
+    assert_int_equal(load_restore_point(empty_ms, false), ERR_NOT_FOUND);
+}
+
 static void test_cut_from_future_hides_no_outage(void **state)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
@@ -747,6 +762,7 @@ int main(void)
         TEST(test_node_with_another_archive_uploads_nothing),
         TEST(test_node_that_loses_archive_uploads_nothing),
         TEST(test_controller_that_loses_archive_has_no_restore_point),
+        TEST(test_clocks_far_ahead_expire_no_restore_point),
         TEST(test_cut_from_future_hides_no_outage),
         TEST(test_primary_that_cannot_write_sees_promotion),
         TEST(test_one_bad_read_does_not_override_promotion),

@@ -1,6 +1,7 @@
 /* Tests what restores, standbys, copies of a topic and new keys do with remote records. The argument
  * --long selects the slower cases. */
 #include "node/app/node_internal.h"
+#include "node/archive/backup/backup.h"
 #include "node/archive/remote/location.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/metadata/archive/clone_job.h"
@@ -516,6 +517,23 @@ static void promote(struct local_nodes *standby)
     write_records(standby, RECORDS / 2);
 }
 
+static void test_superseded_primary_keeps_its_records_until_release(void **state)
+{
+    (void)state;
+    open_cluster(&host, 1, NULL);
+    succeed(&host, "startStandby", "{}");
+    succeed(&host, "promoteStandby", "{}");
+    await_switch(&host);
+    run_ms(&primary, SETTLE_MS);
+    succeed(&host, "deleteTopic", "{'topic': 't'}");
+    run_ms(&host, 30 * SETTLE_MS);
+    assert_true(backup_is_claimed(host.nodes[0]->service.backup));
+    expect_history(&primary, "t");
+    succeed(&host, "releaseBackup", "{}");
+    run_ms(&host, SETTLE_MS);
+    assert_false(backup_is_claimed(host.nodes[0]->service.backup));
+}
+
 static void test_promotion_and_failback_keep_the_objects(void **state)
 {
     (void)state;
@@ -898,6 +916,7 @@ int main(int argc, char **argv)
         TEST(test_left_out_partition_keeps_its_remote_records),
         TEST(test_lost_object_is_named_and_the_others_are_adopted),
         TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
+        TEST(test_superseded_primary_keeps_its_records_until_release),
         TEST(test_promotion_and_failback_keep_the_objects),
         TEST(test_sweep_after_promotion_deletes_only_what_the_old_primary_added),
         TEST(test_standby_drops_what_the_primary_evicts),

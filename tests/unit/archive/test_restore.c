@@ -1102,6 +1102,81 @@ static void test_rolling_restart_in_outage_with_standby_continues(void **state)
     }
 }
 
+static bool is_first_node_closed(void *data)
+{
+    return !cluster_is_active(((struct local_nodes *)data)->nodes[0]->cluster);
+}
+
+static void test_node_without_controller_serves_until_bucket_shows_promotion(void **state)
+{
+    (void)state;
+    open_known_standby();
+    kill_nodes(&primary, 1);
+    run_ms(&primary, CHECK_MS);
+    assert_false(sim_run_until(primary.sim, 4 * CHECK_MS * ms, is_first_node_closed, &primary));
+    promote_host();
+    run_ms(&primary, SETTLE_MS);
+    assert_int_equal(cluster_role(primary.nodes[0]->cluster), ROLE_SUPERSEDED);
+}
+
+static void stall_primary(void)
+{
+    sim_freeze_all(primary.sim);
+    run_ms(&primary, CHECK_MS);
+    sim_thaw_all(primary.sim);
+}
+
+static void test_accepted_writes_outlast_stall_until_bucket_has_responded(void **state)
+{
+    (void)state;
+    open_known_standby();
+    set_bucket(true, 0);
+    restart(&primary);
+    expect_closed(&primary, ROLE_WAITING);
+    succeed(&primary, "acceptWrites", "{}");
+    run_ms(&primary, INTERVAL_MS);
+    stall_primary();
+    run_ms(&primary, 2 * CHECK_MS);
+    assert_int_equal(append(&primary, "late", RECORDS), 0);
+    set_bucket(false, 0);
+    run_ms(&primary, BUCKET_PATIENCE_MS);
+    set_bucket(true, 0);
+    stall_primary();
+    expect_closed(&primary, ROLE_WAITING);
+}
+
+static void test_node_that_has_seen_promotion_ignores_its_peers(void **state)
+{
+    (void)state;
+    unsigned node = cluster_controller(primary.nodes[0]->cluster) % primary.count;
+    open_known_standby();
+    for (unsigned i = 0; i < primary.count; i++)
+        sim_bucket_attach(i == node ? store : NULL, primary.hosts[i]);
+    run_ms(&primary, INTERVAL_MS);
+    promote_host();
+    for (unsigned i = 0; i < 2; i++) {
+        sim_host_freeze(primary.hosts[node]);
+        run_ms(&primary, CHECK_MS);
+        sim_host_thaw(primary.hosts[node]);
+        run_ms(&primary, SETTLE_MS);
+        assert_int_equal(cluster_role(primary.nodes[node]->cluster), ROLE_SUPERSEDED);
+        set_bucket(true, 0);
+    }
+}
+
+static void test_slow_download_of_cut_is_no_outage(void **state)
+{
+    (void)state;
+    open_known_standby();
+    sim_bucket_set_faults(store, (struct sim_bucket_faults){.download_ns = (CHECK_MS + 2000) * ms});
+    restart(&primary);
+    for (unsigned waited_ms = 0; !has_active_node(&primary); waited_ms += 10) {
+        assert_true(waited_ms < 3 * CHECK_MS);
+        assert_int_equal(status_of(&primary).role, ROLE_PRIMARY);
+        run_ms(&primary, 10);
+    }
+}
+
 static void test_node_that_outlives_promotion_clears_no_peer(void **state)
 {
     (void)state;
@@ -1109,6 +1184,8 @@ static void test_node_that_outlives_promotion_clears_no_peer(void **state)
     open_standby(&host, 1);
     run_ms(&primary, SETTLE_MS);
     promote_host();
+    set_bucket(true, 0);
+    run_ms(&primary, SETTLE_MS);
     set_bucket(false, 500);
     start_nodes(&primary);
     expect_closed(&primary, ROLE_SUPERSEDED);
@@ -1194,6 +1271,10 @@ int main(void)
         TEST(test_node_that_reads_archive_does_not_count_as_cut_off),
         TEST(test_restart_in_outage_with_standby_waits_for_bucket_or_command),
         TEST(test_rolling_restart_in_outage_with_standby_continues),
+        TEST(test_node_without_controller_serves_until_bucket_shows_promotion),
+        TEST(test_accepted_writes_outlast_stall_until_bucket_has_responded),
+        TEST(test_node_that_has_seen_promotion_ignores_its_peers),
+        TEST(test_slow_download_of_cut_is_no_outage),
         TEST(test_node_that_outlives_promotion_clears_no_peer),
         TEST(test_site_that_thaws_after_promotion_accepts_nothing),
         TEST(test_new_cluster_with_foreign_archive_stays_empty_until_command),

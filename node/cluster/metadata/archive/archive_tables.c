@@ -109,6 +109,7 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->conflict = a->ownership.conflict;
     record->is_taking_over = a->ownership.is_taking_over;
     record->is_releasing = a->ownership.is_releasing;
+    record->must_skip = a->ownership.must_skip;
     record->role = a->role;
     record->has_standby = a->has_standby;
     record->is_assigned = a->is_assigned;
@@ -122,6 +123,7 @@ Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__
     record->location = a->location;
     record->job = a->job;
     record->integrity = a->integrity;
+    record->integrity_revision = a->integrity_revision;
     record->remote = a->remote;
     return a->revision != 0 ? record : NULL;
 }
@@ -135,7 +137,8 @@ static struct archive_ownership decode_ownership(const Flotilla__ArchiveRecord *
 {
     struct archive_ownership o = {.conflict = record->conflict,
                                   .is_taking_over = record->is_taking_over,
-                                  .is_releasing = record->is_releasing};
+                                  .is_releasing = record->is_releasing,
+                                  .must_skip = record->must_skip};
     for (size_t i = 0; i < record->n_own_cuts && i < ARCHIVE_OWN_CUTS; i++)
         o.own_cuts[i] = record->own_cuts[i];
     return o;
@@ -146,9 +149,7 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
     if (record->role > ROLE_STANDBY || record->job.len > ARCHIVE_JOB_MAX_BYTES ||
         record->remote.len > ARCHIVE_JOB_MAX_BYTES || record->integrity.len > ARCHIVE_JOB_MAX_BYTES)
         return ERR_INVALID_ARGUMENT;
-    free(a->job.data);
-    free(a->integrity.data);
-    free(a->remote.data);
+    const struct archive_meta before = *a; /* The record may point into it. */
     *a = (struct archive_meta){.revision = record->revision,
                                .owner = record->owner,
                                .ownership = decode_ownership(record),
@@ -163,8 +164,25 @@ int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record
                                .location = record->location,
                                .job = copy_bytes(record->job),
                                .integrity = copy_bytes(record->integrity),
+                               .integrity_revision = record->integrity_revision,
                                .remote = copy_bytes(record->remote)};
+    free(before.job.data);
+    free(before.integrity.data);
+    free(before.remote.data);
     return 0;
+}
+
+static int set_integrity(struct archive_meta *a, const Flotilla__SetArchive *command)
+{
+    Flotilla__ArchiveRecord record;
+    if (command->integrity_revision == a->integrity_revision)
+        return 0; /* This is a retry. */
+    if (command->expected_revision != a->revision ||
+        command->record->integrity_revision != a->integrity_revision || archive_encode(a, &record) == NULL)
+        return ERR_CONFLICT;
+    record.integrity = command->record->integrity;
+    record.integrity_revision = command->integrity_revision;
+    return archive_decode(a, &record);
 }
 
 int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *message)
@@ -172,6 +190,8 @@ int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *mes
     const Flotilla__SetArchive *command = message->set_archive;
     if (command->record == NULL || command->record->revision == 0)
         return ERR_INVALID_ARGUMENT;
+    if (command->integrity_revision != 0)
+        return set_integrity(&m->archive, command);
     if (command->record->revision == m->archive.revision)
         return 0; /* This is a retry. */
     if (command->expected_revision != m->archive.revision ||
@@ -182,7 +202,10 @@ int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *mes
     if (wanted.conflict != 0 && wanted.conflict != before.conflict &&
         memcmp(wanted.own_cuts, before.own_cuts, sizeof before.own_cuts) != 0)
         return ERR_CONFLICT;
-    int status = archive_decode(&m->archive, command->record);
+    Flotilla__ArchiveRecord record = *command->record;
+    record.integrity = m->archive.integrity;
+    record.integrity_revision = m->archive.integrity_revision;
+    int status = archive_decode(&m->archive, &record);
     memcpy(m->archive.ownership.own_cuts, before.own_cuts, sizeof before.own_cuts);
     return status;
 }

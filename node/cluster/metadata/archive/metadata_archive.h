@@ -30,6 +30,7 @@ struct archive_ownership {
     uint64_t conflict;   /* Identifies the URL at which the cluster has found another one's cut, or 0. */
     bool is_taking_over; /* The next cut may follow one of a copy, if that has an earlier `restarted_ms`. */
     bool is_releasing;   /* The operator has asked to delete the claim on the archive. */
+    bool must_skip;      /* The cluster has yet to skip the offsets and ids that a copy may have assigned. */
 };
 
 bool archive_is_own_cut(const struct archive_ownership *o, uint64_t id);
@@ -44,7 +45,7 @@ struct kept_history {
 };
 
 struct archive_meta {
-    uint64_t revision; /* A random number that changes with any other field. */
+    uint64_t revision; /* A random number that changes with any other field but the integrity. */
     /* A random number that names this cluster in its cuts, or 0 before the first. The cluster id will not
      * do, because it can derive from `peers`, and so repeat. */
     uint64_t owner;
@@ -63,6 +64,7 @@ struct archive_meta {
     /* The packed description of a restore in progress, which only node/archive/restore interprets. */
     ProtobufCBinaryData job;
     ProtobufCBinaryData integrity; /* A packed flotilla.archive.Integrity, for node/archive/backup. */
+    uint64_t integrity_revision;   /* It changes often during an incident, which must fail no command. */
     /* A packed flotilla.remote.Location, which only node/archive interprets. It is empty while no partition
      * can have records in a bucket. */
     ProtobufCBinaryData remote;

@@ -1,7 +1,10 @@
 /* Tests a cluster and a copy of its disks on one archive. They run alternately on the same hosts. */
 #include "node/archive/backup/backup.h"
+#include "node/archive/backup/commands.h"
+#include "node/archive/backup/damage.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/cluster/archive_changes.h"
+#include "node/cluster/role.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/remote/fixture.h"
 #include "tests/unit/seed.h"
@@ -26,7 +29,7 @@ static void take_snapshot(void)
         sim_disk_copy(shelves[node], cluster.hosts[node]);
 }
 
-static void restart_all(bool swaps_disks)
+static void start_all(bool swaps_disks)
 {
     for (unsigned node = 0; node < NODES; node++)
         crash(node);
@@ -35,6 +38,11 @@ static void restart_all(bool swaps_disks)
             sim_disk_swap(shelves[node], cluster.hosts[node]);
         start_again(node, false);
     }
+}
+
+static void restart_all(bool swaps_disks)
+{
+    start_all(swaps_disks);
     run(NOTICED_MS);
 }
 
@@ -175,6 +183,141 @@ static void test_outdated_copy_reuses_no_offset_of_original(void **state)
     assert_is_owner();
 }
 
+/* Returns true once a node accepts writes, and checks that it has the floor by then. */
+static bool serves_with_floor(void *data)
+{
+    (void)data;
+    for (unsigned node = 0; node < NODES; node++)
+        if (replica(node) != NULL && cluster_is_active(cluster.nodes[node]->cluster)) {
+            assert_true(replica(node)->offset_floor > 0);
+            return true;
+        }
+    return false;
+}
+
+static void start_outdated_copy_with_slow_bucket(void)
+{
+    add_history();
+    sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_min_ns = 800 * NS_PER_MS});
+    start_all(true);
+}
+
+static void test_outdated_copy_skips_before_it_serves(void **state)
+{
+    (void)state;
+    start_outdated_copy_with_slow_bucket();
+    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, serves_with_floor, NULL));
+}
+
+static bool has_any_conflict(void *data)
+{
+    (void)data;
+    for (unsigned node = 0; node < NODES; node++)
+        if (replica(node) != NULL && backup_has_conflict(cluster.nodes[node]->service.backup))
+            return true;
+    return false;
+}
+
+static void test_skip_survives_crash_after_conflict_and_needs_no_bucket(void **state)
+{
+    (void)state;
+    start_outdated_copy_with_slow_bucket();
+    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, has_any_conflict, NULL));
+    set_bucket_down(true);
+    start_all(false);
+    assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, serves_with_floor, NULL));
+}
+
+/* The nodes get other addresses at their next start. */
+static void move_ports(int distance)
+{
+    for (unsigned node = 0; node < NODES; node++) {
+        struct node_config *config = &cluster.configs[node];
+        config->peer_port = (uint16_t)(config->peer_port + distance);
+        for (unsigned peer = 0; peer < NODES; peer++)
+            config->peers[peer].port = config->peer_port;
+    }
+}
+
+static void test_copy_at_other_place_keeps_records_of_stopped_original(void **state)
+{
+    (void)state;
+    move_ports(1000);
+    switch_clusters();
+    assert_is_owner();
+    assert_deletes_nothing();
+    move_ports(-1000);
+    switch_clusters();
+    assert_history(0);
+}
+
+static void test_moved_cluster_needs_one_release(void **state)
+{
+    (void)state;
+    move_ports(1000);
+    restart_all(false);
+    assert_true(backup_is_claimed(backup()));
+    assert_int_equal(command("releaseBackup"), 0);
+    restart_all(false);
+    assert_is_owner();
+    assert_false(backup_is_claimed(backup()));
+}
+
+/* Takes the snapshot, after which the original uploads and evicts, but writes no cut. */
+static void upload_after_snapshot(void)
+{
+    for (unsigned node = 0; node < NODES; node++)
+        cluster.nodes[node]->config.archive.interval_ms = WAIT_MS;
+    run(2 * ARCHIVE_INTERVAL_MS);
+    uint64_t cut = backup_status(backup())->anchor_cut;
+    take_snapshot();
+    add_history();
+    assert_int_equal(backup_status(backup())->anchor_cut, cut);
+}
+
+static void test_copy_at_same_place_keeps_uploads_of_stopped_original(void **state)
+{
+    (void)state;
+    upload_after_snapshot();
+    switch_clusters();
+    assert_deletes_nothing();
+    switch_clusters();
+    assert_history(0);
+}
+
+static void test_copy_at_other_place_yields_to_uploads_of_original(void **state)
+{
+    (void)state;
+    upload_after_snapshot();
+    move_ports(1000);
+    switch_clusters();
+    assert_true(backup_has_conflict(backup()));
+    move_ports(-1000);
+    switch_clusters();
+    assert_is_owner();
+    assert_history(0);
+}
+
+static void test_copy_during_write_of_cut_has_its_records(void **state)
+{
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    run(NOTICED_MS);
+    uint64_t announced = metadata_archive(metadata())->ownership.own_cuts[0];
+    archive_cut_name(backup_status(backup())->anchor_cut + 1, name);
+    sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_min_ns = 400 * NS_PER_MS});
+    write_batches(1);
+    int64_t end = leading()->high_watermark;
+    WAIT_UNTIL(metadata_archive(metadata())->ownership.own_cuts[0] != announced);
+    take_snapshot();
+    WAIT_UNTIL(sim_bucket_find(bucket, name) != NULL);
+    set_bucket_down(false);
+    switch_clusters();
+    assert_is_owner();
+    assert_int_equal(leading()->high_watermark, end);
+    assert_history(0);
+}
+
 static void test_running_loser_renews_claim(void **state)
 {
     (void)state;
@@ -202,6 +345,21 @@ static void on_changed(struct cluster_op *op)
     *(int *)op->data = op->status;
 }
 
+static void test_command_and_concurrent_change_of_damage_list_both_apply(void **state)
+{
+    int status = PENDING;
+    struct cluster_op op = {.data = &status};
+    archive_integrity *list;
+    (void)state;
+    WAIT_UNTIL((list = damage_edit(backup())) != NULL);
+    int64_t verified_ms = ++list->verified_ms;
+    damage_commit(backup(), list);
+    backup_submit(backup(), &op, BACKUP_RELEASE, on_changed);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+    assert_int_equal(damage_list(backup())->verified_ms, verified_ms);
+}
+
 static void test_conflict_judged_by_outdated_metadata_is_rejected(void **state)
 {
     int status = PENDING;
@@ -227,8 +385,16 @@ int main(void)
         TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
         TEST(test_takeover_deletes_nothing_until_release),
         TEST(test_outdated_copy_reuses_no_offset_of_original),
+        TEST(test_outdated_copy_skips_before_it_serves),
+        TEST(test_skip_survives_crash_after_conflict_and_needs_no_bucket),
+        TEST(test_copy_at_other_place_keeps_records_of_stopped_original),
+        TEST(test_moved_cluster_needs_one_release),
+        TEST(test_copy_at_same_place_keeps_uploads_of_stopped_original),
+        TEST(test_copy_at_other_place_yields_to_uploads_of_original),
+        TEST(test_copy_during_write_of_cut_has_its_records),
         TEST(test_running_loser_renews_claim),
         TEST(test_copy_of_pending_takeover_cannot_repeat_it),
+        TEST(test_command_and_concurrent_change_of_damage_list_both_apply),
         TEST(test_conflict_judged_by_outdated_metadata_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
