@@ -124,7 +124,9 @@ static void on_epoch_end(void *data, const void *response)
         model_count(r->fetcher->client, "model_positions_validated");
         position->validated_epoch = r->leader_epoch;
         /* As in KIP-320, a consumer that has read lost records continues where the logs diverge. */
-        if (result->leader_epoch >= 0 && result->end_offset < position->offset && r->fetcher->may_be_ahead)
+        if (result->leader_epoch >= 0 && result->end_offset < position->offset &&
+            (r->fetcher->may_be_ahead || history_is_lost(r->fetcher->client->options.history, r->topic,
+                                                         r->partition, position->offset - 1)))
             position->offset = result->end_offset;
         else if (result->leader_epoch < 0 || result->end_offset < position->offset)
             reset_position(r->fetcher, r->topic, r->partition, "appears truncated to OffsetForLeaderEpoch");
